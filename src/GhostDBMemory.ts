@@ -25,7 +25,10 @@ export interface MemoryOptions {
   readonly maxBytes?: number | undefined
 }
 
-/** A `Map` can hold twice as many, but needs the room for its deleted entries. */
+/**
+ * The maximum number of entries in the node. A `Map` can hold twice as many, but needs the room for its deleted
+ * entries.
+ */
 const maxEntries = 2 ** 23
 
 const connectionsTo = (node: CacheNode.CacheNode): Connections & Line => ({
@@ -37,7 +40,8 @@ const connectionsTo = (node: CacheNode.CacheNode): Connections & Line => ({
       const text = textOf(body)
       if (text === undefined) return Effect.succeed(withheld)
       const reply = Effect.sync(() => node.unsafeHandle(command, text, clock.unsafeCurrentTimeMillis()))
-      // A near cache asks what has been written, and gets its answer when there is something.
+      // `writes` is a long poll, by which a near cache asks which keys were written. The reply waits until there is
+      // something to report.
       return command === "writes" ? Effect.zipRight(node.writes.news(stringOf(text)), reply) : reply
     }),
   interrupt: () => Effect.void,
@@ -55,7 +59,7 @@ export const make = (options: MemoryOptions): Effect.Effect<GhostDBService, neve
     }
     yield* logWarnings(unknownOptions(options, (name) => name === "maxBytes", "maxBytes: 50_000_000"))
     const connections = connectionsTo(yield* CacheNode.make({ keyspaceSize: maxEntries, maxMemory: maxBytes }))
-    // A larger value would evict most others.
+    // A request may take half of the memory at most, since a larger value would evict most other entries.
     const client = Client.make({ nodes: ["memory"], maxRequestBytes: Math.floor(maxBytes / 2) })
     return yield* Effect.orDie(Effect.provideService(client, Transport, { connect: () => Effect.succeed(connections) }))
   })

@@ -14,7 +14,10 @@ import { keyError } from "./core/model/keyError.js"
 import { type GhostDB, tag } from "./GhostDB.js"
 import * as Memory from "./GhostDBMemory.js"
 
-/** Only the counts of rate limits reach the node in memory, because a limit without them would let everything pass. */
+/**
+ * Wraps the in-memory back end so that reads miss and writes store nothing. Only the counters of rate limits still
+ * reach it, because a limit without them would let everything pass.
+ */
 const switchedOff = (memory: Backend): Backend => {
   const context = { ...memory.context, isOff: true }
   const counting = <A, E>(command: Effect.Effect<A, E>) =>

@@ -134,7 +134,7 @@ export interface TestClusterService {
    * same when it is restarted with the arguments that once formed the group.
    */
   readonly bootstrap: (node: string, duration: DurationLike) => Effect.Effect<void>
-  /** The raft node applies writes by this duration later than the `replicationDelay`, from the next write on. */
+  /** The raft node applies each write with this delay in addition to the `replicationDelay`, from the next write on. */
   readonly lag: (node: string, delay: DurationLike) => Effect.Effect<void>
   /** The node itself: its entries, and the requests that it received. */
   readonly node: (node: string) => Effect.Effect<CacheNode.CacheNode>
@@ -193,7 +193,8 @@ const postThrough = (
       : Effect.sleep(latency).pipe(
           Effect.zipRight(Deferred.poll(ended)),
           Effect.flatMap(Option.match({ onNone: () => carriedOut, onSome: (end) => end })),
-          // It has been sent: a caller that gives up cannot take it back.
+          // The delivery runs in the cluster's scope, because a caller that gives up cannot take back a request that
+          // was sent.
           Effect.interruptible,
           Effect.forkIn(cluster),
           Effect.flatMap(Fiber.join)
@@ -207,7 +208,10 @@ const postThrough = (
 /** Members by their addresses; any other address is a defect. */
 type Members = (address: string) => Effect.Effect<TestNode>
 
-/** Holds a near cache's request without a timer, which would run thousands of times when a test skips an hour. */
+/**
+ * Answers `writes`, the long poll by which a near cache asks which keys were written. It waits for news without a
+ * timer, which would run thousands of times when a test skips an hour.
+ */
 const writesOf = ({ ended, node }: TestNode, body: string): Effect.Effect<Reply, Fault> =>
   Effect.raceFirst(node.writes.news(body), Deferred.await(ended)).pipe(
     Effect.zipRight(Effect.clock),
@@ -241,7 +245,8 @@ const connect = (
           const text = textOf(body)
           if (text === undefined) return Effect.succeed(withheld)
           const request = Effect.suspend(() => found.node.handle(command, stringOf(text)))
-          // A reminder of the ring comes at a time that a test does not choose, so it must not use up a fault.
+          // The command `ring`, by which the client periodically tells nodes its ring, skips injected faults. A test
+          // does not choose when it is sent, so it must not use up a fault.
           const encounter = command === "ring" ? undefined : faults.meet(address, command)
           if (encounter === undefined) return command === "writes" ? writesOf(found, stringOf(text)) : request
           const reply = Effect.timeoutFail(postThrough(encounter, found, request, cluster), {
@@ -250,7 +255,7 @@ const connect = (
           })
           return inFlight.run(address, until(reply, deadline))
         }),
-      // Nodes that replace entries need no earlier requests.
+      // Nodes that replace entries need no `delete` before a `put`, so the client is told not to send one.
       handlesEarlier: replaces,
       interrupt: inFlight.interrupt,
       release: inFlight.interrupt
@@ -341,7 +346,7 @@ const makeCluster = Effect.fnUntraced(function* (
 
   const inject: TestClusterService["inject"] = (address, fault, options) =>
     Effect.map(member(address), ({ node }) => {
-      // The next request of a near cache meets the fault.
+      // Ends the pending long polls of near caches, so that their next request meets the fault.
       node.writes.release()
       const heal = faults.inject(address, fault, options)
       return { heal: Effect.sync(heal) }

@@ -5,7 +5,10 @@ import { perOwner } from "../core/model/perProcess.js"
 import * as RingId from "../core/model/RingId.js"
 import * as SharedHostName from "./cluster/SharedHostName.js"
 
-/** The latest warnings, by clock: a process has one clock, and each test with a test clock has its own. */
+/**
+ * The ids of the warnings that were logged most recently. They are kept per `Clock`, because a process has one clock,
+ * and each test with a test clock has its own.
+ */
 const loggedBy = /* @__PURE__ */ perOwner("ringWarnings", (): Array<string> => [])
 
 const remembered = 16
@@ -26,7 +29,7 @@ export const ofOption = (nodes: NodeList.NodeList, option: number | undefined): 
   return once(`${nodes[0]} ${text}`, Effect.logWarning(text))
 }
 
-/** Warns that the other clients of a node have another ring. */
+/** Warns that the other clients of a node use a different ring. `own` and `others` are the ids of the two rings. */
 export const ofOthers = (node: string, own: string, others: string): Effect.Effect<void> =>
   once(
     `${own} ${others}`,
@@ -35,7 +38,7 @@ export const ofOthers = (node: string, own: string, others: string): Effect.Effe
     ).pipe(Effect.annotateLogs({ node }))
   )
 
-/** Warns that the name of a node leads to others too. */
+/** Warns that a node's host name leads to more than one node. `mistake` describes what was found. */
 export const ofNamesakes = (node: string, mistake: string): Effect.Effect<void> =>
   once(
     `${node} ${mistake}`,

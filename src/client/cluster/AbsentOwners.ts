@@ -1,6 +1,7 @@
 /**
- * What a client knows of the owners that it cannot reach, and tells their fallback nodes with each request.
- * `server/handoff/README.md` explains the protocol. All times are milliseconds of the monotonic clock.
+ * Tracks the owners (the nodes that the ring chooses for keys) that a client cannot reach. Each request to a fallback
+ * node, which serves in an owner's place, carries this information. `server/handoff/README.md` explains the protocol.
+ * All times are milliseconds of the monotonic clock.
  */
 import type * as Clock from "effect/Clock"
 import { encodeAbsent, encodeSeen, type Redirect, type Sighting } from "../../core/model/Fallback.js"
@@ -13,21 +14,28 @@ import { isTimeout } from "./Handshake.js"
 import * as Routing from "./Routing.js"
 import type { StateRef } from "./StateRef.js"
 
-/** The terms of an owner, by fallback node. */
+/**
+ * An owner's current term on each fallback node. A term is the number that a fallback node gives to one absence of the
+ * owner, and it changes whenever the owner returns.
+ */
 export type Terms = Map<string, number>
 
 export interface Absence {
   /** When the owner was found dead; undefined while it is live. */
   diedAt?: number | undefined
-  /** Since when it refuses connections; undefined while it is live or silent. */
+  /** Since when the owner has refused connections; undefined while it is live or silent. */
   downAt?: number | undefined
   /**
-   * Whether a fallback node has named a new term since the death, so that the reason of the death may be out of date.
+   * Whether a fallback node has reported a return of the owner (a new term) since `diedAt`. If so, the recorded reason
+   * for the owner's death may be out of date.
    */
   mayBeBack?: boolean
-  /** The terms that requests name. */
+  /** The terms that this client sends with its requests to the fallback nodes. */
   readonly terms: Terms
-  /** Terms that began while the owner counted as dead. They are used once the client has looked for the owner. */
+  /**
+   * Terms that began while the owner counted as dead. They move to `terms` once the client has tried to reach the owner
+   * again.
+   */
   readonly newTerms: Terms
   /** The nodes that this client has asked in the owner's place. */
   readonly fallbacks: Set<string>
@@ -37,19 +45,24 @@ export interface Absences {
   readonly of: (owner: string) => Absence
   /** For how long a node has counted as dead; undefined if it is live. */
   readonly awayFor: (node: string) => number | undefined
-  /** From when on a node counts as having taken no writes; undefined if it may still take writes. */
+  /** The time since which a dead node is assumed to have accepted no writes; undefined if it may still accept some. */
   readonly idleSince: (node: string) => number | undefined
   /** Records that the node has answered a command that began at `startedAt`. */
   readonly answered: (node: string, startedAt: number) => void
   /**
-   * A fallback node has named a new term. Returns whether the owner may be back, so that the client must look for it.
+   * Records a `NewTerm` redirect, by which the fallback node `node` says that an owner has returned. Returns whether an
+   * owner that counts as dead may be back, in which case the client must try to reach it.
    */
   readonly newTerm: (node: string, redirect: Extract<Redirect, { _tag: "NewTerm" }>) => boolean
-  /** The protocol for a key on a node that may be its fallback node; without a key, for all keys of dead nodes. */
+  /**
+   * Extends `protocol` so that its requests tell the node `to` which dead owners it stands in for: the owners of `key`,
+   * or all dead nodes if there is no key. Returns `protocol` unchanged if there are none, or if the node keeps no
+   * hints.
+   */
   readonly protocolFor: (protocol: Protocol, to: ClusterState.NodeState, key?: string) => Protocol
 }
 
-/** The age of what has never happened. JSON has no `Infinity`. */
+/** The age that is sent for an event that has never happened, since JSON has no `Infinity`. */
 export const maxAge = Number.MAX_SAFE_INTEGER
 
 /** Whether the node is dead because it did not answer in time. */
@@ -101,7 +114,9 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
   return {
     of,
     awayFor,
-    // A silent node may serve other clients. The default accepts that, so that a lost machine causes no quarantine.
+    // A node that has timed out may still serve other clients, so `"whenDown"` counts only from a refused connection.
+    // The default counts from any death, so that a lost machine does not make a returning owner hide its entries (a
+    // quarantine).
     idleSince: (node) => absences.get(node)?.[failover === "whenDown" ? "downAt" : "diedAt"],
     answered: (node, startedAt) => {
       if (startedAt > (answeredAt.get(node) ?? -Infinity)) answeredAt.set(node, startedAt)

@@ -41,8 +41,8 @@ export interface Cluster
    */
   readonly disconnected: (node: string) => Effect.Effect<void>
   /**
-   * An idle connection to the node was closed. A restart of the node would now go unnoticed, so it is asked again
-   * whether it leads, and for fences.
+   * Records that an idle connection to the node was closed. A restart of the node could go unnoticed without a
+   * connection, so the node is asked again whether it is the raft leader and whether it supports fences.
    */
   readonly unwatched: (node: string) => Effect.Effect<void>
   /** Takes a new list of nodes, and closes the connections to nodes that are not in it. */

@@ -19,11 +19,17 @@ export interface NodeState {
   readonly dialect: Dialect | undefined
   /** Whether its `put` replaces the old entry; absent until it has said so. */
   readonly replaces?: boolean
-  /** Whether it has fences; absent until it has said so. */
+  /**
+   * Whether the node supports fences, the tokens by which it refuses a loaded value if the key was written during the
+   * load. Absent until the node has said so.
+   */
   readonly fences?: boolean
-  /** Whether each key has a fence of its own, as behind a gateway. */
+  /**
+   * Whether fences must be requested for each key, as from a gateway. On other nodes, one ping gives a fence for all
+   * keys.
+   */
   readonly fencesByKey?: boolean
-  /** Suspect failures in a row, of different commands, without a success in between. */
+  /** How many commands in a row have failed on the node with a fault of the class `suspect`. A success resets it. */
   readonly consecutiveFailures: number
   /** Why the node is dead; absent while it is live. */
   readonly death: NodeFailure | undefined
@@ -106,13 +112,13 @@ export const isRepeatable = (fault: Fault): boolean => {
     : faultClass !== "redirect" && fault.reason !== "ReplyTooLarge"
 }
 
-/** The topology of one or more states. */
+/** Holds a topology that is computed on demand. Successive states share one view while their topology is the same. */
 export interface TopologyView {
   /** The first read takes time in proportion to the number of nodes. */
   readonly topology: Topology
 }
 
-/** The state with a new topology. */
+/** Gives the state a new `view`, which computes the topology when it is first read. */
 const viewed = (self: Omit<ClusterState, "view">): ClusterState => {
   const { counts, leader, nodes } = self
   let made: Topology | undefined
@@ -133,7 +139,10 @@ const viewed = (self: Omit<ClusterState, "view">): ClusterState => {
   return { ...self, view }
 }
 
-/** How nodes are chosen for keys. */
+/**
+ * How nodes are chosen for keys: `ring` if no live node is known to be a raft member, `replicated` if only raft members
+ * are known, and `mixed` if there are both kinds.
+ */
 export const placement = ({ raft, ring }: Counts): Placement =>
   raft === 0 ? "ring" : ring === 0 ? "replicated" : "mixed"
 
@@ -229,7 +238,8 @@ export const died = (self: ClusterState, node: string, { detail, reason }: Fault
 }
 
 /**
- * An attempt to use a dead node again has failed. The failure is kept if it changes whether the node {@link isDown}.
+ * Records a failed attempt to revive a dead node. The fault replaces the recorded cause of death only if that changes
+ * the result of {@link isDown}.
  */
 export const stillDead = (self: ClusterState, node: string, { detail, reason }: Fault): ClusterState => {
   const state = self.nodes.get(node)
@@ -245,12 +255,12 @@ const updateReset = (self: ClusterState, previous: NodeState, next: NodeState): 
 }
 
 /**
- * The connection to the node has ended, so an upgrade of it may go unnoticed. If it had no fences, requests ask for
- * them again: a server without fences ignores that.
+ * Forgets that a node has no fences, after its connection has ended: the node may be upgraded unnoticed. Requests then
+ * ask it for fences again, which a server without fences ignores.
  */
 export const mayBeUpgraded = (self: ClusterState, node: string): ClusterState => {
   const state = self.nodes.get(node)
-  // A dead node is greeted when it returns.
+  // A dead node is skipped, because the handshake asks it again when it returns.
   if (state?.fences !== false || state.death !== undefined) return self
   const { fences: _, ...unknown } = state
   return update(self, state, unknown)
@@ -267,7 +277,10 @@ export const disconnected = (self: ClusterState, node: string): ClusterState => 
   return leaderLost(updateReset(self, state, state), node)
 }
 
-/** Whether a raft member was reset since a leader was last found, and so may lack entries that the others have. */
+/**
+ * Whether a raft member has lost a connection, died or returned since a leader was last found. It may then have been
+ * restarted, and lack entries that the other members have.
+ */
 export const mayHaveRestarted = ({ leaderEpoch }: ClusterState, { resetAt }: NodeState): boolean =>
   resetAt > leaderEpoch
 

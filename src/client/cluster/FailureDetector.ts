@@ -23,13 +23,13 @@ export type FailureVerdict = "dead" | "suspect" | "local" | "retry" | "redirect"
 
 export interface Suspicion {
   /**
-   * The nodes on which a command has failed or timed out, and no command has succeeded since. Their next success must
-   * be reported.
+   * The nodes on which a command has failed or timed out, and no command has succeeded since. The next success on such
+   * a node must be reported with `succeeded`.
    */
   readonly suspects: ReadonlySet<string>
   /**
-   * Whether an attempt on the node timed out, and nothing has arrived from it since, not even the answer to the check's
-   * ping.
+   * Whether an attempt on the node timed out, and nothing has arrived from it since, not even the answer to the ping
+   * that `unanswered` has sent.
    */
   readonly isSilent: (node: string) => boolean
   /** A command succeeded on the node. */
@@ -54,7 +54,10 @@ export interface Suspicion {
   readonly timedOut: (node: string, fault: Fault) => Effect.Effect<void>
 }
 
-/** Applies the rules of `ClusterState`, with the pings that they need. */
+/**
+ * Makes the failure detector. It applies the transitions of `ClusterState` to failed nodes, and pings a node where the
+ * failure alone does not show whether it is dead.
+ */
 export const make = Effect.fnUntraced(function* (
   ref: StateRef,
   handshake: Handshake,
@@ -117,14 +120,18 @@ const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThresh
 }
 
 /**
- * The HTTP statuses with which servers refuse a request in another dialect: v1 misses its fields, and does not know the
- * commands of the other dialects.
+ * The HTTP statuses with which a server refuses a request in the wrong dialect. A v1 server answers 400 if the fields
+ * that it expects are missing, and 404 to a command that only other dialects have.
  */
 const refusalsOfDialect: ReadonlySet<number | undefined> = new Set([400, 404])
 
 /** {@link Suspicion.failed} */
 const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: Verdicts): Suspicion["failed"] => {
-  /** Pings the node. If its dialect is not the one used, that explains the failure. */
+  /**
+   * Pings the node after a failed command. If the node's dialect differs from `dialectUsed`, that explains the failure:
+   * the new dialect is recorded, and the verdict is `retry`. Otherwise `onSame` gives the verdict, or `onFailure` if
+   * the ping fails.
+   */
   const check = (
     node: string,
     dialectUsed: Dialect | undefined,
@@ -151,8 +158,8 @@ const makeFailed = (ref: StateRef, { ping }: Handshake, { markDead, suspect }: V
   const checkSuspect = (node: string, fault: Fault, dialectUsed: Dialect | undefined, deadline: number) =>
     check(node, dialectUsed, deadline, {
       onFailure: (reason) => {
-        // A refusal is an answer. If there was not enough time to send the ping or to answer it, its failure proves
-        // nothing.
+        // A node that refuses the ping is alive. If there was not enough time to send the ping or to answer it, its
+        // failure proves nothing.
         const faultClass = ClusterState.classify(reason)
         const isNoProof = faultClass === "refusal" || faultClass === "local" || (isTimeout(reason) && !reason.isSilence)
         return isNoProof ? suspect(node, fault) : markDead(node, fault)
@@ -202,7 +209,10 @@ interface Checks extends Pick<Suspicion, "isSilent"> {
   readonly start: (node: string) => Effect.Effect<void>
 }
 
-/** At most one check for each node at a time, in the scope's fibers. */
+/**
+ * Makes the checks that ping a node after an attempt on it has timed out. At most one check runs for each node at a
+ * time, in a fiber of the scope.
+ */
 const makeChecks = Effect.fnUntraced(function* (
   ref: StateRef,
   { ping }: Handshake,
@@ -217,8 +227,9 @@ const makeChecks = Effect.fnUntraced(function* (
   const checks = new Map<string, Check>()
 
   /**
-   * The node's running check, unless its time limit has passed. A check that belongs to a caller may vanish with the
-   * caller, and then never ends by itself.
+   * The node's running check, unless its time limit has passed. The limit applies only if the transport isolates
+   * callers, as on Cloudflare Workers: there a check may be dropped with the request that started it, and is then never
+   * removed from `checks`.
    */
   const current = (node: string): Check | undefined => {
     const check = checks.get(node)

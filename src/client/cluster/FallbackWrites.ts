@@ -18,7 +18,10 @@ import type { StateRef } from "./StateRef.js"
 export interface FallbackWrites {
   /** Called before a write to a fallback node. */
   readonly writing: (key: string, node: string) => void
-  /** For transports that isolate callers: deletes outdated copies in the caller's request. */
+  /**
+   * Starts deleting the outdated copies on fallback nodes, if the topology has changed. Commands run this on transports
+   * that allow no work in the background (`isolatesCallers`).
+   */
   readonly cleanInPassing: Effect.Effect<void>
 }
 
@@ -87,7 +90,7 @@ export const make = Effect.fnUntraced(function* (
     const found = [...written].flatMap(([key, writes]) => strays(state, key, writes).map((write) => ({ key, write })))
     return Effect.forEach(found, ({ key, write }) => clean(key, write), { concurrency, discard: true })
   })
-  /** The topology when strays were last deleted: until it changes, no owner can have returned. */
+  /** The topology when outdated copies were last deleted. Until it changes, no owner can have returned. */
   let cleaned: ClusterState.TopologyView | undefined
   const isDue = ({ view }: ClusterState.ClusterState) => written.size > 0 && view !== cleaned
   const cleanNow = Effect.suspend(() => {

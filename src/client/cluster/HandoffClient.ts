@@ -19,37 +19,47 @@ import type { StateRef } from "./StateRef.js"
 
 export interface Handoff {
   /**
-   * Runs an attempt to use an owner again, in which `handOff` brings the owner up to date. New terms are used only
-   * after the attempt, or the owner's keys would be served in two places.
+   * Runs `attempt`, which tries to use an owner again and gets the effect `handOff` that brings the owner up to date.
+   * Requests to fallback nodes carry the owner's new terms (the numbers of its absences) only after the attempt.
+   * Otherwise the owner's keys would be served in two places.
    */
   readonly lookFor: <E>(
     owner: string,
     attempt: (handOff: Effect.Effect<void, Fault>) => Effect.Effect<void, E>
   ) => Effect.Effect<void, E>
-  /** Fetches the hints that an owner in quarantine awaits. */
+  /**
+   * Fetches the hints that an owner still lacks from other nodes, and passes them on. Until it has them, the owner is
+   * in quarantine: it hides its older entries.
+   */
   readonly catchUp: (owner: string) => Effect.Effect<void>
   /** Passes on to a live owner the hints that `node` has from clients that could not reach the owner. */
   readonly deliver: (node: string, owner: string) => Effect.Effect<void>
 }
 
-/** What came of asking one of the owner's peers. */
+/** The result of asking another node (a peer) for its hints: the keys that were written there in the owner's place. */
 interface Visit extends Omit<Peer, "age"> {
   /**
    * Since when the peer's hints are complete or, if it was not reached, until when it may have taken writes. This is a
    * time of the monotonic clock.
    */
   readonly since: number
-  /** Whether the peer awaits the owner's hints in turn. */
+  /** Whether the peer is itself waiting for hints that the owner holds for it. */
   readonly awaitsOwner: boolean
 }
 
-/** Reports a node that was removed from the list as having lost its hints, since no client will ask it for them. */
+/**
+ * The `Visit` for a node that was removed from the list of nodes. It says that the node has lost its hints, since no
+ * client will ask it for them.
+ */
 const removed = (node: string): Visit => ({ node, isReached: true, since: Infinity, awaitsOwner: false })
 
 const peersOf = (visits: ReadonlyArray<Visit>, now: number): ReadonlyArray<Peer> =>
   visits.map(({ isReached, node, since }) => ({ node, isReached, age: Math.min(maxAge, Math.max(0, now - since)) }))
 
-/** How much one request passes on. As JSON a character takes up to six bytes, and proxies often allow one MiB. */
+/**
+ * The most keys, and characters of keys, that one `Invalidate` message carries. As JSON a character takes up to six
+ * bytes, and proxies often allow one MiB.
+ */
 const portion = { keys: 5000, characters: 128 * 1024 }
 
 const portionsOf = (keys: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> => {
@@ -87,7 +97,10 @@ export const make = (
     Effect.suspend(() => request(connections, node, own, until ?? deadline()))
   const send = (node: string, message: Requests.WithStatus) => ask(node, Requests.send(message))
 
-  /** Asks a node for its hints, until no other client holds them. Its first answer must come by `until`. */
+  /**
+   * Asks `node` for its hints for `owner`, and asks again while another client holds them. With `isBack`, the node also
+   * stops serving the owner's keys. The first answer must come by `until`.
+   */
   const collect = (node: string, owner: string, isBack: boolean, until?: number): Effect.Effect<Hints, Fault> =>
     Effect.flatMap(ask(node, Requests.collect(owner, isBack), until), (found) =>
       found === busy ? Effect.delay(collect(node, owner, isBack), pause) : Effect.succeed(found)
@@ -118,7 +131,10 @@ export const make = (
     awaitsOwner: false
   })
 
-  /** Ends the owner's term on a peer and passes its hints on, if it answers within `timeout` milliseconds. */
+  /**
+   * Tells a peer that the owner is back, and passes the peer's hints on to the owner, if the peer answers within
+   * `timeout` milliseconds. `terms` gets the number that the peer gives to the owner's next absence.
+   */
   const visit = Effect.fnUntraced(function* (
     { fences, node }: ClusterState.NodeState,
     owner: string,
@@ -140,7 +156,10 @@ export const make = (
     return { node, isReached: true, since, awaitsOwner: awaits.includes(owner) }
   })
 
-  /** Visits peers that an owner in quarantine awaits. Each is reported as soon as it answers. */
+  /**
+   * Collects hints from `nodes`, the peers whose hints an owner is still waiting for. Each peer is reported to the
+   * owner as soon as it answers.
+   */
   const visitAwaited = (owner: string, nodes: ReadonlyArray<string>): Effect.Effect<void> =>
     Effect.forEach(
       nodes,
@@ -175,8 +194,8 @@ export const make = (
     const timeout = isBehind ? Math.min(attemptTime, commandTime / 2) : attemptTime
     const tryVisit = (peer: ClusterState.NodeState) => {
       if (!hasTimedOut(peer)) return visit(peer, owner, timeout, terms)
-      // A silent peer would hold up the others. But if it fell silent after the owner, this client may have been cut
-      // off.
+      // A peer that has timed out is skipped, since it would hold up the others. But if it timed out after the owner
+      // died, this client itself may have been cut off, so the peer gets a short try.
       const hasOutlived = unreached(peer.node).since > (absence.diedAt ?? Infinity)
       return hasOutlived ? visit(peer, owner, timeout / 4, terms) : Effect.succeed(unreached(peer.node))
     }

@@ -60,7 +60,8 @@ export const make = Effect.fnUntraced(function* (
     closed: Exit.fail<PingFault>({ ...closed, isSilence: false })
   }
   const pings = yield* SharedWork.make<Dialect, PingFault>({
-    // If this deadline ends the ping, and not the transport's attempt timeout, earlier replies were still arriving.
+    // The transport's attempt timeout normally ends an unanswered ping. If the deadline `endsAt - grace` ends it
+    // instead, replies to earlier requests were still arriving.
     work: (node, endsAt) =>
       Effect.suspend(() => {
         const count = replies(node)
@@ -109,8 +110,8 @@ export const make = Effect.fnUntraced(function* (
 })
 
 /**
- * Whether a failure took a whole timeout. Other failures leave time for the `retry` schedule, whose last attempt
- * decides.
+ * Whether the fault is a timeout, of the attempt or of connecting. Other failures come sooner and leave time for the
+ * `retry` schedule, whose last attempt decides whether the node is dead.
  */
 export const isTimeout = ({ reason }: Fault): boolean => reason === "AttemptTimeout" || reason === "ConnectTimeout"
 
@@ -124,8 +125,8 @@ export const repliesOf =
 export const headroom = 1.25
 
 /**
- * The maximum duration of a ping, in milliseconds. The transport ends the attempt, which may first have to wait for an
- * earlier attempt that also times out.
+ * The maximum duration of a ping, in milliseconds. It allows for at least two attempts, because the ping may have to
+ * wait behind an earlier request that also times out. Normally the transport ends the ping before this limit.
  */
 export const pingTimeout = ({ attemptTimeout, deadline }: Settings): number =>
   Math.max(attemptTimeout * headroom * 2, deadline) + attemptTimeout * (headroom - 1)

@@ -24,11 +24,11 @@ export interface LeaderSearch {
    * None if there is no leader by `deadline`, in milliseconds of the monotonic clock.
    */
   readonly findLeader: (deadline: number) => Effect.Effect<Option.Option<string>>
-  /** The members that refused to be asked in the last search, and how. */
+  /** The members that refused a request of the last search, such as with HTTP 401, each with its failure. */
   readonly refusals: () => ReadonlyMap<string, NodeFailure>
   /**
-   * Called for each read that goes to the leader. After half of its lease, asks it in the background whether it still
-   * leads. `now` is in milliseconds of the monotonic clock.
+   * Called for each read that goes to the leader. Once half of the leader's lease has passed, this checks in the
+   * background that the node still leads, and extends the lease. `now` is in milliseconds of the monotonic clock.
    */
   readonly renewLease: (now: number) => void
 }
@@ -103,7 +103,10 @@ export const make = Effect.fnUntraced(function* (
     return isNamedLeader(members, isSilent, raftAddress, now() + attemptTimeout * headroom)
   })
 
-  /** Asks the leader by a leader-only command, which writes an entry into the log, and then for its address. */
+  /**
+   * Confirms that the node still leads by sending it a leader-only command, which writes an entry into the raft log.
+   * Then asks the node for its raft address.
+   */
   const prove = Effect.fnUntraced(function* (leader: string) {
     const askedAt = now()
     const endsAt = askedAt + attemptTimeout * headroom
@@ -145,7 +148,8 @@ export const make = Effect.fnUntraced(function* (
 })
 
 /**
- * Whether the majority of all members still names this raft address. Asking them writes nothing into the cluster's log.
+ * Whether a majority of all members still names the raft address `address` as the leader. Unlike a leader-only command,
+ * this question writes nothing into the raft log.
  */
 const isNamedLeader = (
   members: RaftMembers.RaftMembers,
@@ -162,7 +166,7 @@ const isNamedLeader = (
   )
 }
 
-/** Remembers the last leader that was found, and when the state stopped naming it. */
+/** Remembers the last leader that was found, and when it stopped being the `leader` of the cluster's state. */
 const makeLastLeader = (ref: StateRef, now: () => number) => {
   let last: { readonly node: string; lostAt?: number } | undefined
   ref.onChange(({ leader }) => {

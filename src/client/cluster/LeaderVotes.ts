@@ -13,7 +13,10 @@ export const shortestElection = 1000
  */
 const followerTimeout = 3000
 
-/** A member's answer to a leader-only command. */
+/**
+ * A member's claim to be the leader, which it makes by answering a leader-only command. `isEmpty` is true if it
+ * reported no entries.
+ */
 export interface Claim {
   readonly node: string
   readonly isEmpty: boolean
@@ -51,7 +54,7 @@ export class Votes {
     this.#counts.set(address, (this.#counts.get(address) ?? 0) + 1)
   }
 
-  /** Excludes a node that was asked but is not a member. */
+  /** Lowers the number of voters by one, for a node that was asked but turned out not to be a raft member. */
   dismiss(): void {
     this.members -= 1
   }
@@ -70,9 +73,9 @@ export class Votes {
  * Whether to believe a member that claims to lead. If its connection was lost, it may have been restarted empty, and
  * lead a cluster of its own. So a majority must name its host.
  *
- * That is not enough for an empty member that was the leader before: for some seconds the other members still name it.
- * It is believed in the first second, when it cannot have been restarted and elected yet, and after three, when the
- * others have noticed.
+ * That is not enough for an empty member that was the leader before, because the other members still name it for some
+ * seconds. Such a member is believed in the first second after the client has lost it as the leader, when it cannot
+ * have been restarted and elected yet, and after three seconds, when the others have noticed.
  */
 export const isBelieved = (
   state: ClusterState.ClusterState,

@@ -20,7 +20,7 @@ export interface RaftMembers {
   readonly handshake: Handshake
   readonly timedOut: Suspicion["timedOut"]
   readonly connections: Connections
-  /** Gets the failure of each member that refuses to be asked. */
+  /** Collects the failure of each member that refuses a request, such as with HTTP 401. */
   readonly refusals: Map<string, NodeFailure>
   /** Milliseconds of the monotonic clock. */
   readonly now: () => number
@@ -35,7 +35,9 @@ export interface Poll {
   readonly complete: Effect.Effect<void>
 }
 
-/** A member's answer; none if it fails, or the node is not a raft member. */
+/**
+ * Sends a request to a raft member and returns its answer. None if the request fails, or the node is not a raft member.
+ */
 const ask = <A>(
   { connections, handshake, refusals, timedOut }: RaftMembers,
   node: string,
@@ -50,7 +52,8 @@ const ask = <A>(
     Effect.tapError(noteRefusal),
     Effect.filterOrFail(({ dialect }) => dialect === "raft"),
     Effect.flatMap((protocol) =>
-      // Commands may not use an unreachable member while others serve, so only the search can find it dead.
+      // An unreachable member is marked dead here. While other members serve, commands may never go to this one, so
+      // only the search would notice.
       Effect.tapError(request(connections, node, toRequest(protocol), endsAt), (fault) =>
         ClusterState.classify(fault) === "down" ? timedOut(node, fault) : noteRefusal(fault)
       )
@@ -94,7 +97,10 @@ export const poll = Effect.fnUntraced(function* (
   return { votes, majority: Deferred.await(majority), complete: Effect.asVoid(Fiber.await(voting)) }
 })
 
-/** The first node whose claim to lead is believed, and when it was asked. */
+/**
+ * Sends a leader-only command to all `nodes` at once. Returns the first node that answers it and that `isBelieved`
+ * accepts, with the time at which it was asked.
+ */
 export const findLeading = (
   self: RaftMembers,
   nodes: ReadonlyArray<string>,
@@ -117,7 +123,10 @@ export const findLeading = (
     return only === undefined ? Effect.succeedNone : Effect.option(asked.length === 1 ? only : Effect.raceAll(asked))
   })
 
-/** Pings nodes whose last known dialect was not raft: a node that members name as their leader is a member by now. */
+/**
+ * Pings those of `nodes` whose last known dialect was not raft, and records their dialect. A node that members name as
+ * their leader must have become a raft member since.
+ */
 export const refreshDialects = (self: RaftMembers, nodes: ReadonlyArray<string>, endsAt: number): Effect.Effect<void> =>
   Effect.forEach(
     nodes.filter((node) => isOfAnotherDialect(self, node)),

@@ -2,7 +2,6 @@
  * The delays between attempts on a node, which end early if the node dies.
  */
 
-/** The delays between attempts on a node. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Deadlines from "../../core/runtime/Deadlines.js"
@@ -15,11 +14,13 @@ export interface Delays {
    * closes.
    */
   readonly delay: (node: string, millis: number) => Effect.Effect<void>
-  /** The given connections, extended: whatever ends the requests to a node also ends its delays. */
+  /**
+   * The connections that were passed to `make`, with an `interrupt` and a `release` that also end the node's delays.
+   */
   readonly connections: Connections
 }
 
-/** Starts without delays. After the scope closes, delays end immediately. */
+/** Makes the retry delays of one client. After the scope closes, delays end immediately. */
 export const make = Effect.fnUntraced(function* (
   connections: Connections
 ): Effect.fn.Return<Delays, never, Scope.Scope> {
@@ -55,7 +56,7 @@ export const make = Effect.fnUntraced(function* (
     })
 
   return {
-    // If one caller must not wake another, each sleeps by itself.
+    // If the transport isolates callers, one caller must not wake another, so a delay is a plain sleep.
     delay: connections.isolatesCallers === true ? (_, millis) => Effect.sleep(millis) : untilWoken,
     connections: {
       ...connections,

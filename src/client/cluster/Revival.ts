@@ -26,20 +26,24 @@ export interface Revival {
    */
   readonly probeDead: (deadline: number) => Effect.Effect<void>
   /**
-   * For transports that isolate callers: pings the dead nodes in the caller's request, when the `revive` schedule says
-   * so.
+   * Starts pinging the dead nodes if the `revive` schedule says that it is time. Commands run this on transports that
+   * allow no work in the background (`isolatesCallers`).
    */
   readonly probeInPassing: Effect.Effect<void>
   /**
-   * Does what a node's redirect asks for. Ends by `deadline`, in milliseconds of the monotonic clock. Fails if the node
-   * cannot serve because something refuses or garbles the route `/handover`: asking again would not help.
+   * Carries out the step of the hinted handoff that a node has asked for in a redirect. Ends by `deadline`, in
+   * milliseconds of the monotonic clock. Fails if the node cannot serve because something refuses or garbles the route
+   * `/handover`: asking again would not help.
    */
   readonly follow: (node: string, redirect: Redirect, deadline: number) => Effect.Effect<void, Fault>
 }
 
 const minProbeInterval = 1000
 
-/** The share of an attempt's time that a read spends on fetching hints for a node in quarantine. */
+/**
+ * The fraction of `attemptTimeout` for which a read waits while missing hints are fetched for its node. Such a node is
+ * in quarantine: it hides its older entries until it has the hints.
+ */
 const catchUpShare = 0.1
 
 const blamingRoute = (fault: Fault): Fault => ({
@@ -59,7 +63,8 @@ export const make = Effect.fnUntraced(function* (
   const clock = yield* Effect.clock
   const deadline = () => Fibers.now(clock) + settings.attemptTimeout * headroom
 
-  // The answer is ignored: whatever count a server reports, it is empty afterwards.
+  // Empties a node. The outcome in the reply is ignored: a server that has miscounted its entries reports an error, but
+  // is empty all the same.
   const flush = (node: string, dialect: Dialect) =>
     request(connections, node, Dialects.protocols[dialect].flush, deadline())
 
@@ -70,8 +75,8 @@ export const make = Effect.fnUntraced(function* (
       Effect.tap((dialect) =>
         settings.onRevival === "flush" && dialect !== "raft" ? flush(node, dialect) : Effect.void
       ),
-      // A node that refuses the ping lives: it is used again, so that commands say why it refuses them. But a node that
-      // is to be flushed first, and refuses that, stays dead, since it may return old values.
+      // A node that refuses the ping is alive, so it is revived, and commands then report why it refuses them. But with
+      // `onRevival: "flush"` it stays dead, since it has not been flushed and may return old values.
       Effect.catchIf(
         (fault) => settings.onRevival === "keep" && ClusterState.classify(fault) === "refusal",
         () => Effect.succeed(ref.current.nodes.get(node)?.dialect)
@@ -86,7 +91,8 @@ export const make = Effect.fnUntraced(function* (
     )
 
   /**
-   * Makes shared work, whose callers wait for its end but not for a result. It may take as long as `requests` requests.
+   * Wraps `work` so that concurrent callers with the same key share one run, and wait for its end. A run may take as
+   * long as `requests` consecutive requests.
    */
   const shared = <E>(requests: number, work: (key: string) => Effect.Effect<void, E>) =>
     SharedWork.make<void, E>({
@@ -165,7 +171,8 @@ export const make = Effect.fnUntraced(function* (
             return newTerm(node, redirect) ? Effect.ignore(returns.run(redirect.owner, deadline)) : Effect.void
           case "HasHints": {
             const { owner } = redirect
-            // The command has nothing to do with that owner, and does not wait.
+            // The redirected command does not depend on that owner, so the deadline `-Infinity` starts the delivery of
+            // the hints without waiting for it.
             return ClusterState.isLive(ref.current, owner) ? deliveries.run(`${node} ${owner}`, -Infinity) : Effect.void
           }
         }
@@ -176,7 +183,10 @@ export const make = Effect.fnUntraced(function* (
   }
 })
 
-/** {@link Revival.probeInPassing}: a schedule that starts with a death; callers never wait for its delays. */
+/**
+ * Makes {@link Revival.probeInPassing}. The `revive` schedule starts when a node dies. Each call only checks whether
+ * the next probe is due, so callers never wait for the schedule's delays.
+ */
 const makeInPassing = (
   ref: StateRef,
   { revive }: Settings,

@@ -15,15 +15,18 @@ import { request } from "./request.js"
 import type { StateRef } from "./StateRef.js"
 
 export interface RingCheck {
-  /** Sends a request with the client's claim, and compares the ring in its answer, if it has one. */
+  /**
+   * Sends a request with `send`, which gets the id of the client's ring to include (the claim). If `ringIn` finds the
+   * id of a ring in the answer, the two are compared.
+   */
   readonly exchange: <A, E>(
     node: string,
     send: (claim: RingId.Claim) => Effect.Effect<A, E>,
     ringIn: (answer: A) => string | undefined
   ) => Effect.Effect<A, E>
   /**
-   * Records that a command that began at `at` was answered. Commands start the reminders, so that an idle client sends
-   * nothing.
+   * Records that a command that began at `at` was answered, and sends the client's ring to the nodes again if a minute
+   * has passed. Commands trigger this instead of a timer, so that an idle client sends nothing.
    */
   readonly used: (at: number) => void
   /** Takes the client's new list of nodes, and tells the nodes of the new ring at once. */
@@ -53,7 +56,8 @@ export const make = Effect.fnUntraced(function* (
   const scope = yield* Effect.scope
   const runtime = yield* Effect.runtime()
   /**
-   * The nodes that compare rings. Each has the last ring on which it agreed, and the time since when its ring differs.
+   * The nodes that support the comparison of rings. For each, `agreed` is the last ring id on which it agreed with this
+   * client, and `differsSince` is when the two began to differ.
    */
   const known = new Map<string, { readonly agreed: string | undefined; readonly differsSince?: number }>()
   let own = idOf(ref.current.ring)
@@ -66,7 +70,8 @@ export const make = Effect.fnUntraced(function* (
       const now = Fibers.now(clock)
       const { agreed, differsSince = now } = known.get(node) ?? {}
       known.set(node, { agreed, differsSince })
-      // A client that has agreed before may only be the last to read a new list.
+      // If the client and the node have agreed before, a new nodes file may not have reached all clients yet. So the
+      // difference is reported only after `spreadTime`.
       if (agreed === undefined || now - differsSince >= spreadTime) return onDifference(node, sent, others)
     }
     return Effect.void

@@ -1,6 +1,7 @@
 /**
  * The current ring, in a `Ref` that the client's scope manages. It is set whenever the cluster's state changes.
- * Commands route by that state, because reading a `Ref` would cost each of them a step of its fiber.
+ * Commands do not read this `Ref`, which would cost each command an extra step of its fiber. They route by the
+ * cluster's state directly.
  */
 import * as Effect from "effect/Effect"
 import * as Ref from "effect/Ref"

@@ -16,9 +16,9 @@ const liveAt = ({ nodes }: ClusterState.ClusterState, position: number): Cluster
 }
 
 /**
- * The key's live owner; if that is a raft member and the command needs the leader, the leader. For a read, pass the
- * time in milliseconds of the monotonic clock: a read only goes to a leader whose lease is still valid. A write needs
- * no lease, because followers reject it.
+ * Chooses the node for a key: its first live owner on the ring, or the leader if that owner is a raft member and
+ * `wantsLeader` is set. For a read, pass the time as `now`, in milliseconds of the monotonic clock: a read only goes to
+ * a leader whose lease is still valid. A write needs no lease, because followers reject it.
  */
 export const route = (
   self: ClusterState.ClusterState,
@@ -79,8 +79,8 @@ export const isFallback = (
   ownerOf(self, key) !== node
 
 /**
- * The node for a read while there is no leader: the key's live owner. If the owner was reset since the last leader was
- * found, it may lack entries, so another raft member is chosen.
+ * The node for a read while there is no leader: the key's live owner. If the owner may have been restarted since the
+ * last leader was found, it may lack entries, so another raft member is chosen.
  */
 export const routeWithoutLeader = (self: ClusterState.ClusterState, key: string): Route => {
   const owner = route(self, key, false)
@@ -92,7 +92,7 @@ export const routeWithoutLeader = (self: ClusterState.ClusterState, key: string)
   return trusted ?? owner
 }
 
-/** The node itself; if that is a raft member and the command needs the leader, the leader. */
+/** Routes a command to the given node, or to the leader if the node is a raft member and `wantsLeader` is set. */
 export const routeTo = (self: ClusterState.ClusterState, node: string, wantsLeader: boolean): Route => {
   const state = self.nodes.get(node)
   if (state === undefined || state.death !== undefined) return "gone"

@@ -15,13 +15,19 @@ import { request } from "./request.js"
 /** A name is looked up at this interval while its node gets commands. */
 const lookupInterval = 5000
 
-/** The nodes behind a name are asked who they are when its addresses change, and once in this many lookups. */
+/**
+ * A survey, which pings every address of a name to see whether different nodes answer, runs when the addresses change
+ * and once in this many lookups.
+ */
 const lookupsPerSurvey = 12
 
-/** A survey makes at least this many connections, since a load balancer hides its nodes behind one address. */
+/**
+ * The check of a host name makes at least this many connections, since a load balancer hides its nodes behind one
+ * address.
+ */
 const minConnections = 4
 
-/** So many addresses of a name are tried. */
+/** The maximum number of a host name's addresses that are pinged. */
 const maxAddresses = 8
 
 interface Voice {
@@ -48,8 +54,8 @@ const voicesOf = (
   ).pipe(Effect.map((voices) => voices.flat()))
 
 /**
- * Describes the mistake that the answers to one name show, if any. Gateways and raft members show none, since gateways
- * hold no entries, and raft members all hold the same entries.
+ * Describes the problem if the pings of one host name were answered by different nodes; otherwise undefined. Several
+ * gateways or raft members are no problem, since gateways hold no entries, and raft members all hold the same entries.
  */
 const mistakeIn = (voices: ReadonlyArray<Voice>): string | undefined => {
   const holders = voices.filter(({ greeting }) => greeting.dialect !== "raft")
@@ -62,15 +68,17 @@ const mistakeIn = (voices: ReadonlyArray<Voice>): string | undefined => {
       ? `leads to several nodes, at ${where.join(", ")}`
       : `leads to another node than the one in use, which still runs: now to ${where.join(", ")}`
   }
-  // Published servers do not say who they are. A single server may well have an address of each family.
+  // GhostDB's published servers send no identity, so only the number of addresses can show that there are several. IPv4
+  // and IPv6 are counted separately, since a single server may have one address of each.
   const ofIPv6 = where.filter((address) => address.includes(":")).length
   const isAmbiguous = identities.has(undefined) && Math.max(ofIPv6, where.length - ofIPv6) > 1
   return isAmbiguous ? `seems to lead to several nodes, at ${where.join(", ")}` : undefined
 }
 
 /**
- * Asks the nodes behind a name who they are. `isReported` says that a program has lately found namesakes of one of
- * these nodes.
+ * Pings the addresses of a node's host name to see whether different nodes answer. If so, `mistake` in the result
+ * describes it, and with `reports` those nodes are told. `isReported` is true if one of the nodes says that a client
+ * has recently told it so.
  */
 export const survey = Effect.fnUntraced(function* (
   connections: Connections,
@@ -83,27 +91,31 @@ export const survey = Effect.fnUntraced(function* (
   const at = addresses.slice(0, maxAddresses).flatMap((address) => Array.from({ length: times }, () => address))
   const ask = (isReport: boolean) => voicesOf(connections, names, node, at, Dialects.greetAbout(isReport))
   const voices = yield* ask(false)
-  // The survey is repeated, since a node that restarts between two pings also gives two identities, but not twice.
+  // A mistake is confirmed by a second round of pings. A node that restarts between two pings also shows two
+  // identities, but not in both rounds.
   const mistake = mistakeIn(voices) && mistakeIn(yield* ask(false))
   if (mistake !== undefined && reports) yield* ask(true)
   return { mistake, isReported: voices.some(({ greeting }) => greeting.hasNamesake) }
 })
 
-/** What follows from namesakes, and how they are mended. */
+/** The part of the warning that says what goes wrong when one name leads to several nodes, and how to fix it. */
 export const advice =
   "Processes that reach different nodes miss each other's writes and deletes: list each node by a name of its own, and stop a node before its name moves"
 
 interface Watched {
   dueAt: number
   lookups: number
-  /** The addresses at the last lookup, unless they have shown a mistake. */
+  /**
+   * The addresses at the last lookup, sorted and joined. Undefined if they led to several nodes, so that the next
+   * lookup checks them again.
+   */
   addresses?: string | undefined
 }
 
 export interface Namesakes {
   /**
-   * Records that the node has answered a command that began at `at`. Commands start the checks, so that an idle client
-   * sends nothing.
+   * Records that the node has answered a command that began at `at`, and checks the node's host name if that is due.
+   * Commands trigger the checks instead of a timer, so that an idle client sends nothing.
    */
   readonly used: (node: string, at: number) => void
   /** The node has left the list. */
@@ -125,7 +137,8 @@ export const make = Effect.fnUntraced(function* (
     const addresses = yield* names.addressesOf(node)
     if (addresses === undefined) return
     const text = addresses.toSorted().join()
-    // At first, a single address needs no survey, so that a short program makes no further connection.
+    // If the first lookup finds a single address, it is not pinged, so that a short program makes no further
+    // connection.
     const isNew = watched.lookups === 0 ? addresses.length > 1 : text !== watched.addresses
     const isDue = watched.lookups++ % lookupsPerSurvey === 1
     const found = isNew || isDue ? yield* survey(connections, names, node, addresses, true) : undefined

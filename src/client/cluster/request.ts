@@ -8,12 +8,15 @@ import { inOrder } from "../transport/PostOnly.js"
 import type { Connections } from "../transport/Transport.js"
 
 /**
- * The fault for a redirect that answers such a request. Only a command on a key with the member `Fence` may be
- * redirected.
+ * The fault for a handoff redirect in the reply to one of the client's own requests. A node may redirect only a command
+ * on a key whose request has the JSON member `Fence`.
  */
 const unexpectedRedirect: Fault = { reason: "BadReply", detail: "the reply is an unexpected redirect" }
 
-/** Sends one of the client's own requests, after those that must be carried out before it, and decodes its reply. */
+/**
+ * Sends one of the client's own requests, such as a ping, and decodes its reply. Its `earlier` requests, if any, are
+ * sent first.
+ */
 export const request = <A>(
   connections: Pick<Connections, "post">,
   node: string,

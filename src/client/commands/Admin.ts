@@ -69,8 +69,9 @@ const metrics = <Row>(
   Effect.map(broadcast(env, operation, toRequest, false), ({ answered }) => ({ metrics: answered }))
 
 /**
- * Whether a flush has left out a node from which the client does not fail over. Other clients may reach that node, and
- * read its entries until it gets the hint. A raft member follows its leader.
+ * Whether a flush has missed a node whose keys do not fail over under the `failover` setting. Other clients may still
+ * reach that node, and read its entries until a handoff tells it of the flush. Raft members do not count, since they
+ * get the flush from their leader.
  */
 const hasMissedOwner = ({ cluster, settings }: Environment, answered: ReadonlyArray<{ readonly node: string }>) => {
   const { counts, nodes } = cluster.state.current

@@ -83,7 +83,10 @@ export const runMany = <A>(env: Environment, command: ManyCommand<A>): Effect.Ef
  */
 class Group<A> implements Exchanges {
   readonly indices: Array<number> = []
-  /** The number of failures that the batch had before this group's last reply. */
+  /**
+   * The batch's count of failures when this group's last reply arrived. A comparison with `Failed.at` shows whether a
+   * reply came after a given failure.
+   */
   repliedAfter = 0
   withdraw: (() => void) | undefined
   readonly body: Exchanges["body"]
@@ -107,7 +110,7 @@ interface Failed extends FirstAttempt {
   readonly index: number
   /** The place of this failure among the failures of the batch, from 1. */
   readonly at: number
-  /** Since when the node had been live, or dead. */
+  /** The node's `since` at the time of the failure. If it differs later, the node has died or returned meanwhile. */
   readonly since: number | undefined
 }
 
@@ -123,10 +126,11 @@ class Batch<A> {
   #inFlight = 0
   #failures = 0
   /**
-   * Effects for the batch's fiber to run, at most one for each name. Reply handlers add them, since they have no fiber.
+   * Effects for the batch's fiber to run. Reply handlers add them, since they have no fiber. An effect replaces an
+   * earlier one with the same key in the map.
    */
   #deferred: Map<unknown, Effect.Effect<void>> | undefined
-  /** Errors that keys share, by what has caused them. */
+  /** Errors by their cause, so that all keys that fail for the same cause get the same error object. */
   #errors: Map<string, NoMoreServers> | undefined
   #wake: ((next: Effect.Effect<void>) => void) | undefined
   #grace: Grace<A> | undefined
@@ -160,7 +164,8 @@ class Batch<A> {
       const results = this.#results
       this.#grace?.end()
       Telemetry.recordBatch(this.command.operation, this.env.registry, results, elapsed(this.env, this.#startedAt))
-      // The results are released here, because Effect keeps the batch reachable until the next full garbage collection.
+      // The batch drops its reference to the results, because Effect keeps the batch reachable until the next full
+      // garbage collection.
       this.#results = []
       return Effect.succeed(results)
     })
@@ -194,8 +199,9 @@ class Batch<A> {
       }
       if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
         const exhausted = to === "no node" ? this.#errors?.get(`${to} ${state.deaths}`) : undefined
-        // Among keys with the same route, only one key runs as a single command, and the others wait for what it finds.
-        // A key whose attempt has failed, or whose node is gone, runs by itself.
+        // These keys need the slow path of a single command. Of the keys with the same route only one takes it, and the
+        // others wait for the next round, when the node's state is known. But each key whose attempt has failed, or
+        // whose node is gone, takes the slow path itself.
         const question = to === "gone" || (typeof to !== "string" && failed !== undefined) ? index : to
         if (exhausted !== undefined) this.#settle(index, Either.left(exhausted))
         else if (command.guesses?.has(key) === true) this.#settle(index, command.guesses.unread)
@@ -272,7 +278,8 @@ class Batch<A> {
       }
       group.repliedAfter = this.#failures
       this.#settle(index, Either.right(decoded.answer))
-      // The suspects are checked at the reply, since other commands may have failed after this command was sent.
+      // A success clears the node's recent failures. `suspects` is read when the reply arrives, since other commands
+      // may have failed after this command was sent.
       const { cluster } = this.env
       cluster.answered(group.to.node, this.#startedAt)
       if (cluster.suspects.has(group.to.node)) this.#defer(group, cluster.succeeded(group.to.node))
@@ -299,8 +306,8 @@ class Batch<A> {
   }
 
   /**
-   * Makes sure that the batch does not wait long for guessed keys alone, which may be on another node than all other
-   * keys.
+   * Starts a short grace period, after which the batch ends if only guessed keys are unanswered. These are keys that
+   * the caller will only probably need, and they may be on a different node than all the other keys.
    */
   #watchGuesses(): void {
     const { guesses, keys } = this.command

@@ -39,7 +39,10 @@ export interface Environment {
   readonly startedAt?: number | undefined
   /** The circuit breaker, which is set only for the commands of a read that has a timeout. */
   readonly breaker?: CircuitBreaker.Breaker<string> | undefined
-  /** Runs an effect that waits for a node, and goes on with `orElse` if the breaker gives that node up. */
+  /**
+   * Runs an effect that waits for a node. If the circuit breaker finds that the node has stopped answering, the effect
+   * is abandoned and `orElse` runs instead.
+   */
   readonly unlessSilent: <A, E>(
     node: string,
     effect: Effect.Effect<A, E>,
@@ -68,7 +71,7 @@ export interface Command<A> extends FailoverState.Destination {
 /** The result of a command. */
 export type CommandResult<A> = Effect.Effect<A, NoMoreServers | KeyError>
 
-/** An attempt that failed on the fast path. */
+/** The first attempt of a command, which has failed on the fast path. The path with failover continues from it. */
 export interface FirstAttempt {
   readonly node: string
   /** Undefined if the handshake failed. */
@@ -92,8 +95,8 @@ export const attemptFailed = (env: Environment, node: string, { reason }: Fault,
 /**
  * The last step before a command goes to a node at the time `now`. Gives the protocol to use, or undefined if the
  * node's dialect refuses the key, so that the command is not sent. A read from the leader renews the leader's lease. A
- * write to a fallback node that may have no fences is remembered, so that its key is deleted there later. `write` makes
- * the write's request, which shows whether it is too large.
+ * write to a fallback node that may have no fences is remembered, so that its key is deleted there later. `write` is
+ * undefined for a read. For a write it makes the request, since one that is too large to be sent is not remembered.
  */
 export const prepare = (
   { cluster, settings }: Environment,
@@ -122,15 +125,19 @@ export const prepare = (
   return cluster.protocolFor(protocol, to, key)
 }
 
-/** The node that a command on a key waits for. While the key has no route, its owner stands for the cluster. */
+/**
+ * The node that a command on a key waits for, by which the circuit breaker judges it. If `to` is not a node, this is
+ * the key's owner on the full ring.
+ */
 export const awaitedNode = (state: ClusterState.ClusterState, to: Routing.Route, key: string): string =>
   typeof to === "string" ? (Routing.ownerOf(state, key) ?? "") : to.node
 
 // Requests and replies
 
 /**
- * The requests that a node must carry out before `request`. There are none if the node replaces entries by itself, or
- * if the program never overwrites entries. The versions of tags and generations are overwritten in any case.
+ * The requests that a node must carry out before `request`, such as the `delete` before a `put`. There are none if the
+ * node replaces entries by itself, or if the setting `overwrites` is off. That setting does not apply to this package's
+ * own keys for the versions of tags and generations, which are always overwritten.
  */
 export const earlierOn = (
   { settings }: Environment,
@@ -235,7 +242,7 @@ export const noMoreServers = (failures: ReadonlyArray<NodeFailure>): NoMoreServe
   return error
 }
 
-/** Records that a command was refused for its key. */
+/** Records in the metrics that a command has failed because its key is invalid, and returns the error. */
 export const refuse = (recorder: Telemetry.Recorder, error: KeyError): KeyError => {
   recorder.failed(error._tag, 0)
   return error

@@ -84,7 +84,10 @@ export const runKeyed = <A>(
     )
   })
 
-/** The fast path: no schedule, no timer, nothing on the fiber's stack. Falls back to {@link runWithFailover}. */
+/**
+ * Runs a command on a key in the usual case, with one attempt on a known live node. It needs no retry schedule, no
+ * timer and no frame on the fiber's stack. In any other case it falls back to {@link runWithFailover}.
+ */
 class FastPath<A> implements Keyed<A> {
   readonly startedAt: number
 
@@ -131,7 +134,10 @@ class FastPath<A> implements Keyed<A> {
   }
 }
 
-/** The one attempt of the fast path, and what follows it. */
+/**
+ * The single request that the fast path sends to a node, and the handling of its outcome. A valid reply completes the
+ * command. A fault or a redirection hands the command to `runWithFailover`, since the fast path does not retry.
+ */
 class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers | KeyError> {
   constructor(
     env: Environment,
@@ -155,7 +161,8 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
     env.cluster.answered(node, command.startedAt)
     const done = Effect.succeed(decoded.answer)
     if (this.isOversized) return Effect.zipRight(this.warnOversized, done)
-    // The suspects are checked at the reply, since other commands may have failed after this command was sent.
+    // A success clears the node's recent failures. `suspects` is read when the reply arrives, since other commands may
+    // have failed after this command was sent.
     return env.cluster.suspects.has(node) ? Effect.zipRight(env.cluster.succeeded(node), done) : done
   }
 

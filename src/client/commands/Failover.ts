@@ -150,9 +150,9 @@ export const lateFailure = ({ breaker, settings }: Environment, node: string, fa
 }
 
 /**
- * The result on one node: an answer; the key is refused; the route now leads elsewhere; the node asked for a handoff
- * first; the deadline has passed (`counts` is a failure before that, which is held against the node); or all attempts
- * have failed.
+ * The result of trying a command on one node. `Refused`: the key is invalid in the node's dialect. `Moved`: the route
+ * leads to another node or to none. `Deferred`: the node asked for a step of the handoff first. `Late`: the deadline
+ * has passed, and `counts` is an earlier failure that is held against the node. `Failed`: all attempts have failed.
  */
 type Attempted<A> =
   | { readonly _tag: "Answered"; readonly answer: A }

@@ -23,7 +23,10 @@ export interface Progress {
   readonly failures: ReadonlyArray<NodeFailure>
   /** Whether the dead nodes have been probed for this command. */
   readonly probed: boolean
-  /** Whether a leader has been searched for since a node last refused or the command last waited. */
+  /**
+   * Whether the command has searched for the raft leader. It is reset when a node turns out to be dead or not to lead,
+   * and after each wait for an election.
+   */
   readonly searched: boolean
   /** The last node that refused the command because it does not lead. */
   readonly refusedBy: string | undefined
@@ -169,7 +172,7 @@ export const awaitingLeader = (
   return { ...progress, failures, ended }
 }
 
-/** The command has waited. `again` is false if it cannot wait any longer. */
+/** Records that the command has waited for a raft election. `again` is false if it cannot wait any longer. */
 export const afterWait = (progress: Progress, again: boolean): Progress => ({
   ...progress,
   searched: false,

@@ -38,7 +38,8 @@ export const commands = (
     const own = options?.readTimeout === undefined ? env : withReadTimeout(options.readTimeout)
     return options?.startedAt === undefined ? own : { ...own, startedAt: options.startedAt }
   }
-  // A follower may not have a lock yet, so a fresh read goes to the leader even if `readFrom` is "any".
+  // A raft follower may lag behind and lack a new entry, such as a lock, so a fresh read goes to the leader even if
+  // `readFrom` is "any".
   const onLeader = (env: Environment): Environment =>
     env.settings.readFrom === "any" ? { ...env, settings: { ...env.settings, readFrom: "leader" } } : env
   const toRead = (options: ReadOptions | undefined) =>
@@ -62,7 +63,8 @@ export const commands = (
       const lifetimes = entries.map(({ ttl }) => Ttl.toSeconds(ttl))
       // Another caller may write the request, but a user's `toJSON` has to run in the context of this call.
       const text = AsyncContext.bind(({ key, value }: Entry) => stringify(key, value))
-      // An `add` and the storing of a loaded value replace nothing that the owner must drop.
+      // Only a write that replaces a value must leave a hint for an unreachable owner (see `leavingHints`). An `add`,
+      // or the storing of a loaded value, does not make the owner's entry outdated.
       const replaces = operation === "put" && options?.fill !== "load"
       return (replaces ? replace : run)<Written>(envOf(options), {
         operation,
@@ -117,7 +119,10 @@ export const commands = (
   }
 }
 
-/** Asks each node once for the fences of its keys. */
+/**
+ * Gets the fences of keys, asking each node for all its keys together. A fence is a token that is taken before a load,
+ * so that the node can refuse the loaded value if the key was written meanwhile.
+ */
 const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
   const { cluster, settings } = env
   const ask = <A>(node: string, own: OwnRequest<A>) =>
@@ -130,7 +135,8 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
     if (to.fences === false) return []
     if (to.fencesByKey !== true) {
       const greeting = yield* ask(to.node, Dialects.greet)
-      // With a configured dialect, the node may never have been greeted.
+      // The answer is recorded, because with a configured dialect no handshake may have told the client whether the
+      // node has fences.
       yield* cluster.state.update((self) => ClusterState.greeted(self, to.node, greeting))
       if (greeting.fence !== Fence.byKey) return keys.map(() => greeting.fence)
     }

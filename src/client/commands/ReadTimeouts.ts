@@ -1,5 +1,6 @@
 /**
- * The environment of commands with a `readTimeout`: their requests pass a breaker, which `core/backend/CircuitBreaker.ts` explains.
+ * The environment of commands with a `readTimeout`: their requests go through a circuit breaker, which
+ * `core/backend/CircuitBreaker.ts` explains.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -37,8 +38,8 @@ export const make = (
           : env.postMany(node, command, exchanges, deadline)
       const exchange: Environment["exchange"] = (node, command, exchange, deadline, caller) => {
         if (!isWatched(node)) return env.exchange(node, command, exchange, deadline, caller)
-        // A client that can do nothing in the background does its background work in its `exchange`, which must
-        // therefore run.
+        // If the transport isolates callers, `env.exchange` also starts the upkeep that otherwise runs in the
+        // background, such as pinging dead nodes. So the request must go through it, and not through `postMany`.
         if (isolatesCallers === true) {
           const sent = Fibers.withCaller((_, own) => env.exchange(node, command, exchange, deadline, own))
           return race(breaker, node, sent, (fault) => exchange.onFault(fault))
@@ -50,13 +51,16 @@ export const make = (
     }
   )
 
-/** A probe looks for a live node after this many milliseconds. The pings themselves go out once a second at most. */
+/**
+ * While no node is live, the breaker's `probe` pauses this many milliseconds between checks. The pings themselves go
+ * out once a second at most.
+ */
 const pauseWhileDead = 100
 
 /**
- * A probe is an ordinary `get`, so its failure can take the node out of the ring. While no node is live, a read would
- * wait for the pings of the dead nodes. So the probe sends these pings in place of the read, and lasts until a node is
- * back.
+ * Tests a node that the circuit breaker has found silent. It sends an ordinary `get`, so a failure can take the node
+ * out of the ring. While no node is live, a read would have to wait for the pings of the dead nodes. So the probe sends
+ * these pings instead, and lasts until a node is back.
  */
 const probe = (env: Environment, node: string): Effect.Effect<unknown> =>
   Effect.gen(function* () {
@@ -84,13 +88,17 @@ const race = <A, E>(
     waiting = breaker.watch(node, () => resume(givenUp))
     return Effect.sync(() => waiting?.end())
   })
-  // A request fails with a fault, after which its command goes on. A whole command fails with an error.
+  // The breaker is told only of a failed request (a plain `Fault`), after which its command goes on. An `Error` is the
+  // failure of a whole command.
   const onFailure = (failure: E) =>
     Effect.sync(() => waiting !== undefined && !(failure instanceof Error) && breaker.failed(node, waiting))
   return Effect.tapError(Fibers.interruptible(Effect.interruptible(Effect.raceFirst(effect, silence))), onFailure)
 }
 
-/** Requests to one node. If the node falls silent, the requests without an outcome fail. */
+/**
+ * Wraps requests to one node so that the circuit breaker watches them. If the node falls silent, the requests that have
+ * no outcome yet fail.
+ */
 class Watched implements Exchanges {
   readonly size: number
   readonly earlier: Exchanges["earlier"]
@@ -148,7 +156,7 @@ class Watched implements Exchanges {
     return this.#waiting
   }
 
-  /** Returns false if the request has had its outcome before. */
+  /** Marks the request at `index` as finished. Returns false if it was finished already. */
   #settle(index: number): boolean {
     if (this.#hasOutcome[index] === true) return false
     this.#hasOutcome[index] = true

@@ -10,7 +10,10 @@ import { runMany } from "./Batches.js"
 import { type Environment, now } from "./Command.js"
 import { routeKey } from "./Execute.js"
 
-/** Runs a write of these keys, and leaves the hints within the same deadline. */
+/**
+ * Runs `write`. With `failover: "whenDown"`, each key that fails because its owner is unreachable is then deleted on
+ * its fallback node, within the same deadline. That leaves a hint, which later makes the owner drop the key.
+ */
 export const leavingHints = <A>(
   env: Environment,
   keys: ReadonlyArray<string>,
@@ -26,7 +29,8 @@ export const leavingHints = <A>(
         return hasFailed && routeKey(env, env.cluster.state.current, key, "write", now(env)) === "gone"
       })
       if (withheld.length === 0) return Effect.void
-      // A `delete` leaves the hint and no value, which the fallback node could serve in a later outage.
+      // A `delete` is sent instead of the write. It leaves the hint but stores no value, which the fallback node might
+      // serve in a later outage.
       return runMany(
         { ...timed, registry: undefined, settings: { ...env.settings, failover: "standIn" } },
         {

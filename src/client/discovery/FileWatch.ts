@@ -111,8 +111,8 @@ export interface WatchFileOptions extends RemovalOptions {
   /** How long after an event the file is read; further events meanwhile cause no further reading. Default 100 ms. */
   readonly debounce?: DurationLike | ShortText | undefined
   /**
-   * When the file is read without an event, and the watch is set up again: some file systems send no events, and a
-   * watch ends with its directory. Default every 30 s.
+   * The schedule on which the file is read even without an event, and the watch is set up again. This is needed because
+   * some file systems send no events, and a watch ends with its directory. Default every 30 s.
    */
   readonly poll?: Schedule.Schedule<unknown> | undefined
   /** How long one reading may take: a named pipe may have no writer, a network drive no answer. Default 10 s. */
@@ -121,7 +121,7 @@ export interface WatchFileOptions extends RemovalOptions {
 
 const defaultTimeout = "10 seconds"
 
-/** How long after its failure a watch is set up again. */
+/** The delay before a failed watch of a directory is set up again. */
 const rewatch = Schedule.spaced("1 second")
 
 /** Emits at each event in the directory that can change the file, and each time the watch begins. */

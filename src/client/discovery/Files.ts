@@ -20,7 +20,10 @@ export interface Files {
   readonly open: (file: string, options: { readonly flag: "r+" }) => Effect.Effect<unknown, Error, Scope.Scope>
 }
 
-/** Emits after the changes in a directory whose path `matters`. That path is absolute, or relative to the directory. */
+/**
+ * Watches a directory, and emits after each change for which `matters` returns true. `matters` gets the changed path,
+ * which is absolute or relative to the directory.
+ */
 export type Changes = (directory: string, matters: (changed: string) => boolean) => Stream.Stream<unknown, Error>
 
 export interface Paths {

@@ -129,11 +129,14 @@ const firstOf = ([first, ...others]: ReadonlyArray<Warning>, alike: string): Rea
 
 const isMisspelling = ({ reason }: Warning): boolean => reason === misspelled
 
-/** One line about the comments that fail to set `replicas`, if there are any. */
+/** A log message about the comments that look like a misspelt `replicas` setting; an empty array if there are none. */
 export const misspellings = (warnings: ReadonlyArray<Warning>): ReadonlyArray<string> =>
   firstOf(warnings.filter(isMisspelling), "have such a comment")
 
-/** One line for each kind of warning: a file that a script appends to repeats its lines thousands of times. */
+/**
+ * Summarizes the warnings in one log message for each kind, since a file that a script appends to may repeat its lines
+ * thousands of times.
+ */
 export const summaries = (warnings: ReadonlyArray<Warning>): ReadonlyArray<string> => [
   ...misspellings(warnings),
   ...firstOf(
@@ -159,14 +162,20 @@ export const sameServer = (nodes: ReadonlyArray<string>, defaultPort: number): s
 
 // A comment that was meant to set `replicas`, and does not
 
-/** A whole comment that has the form of a setting: one or two words, what follows them, and a number. */
+/**
+ * Matches a whole comment that looks like a setting, such as `ghostdb: replicas=500`. It captures an optional first
+ * word, the setting's name, and the separator before the number.
+ */
 const setting = /^\s*(?:([a-z][a-z-]{3,14})[\s:;,.=_-]+)?([a-z]{6,10})([\s:=_"'-]*)\d+\W*$/
 
 /** The number of letters of `word` that `other` lacks. A letter counts as often as it occurs. */
 const surplus = (word: string, other: string): number =>
   [...other].reduce((rest, letter) => rest.replace(letter, ""), word).length
 
-/** Whether a slip of the keyboard explains the difference: letters that are swapped, and one more or one less. */
+/**
+ * Whether `word` may be a typo of `meant`: it has the same letters in any order, with at most one extra and one
+ * missing.
+ */
 const resembles = (word: string, meant: string): boolean => surplus(word, meant) <= 1 && surplus(meant, word) <= 1
 
 /**

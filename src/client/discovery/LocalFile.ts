@@ -1,6 +1,6 @@
 /**
- * Watches a nodes file of this machine by `node:fs`, which Bun and Deno have too. A package of Effect's for one platform
- * would have to be installed on all of them.
+ * Watches a local nodes file with `node:fs`, which Bun and Deno have too. Effect's `FileSystem` is not used, because
+ * its package for one platform would have to be installed on all platforms.
  */
 import { watch } from "node:fs"
 import * as fs from "node:fs/promises"

@@ -1,7 +1,7 @@
 /**
- * Decides when a node that is missing from its source is removed. A file that is being written is shorter for a while,
- * so that a removal is confirmed by a second reading. So is a change of `replicas`, whose line may be missing or cut
- * short. Pure.
+ * Decides when a node that is missing from the nodes file is removed. A file that is being written is incomplete for a
+ * while, so a removal must be confirmed by a second reading. The same goes for a change of `replicas`, whose line may
+ * be missing or cut short. The functions are pure.
  */
 import * as NodeList from "../../core/model/NodeList.js"
 
@@ -19,7 +19,7 @@ export interface Removals {
   readonly since: number | undefined
 }
 
-/** A usable reading. */
+/** The result of reading the nodes file, if it could be read and parsed. */
 export interface UsableReading {
   readonly nodes: NodeList.NodeList
   /** Whether the last line has no line break, as in a file that is being written. */

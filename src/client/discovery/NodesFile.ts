@@ -70,7 +70,8 @@ export const watchFile = (
  * change. Redirections are followed, but not from https to http. Credentials in the URL are sent as HTTP basic
  * authentication. Errors, logs and spans contain neither the credentials nor the query.
  *
- * A reply that looks like an error page is refused: it keeps none of the nodes, and has only words without a digit.
+ * A reply that looks like an error page is refused: it lists none of the current nodes, and has only words without a
+ * digit.
  *
  * @category reading
  * @since 0.1.0

@@ -194,15 +194,15 @@ const withoutRedirects = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<
     })
   )
 
-/** A name that is one word: what an error page may consist of. */
+/** Whether an address is a single word without a dot or a port, and so could be the text of an error page. */
 const isWord = (node: string): boolean => /^[\w-]+$/.test(node)
 
 const hasDigit = (node: string): boolean => /\d/.test(node)
 
 /**
  * Whether a reply looks more like an error page than a list of nodes, as "maintenance" does although it is a valid host
- * name. Such a reply keeps none of the present nodes. It has only words without a digit, or a single word although no
- * present node is a plain word.
+ * name. Such a reply lists none of the nodes in use (`present`). It has only words without a digit, or a single word
+ * although no present node is a plain word.
  */
 const isPage = (present: ReadonlyArray<string>, nodes: ReadonlyArray<string>): boolean =>
   nodes.every((node) => isWord(node) && !present.includes(node)) &&

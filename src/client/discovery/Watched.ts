@@ -27,7 +27,7 @@ export interface Watched {
   /** The addresses at the time of the call, in the order of the file. */
   readonly nodes: NodeList.NodeList
   /**
-   * Each new list of addresses, complete, whenever it differs from the one before, the first time from `nodes`. No
+   * Emits the complete list of addresses whenever it differs from the previous list, which at first is `nodes`. No
    * change between the call and the start of the stream is lost. The source is watched while the stream runs. It does
    * not fail: if the source cannot be read or parsed, that is logged as a warning, once until it changes.
    *
@@ -47,11 +47,11 @@ export interface Watched {
  */
 export interface RemovalOptions {
   /**
-   * How long after the first reading without a node the source is read again; if it has not changed, the node is
-   * removed: a file that is being written is shorter for a while. Default 2 seconds.
+   * The delay before a node that is missing from the source is removed. The source is then read again, and must be
+   * unchanged, because a file that is being written is incomplete for a while. Default 2 seconds.
    */
   readonly confirmRemovals?: DurationLike | ShortText | undefined
-  /** @internal Gets the parser's warnings about the first reading, for the command, which hides the log. */
+  /** @internal Gets the parser's warnings about the first reading, for the `ghostdb` command, which hides the log. */
   readonly onWarnings?: ((warnings: ReadonlyArray<Warning>) => Effect.Effect<void>) | undefined
 }
 
@@ -89,7 +89,9 @@ export interface Source {
   readonly content: string
   /** Sets up the later readings. It runs once for each run of the stream `changes`. */
   readonly readings: Effect.Effect<Readings>
-  /** Why these nodes cannot be meant to replace the present ones, if there is a reason. */
+  /**
+   * Checks a new list, `nodes`, against the `present` one. Returns the reason to ignore the new list, if there is one.
+   */
   readonly doubt?: ((present: ReadonlyArray<string>, nodes: ReadonlyArray<string>) => string | undefined) | undefined
 }
 

@@ -10,16 +10,17 @@ import { monotonicMillis, type Watched } from "./Watched.js"
 
 /** How the first reading of a source is repeated. Times are in milliseconds. */
 export interface Patience {
-  /** For how long it is repeated at short intervals; 0 for a single reading. */
+  /** For how long the reading is retried at short intervals; 0 for a single reading. */
   readonly waitFor: number
   /**
-   * If given, the client starts without nodes if they are not there after `startAfter`; after `waitFor`, the source is
-   * read `every` so often until it can be used.
+   * If this is set, the client starts without nodes when the first reading finds no source or takes longer than
+   * `startAfter`. Reading goes on until it succeeds, and once `waitFor` has passed, `every` is the pause between two
+   * readings.
    */
   readonly withoutNodes?: { readonly startAfter: number; readonly every: number } | undefined
 }
 
-/** The first pause between two readings; each is half as long again as the one before. */
+/** The first pause between two readings; each later pause is 1.5 times the one before, up to `longest`. */
 const shortest = 100
 
 const longest = 1000

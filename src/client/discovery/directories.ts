@@ -23,8 +23,8 @@ export interface Directory {
 const folded = (name: string): string => name.normalize().toLowerCase()
 
 /**
- * The directories in which something can replace the file at a path: the one that holds it, and that of each symbolic
- * link on the way there, of which any part of the path may be one. None of them has a link in its own path.
+ * The directories in which a change can replace `file`: the directory that holds the file, and the directory of each
+ * symbolic link on the way to it. Any part of the path may be a link. The returned paths contain no links.
  */
 export const directoriesOf = Effect.fnUntraced(function* (
   fs: Files,

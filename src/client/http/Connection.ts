@@ -16,8 +16,8 @@ import { failureOfSystemError } from "./SystemError.js"
 /** What all connections to one node share. */
 export interface HttpEndpoint extends Dialer {
   /**
-   * How much of the time until `now` this process was paused, in milliseconds. That time does not count against the
-   * node, so attempts are timed without it.
+   * The total milliseconds for which this process has been paused, as by a blocked event loop, up to `now`. That time
+   * does not count against the node, so attempts are timed without it.
    */
   readonly paused: (now: number) => number
   readonly maxReplyBytes: number
@@ -26,8 +26,8 @@ export interface HttpEndpoint extends Dialer {
   /** Counts the bytes that were read and written. */
   readonly onBytes: (read: number, written: number) => void
   /**
-   * Called when a connection could not be made, was reset, was closed by the node without notice, or by this side
-   * because it was idle. The connection's requests fail afterwards.
+   * Called when a connection could not be made, was reset, or was closed by the node without notice. With `isIdle`,
+   * this side has closed it because it was idle. The connection's requests fail afterwards.
    */
   readonly onDisconnect: (isIdle: boolean) => void
 }
@@ -47,13 +47,16 @@ export interface Owner {
   readonly isUrgent: (request: PendingRequest) => boolean
   /** The connection may have room for waiting requests. */
   readonly onWritable: () => void
-  /** Requests were written, and the node has not processed them. */
+  /** Hands back requests that were written but that the node has not processed, so that they are sent again. */
   readonly onUnprocessed: (requests: ReadonlyArray<PendingRequest>) => void
-  /** The connection has had all the replies that the limit allows. */
+  /** Called when the connection has had as many replies as `limit` allows for one connection. */
   readonly onFull: (connection: Connection) => void
-  /** The node has closed a connection in mid-pipeline, after this number of replies. */
+  /**
+   * Called when the node closes a connection after `replies` replies, with requests in flight or with notice.
+   * `announced` is true if the last reply said that the connection would close.
+   */
   readonly onCutOff: (connection: Connection, replies: number, announced: boolean) => void
-  /** A request without a reply has held up others. */
+  /** Called when a request has timed out while other requests were in flight on its connection. */
   readonly onBlocked: () => void
   /** Called once, when the connection takes no more requests. `failure` is given if it could not be made. */
   readonly onDraining: (connection: Connection, failure: Failure | undefined) => void
@@ -67,8 +70,8 @@ export const blockedShare = 1 / 4
 const readBytes = 64 * 1024
 
 /**
- * The number of bytes of a request or reply that count as progress. If fewer counted, a node that sends single bytes
- * would never be late.
+ * How many bytes of a request or reply must be transferred to count as progress, which restarts the attempt's timeout.
+ * If any number counted, a node that sends single bytes would never time out.
  */
 const progressBytes = 64 * 1024
 
@@ -99,7 +102,7 @@ export class Connection {
   /** How many of the written bytes have been reported to `onBytes`. */
   private counted = 0
   /**
-   * When the connection last made progress, in running time: it was opened, a reply or a part of a reply was read, or
+   * When the connection last made progress, by `runningTime`: it was opened, a reply or a part of a reply was read, or
    * the socket took bytes.
    */
   private progressAt: number
@@ -109,7 +112,10 @@ export class Connection {
   private partial = 0
   /** Whether a part of a request is still to be written. */
   private isUploading = false
-  /** How many connections the pool had made when this connection reached the request limit; infinite until then. */
+  /**
+   * How many connections the pool had made when this connection reached the node's assumed limit of requests per
+   * connection; infinite until then. A connection whose `serial` is at least this was made afterwards.
+   */
   fullBefore = Infinity
   private lingersForLong = false
 
@@ -273,7 +279,10 @@ export class Connection {
     return nextDeadline
   }
 
-  /** Ends every request and closes the connection at once. */
+  /**
+   * Fails every request in flight and closes the connection at once. The oldest request fails with `first`, and the
+   * others with `failure`.
+   */
   fail(failure: Failure, first: Failure = failure): void {
     if (this.closed) return
     this.closed = true
@@ -290,8 +299,9 @@ export class Connection {
   }
 
   /**
-   * Takes no more requests, but stays open for a while: if the node does not close the connection, it has no request
-   * limit.
+   * Stops taking requests, because the connection has reached the node's assumed limit of requests per connection. It
+   * stays open for a while: if the node does not close it, there is no such limit. `connectionsMade` is how many
+   * connections the pool has made so far.
    */
   linger(connectionsMade: number): void {
     this.fullBefore = connectionsMade
@@ -359,7 +369,8 @@ export class Connection {
     if (isLast) this.onLastReply()
     else if (this.draining) {
       this.closeIfUnused()
-      // A request of which only a part was sent waits again.
+      // The empty list only wakes the pool. This reply may have put a `LaterRequest` back in the queue, which needs
+      // another connection for its remaining requests.
       this.owner.onUnprocessed([])
     } else {
       const { limit } = this.owner
@@ -368,7 +379,10 @@ export class Connection {
     }
   }
 
-  /** Whether someone waits for the reply that is being read, and it may be long. */
+  /**
+   * Whether parts of the reply that is being read count as progress: someone still waits for it, and it does not answer
+   * a health check, whose reply must be short.
+   */
   private get isAwaited(): boolean {
     const { oldest } = this.inFlight
     return oldest?.isWanted === true && !this.owner.isUrgent(oldest)
@@ -425,7 +439,8 @@ export class Connection {
   }
 
   /**
-   * The node closes the connection. If it announced that, or requests are in flight, the node may have a request limit.
+   * Tells the pool that the node is closing the connection, if the node `announced` that or requests are in flight.
+   * Either suggests that the node limits the number of requests per connection.
    */
   private noteLimit(announced: boolean): void {
     if (!this.closed && (announced || this.inFlight.length > 0)) this.owner.onCutOff(this, this.replies, announced)

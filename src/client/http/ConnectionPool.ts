@@ -55,7 +55,8 @@ export class ConnectionPool implements Owner {
       this.urgent.add(request)
       this.queue.putBack([request])
     } else this.queue.push(request)
-    // No timer runs while nothing is in flight, so the time of spreading may have ended unnoticed.
+    // This ends the spreading of requests over extra connections if `spreadUntil` has passed. `expire` makes the same
+    // check, but its timer does not run while no request is in flight.
     this.isSpread &&= this.endpoint.now() < this.spreadUntil
     this.connect()
     this.flushLater()
@@ -113,8 +114,9 @@ export class ConnectionPool implements Owner {
   }
 
   /**
-   * Requests on one connection wait for each other. If the node answers some and not others, an unanswered request
-   * would hold up all that follow. So for a while, requests are spread over more connections.
+   * Starts spreading requests over extra connections for a while, after a request has timed out with others in flight.
+   * Requests on one connection wait for each other, so if the node answers only some requests, an unanswered one would
+   * hold up all those behind it.
    */
   onBlocked(): void {
     this.isSpread = true
@@ -122,8 +124,8 @@ export class ConnectionPool implements Owner {
   }
 
   onCutOff(connection: Connection, replies: number, announced: boolean): void {
-    // An open connection that has had as many replies disproves the limit. Under that limit it would never get a
-    // request again.
+    // The close suggests that the node allows only `replies` requests per connection. But an idle open connection that
+    // has had as many replies disproves that, and under such a limit it would never get a request again.
     if (this.connections.some((other) => other !== connection && other.isIdleAfter(replies))) return
     this.limit.closedAfter(replies, announced)
   }
@@ -133,7 +135,8 @@ export class ConnectionPool implements Owner {
   }
 
   onFull(connection: Connection): void {
-    // If a connection that was full before this connection was made is still open, the node has no request limit.
+    // `connection` has reached the assumed limit of requests per connection. If another connection had reached it
+    // before this one was made and is still open, the node has no such limit.
     const outlived = [...this.draining].filter((other) => other.fullBefore <= connection.serial)
     if (outlived.length === 0) connection.linger(this.made)
     else for (const other of outlived) other.outlive()
@@ -214,10 +217,13 @@ export class ConnectionPool implements Owner {
   }
 }
 
-/** The number of connections that requests are spread over, unless the pool is larger anyway. */
+/**
+ * The number of connections that the pool may grow to after a request has held up others (`onBlocked`), unless its
+ * `size` is larger anyway.
+ */
 const spreadConnections = 16
 
-/** How long requests are spread, in multiples of `attemptTimeout`. */
+/** For how long the pool uses the extra connections, in multiples of `attemptTimeout`. */
 const spreadAttempts = 10
 
 const flush = (pool: ConnectionPool): void => pool.flush()

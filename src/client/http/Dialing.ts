@@ -6,11 +6,14 @@ import { failureOfSystemError } from "./SystemError.js"
 
 /** The connection that has asked for the addresses of a host. */
 export interface AddressUser {
-  /** The milliseconds in which the user must have both the addresses and its connection. */
+  /** The time limit for looking up the addresses and connecting, together, in milliseconds. */
   readonly attemptTimeout: number
-  /** Whether the user still waits for the addresses, or uses one of them. */
+  /** Whether the connection still waits for the addresses, or uses one of them. */
   readonly isWaiting: () => boolean
-  /** Called with the current addresses, if earlier addresses have stood in for a slow lookup. */
+  /**
+   * Called with the result of a slow DNS lookup, if the connection was given the host's previous addresses in the
+   * meantime.
+   */
   readonly onCorrection: (addresses: ReadonlyArray<string>) => void
 }
 

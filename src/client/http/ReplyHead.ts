@@ -2,11 +2,14 @@
  * Parses and checks the head of an HTTP/1.x reply.
  */
 
-/** A reply's head. If `body` is "length", it also stands for all heads that differ only in the length. */
+/**
+ * The parsed status line and headers of a reply. If `body` is "length", the text is split around the digits of the
+ * Content-Length, so that later replies that differ only in their length match it without being parsed.
+ */
 export interface Head {
   /** The head up to the digits of its Content-Length, or all of it if the length does not matter. */
   readonly before: string
-  /** What follows the digits, the empty line included. */
+  /** The rest of the head after the digits of the Content-Length, including the empty line that ends the head. */
   readonly after: string
   readonly status: number
   /** How the end of the body is found. */

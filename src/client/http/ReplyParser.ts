@@ -63,7 +63,7 @@ const lengthIn = (head: Head, text: string, from: number): number => {
 
 /** The parser of one connection's replies. Bodies are UTF-8. */
 export class ReplyParser {
-  /** Requests sent that have no reply yet; the owner increases it, and each reply decreases it. */
+  /** Requests sent that have no reply yet; the connection increases it, and each reply decreases it. */
   outstanding = 0
 
   private readonly maxBodyBytes: number
@@ -83,8 +83,8 @@ export class ReplyParser {
   private interimOrTrailers = 0
 
   /**
-   * `maxBodyBytes` bounds each body. A larger body is discarded. It is a violation if its end is unknown or too far
-   * away.
+   * `maxBodyBytes` bounds each body. A larger body is discarded. If its length is not announced, or is too large even
+   * to skip, `push` returns an error instead.
    */
   constructor(
     private readonly handler: ReplyHandler,
@@ -129,7 +129,8 @@ export class ReplyParser {
       chunk = Buffer.concat([this.carry, read])
       this.carry = nothing
     }
-    // `text` is `chunk` from `base` on as latin-1, made when first needed. `ascii` says that it is right as UTF-8 too.
+    // `text` is `chunk` from the offset `base` on, decoded as latin-1 when first needed. `ascii` is true if those bytes
+    // are all ASCII, so that a slice of `text` is also their UTF-8 decoding.
     let text = ""
     let base = -1
     let ascii = false

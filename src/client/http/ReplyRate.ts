@@ -9,22 +9,27 @@ const measuredReplies = 16
 const margin = 1.5
 
 /**
- * Estimates the time that a node takes for each request of a connection, which limits the requests in flight. A narrow
- * pipeline gives few measurements, so the estimate also falls without them: by half at each quick round trip, and for
- * each attempt's time in which the connection is idle. Times are milliseconds in which this process ran.
+ * Estimates the time that a node takes for each request of a connection, which limits the requests in flight. With few
+ * requests in flight there are few measurements, so the estimate also falls without them: by up to half at each quick
+ * round trip, and by half for each `attemptTimeout` that the connection is idle. Times are milliseconds, not counting
+ * the pauses of this process.
  */
 export class Pace {
   /** The average time between replies; 0 if it is not known. */
   private interval = 0
   /** When the measurement of the next replies began. */
   private since = 0
-  /** Whether that measurement is only an upper bound, because it includes more than the node's work. */
+  /**
+   * Whether the measurement that began at `since` is only an upper bound, because it includes more than the node's
+   * work, such as a round trip.
+   */
   private isBound = true
 
   constructor(private readonly attemptTimeout: number) {}
 
   /**
-   * How many requests the node answers in half an attempt. With more in flight, it would answer every request too late.
+   * The maximum number of requests in flight: as many as the node answers in half of `attemptTimeout`. With more in
+   * flight, it would answer every request too late.
    */
   get window(): number {
     return this.interval === 0 ? Infinity : Math.max(Math.floor(this.attemptTimeout / 2 / this.interval), 1)

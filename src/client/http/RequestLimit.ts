@@ -8,7 +8,10 @@ export class RequestLimit {
   /** Whether the node announces the last reply. If it does, a reply that is not the last lifts the limit. */
   private announced = false
 
-  /** The node has closed a connection in mid-pipeline, after this number of replies. */
+  /**
+   * Sets the limit after the node has closed a connection that had `replies` replies. `announced` is true if the last
+   * reply said that the connection would close.
+   */
   closedAfter(replies: number, announced: boolean): void {
     // Without any reply, it was not a limit that closed the connection.
     if (replies === 0) return

@@ -50,7 +50,10 @@ export class PendingRequest {
     readonly deadline: number
   ) {}
 
-  /** A settled request keeps its place in the pipeline and nothing else. */
+  /**
+   * Whether the request has had its outcome or was dropped. If it is in flight, it keeps its place in the pipeline, so
+   * that later replies still match their requests.
+   */
   get isSettled(): boolean {
     return this.requester === undefined
   }
@@ -97,7 +100,8 @@ const none: ReadonlyArray<string> = []
 /**
  * A request that a node must carry out after earlier requests, whose replies are not reported. All of them go into one
  * write on one connection, which the node serves in order. If the pipeline never has room for so many, each request is
- * sent when the previous request is answered. This object stands in the pipeline once for each of the requests.
+ * sent when the previous request is answered. The connection's list of requests in flight holds this object once for
+ * each of these requests.
  */
 export class LaterRequest extends PendingRequest {
   private sentInPart: RequestQueue | undefined
@@ -116,7 +120,10 @@ export class LaterRequest extends PendingRequest {
     return this.unanswered
   }
 
-  /** Only the first of the earlier requests was sent. When it is answered, the queue gets the others back. */
+  /**
+   * Records that only the first of the earlier requests was sent. When it is answered, this request goes back to the
+   * front of `queue`, so that the rest is sent.
+   */
   sendRest(queue: RequestQueue): void {
     this.sentInPart = queue
   }
@@ -133,7 +140,10 @@ export class LaterRequest extends PendingRequest {
   }
 }
 
-/** What goes into one write: the text, then the bytes. */
+/**
+ * The data of one write to the socket: `text`, and then `bytes` if the last request has its body as bytes. `requests`
+ * is the number of requests in it.
+ */
 export interface Packet {
   readonly requests: number
   readonly text: string

@@ -1,4 +1,4 @@
-/** Asks a node of this package, or a gateway, what only the server knows of an entry. */
+/** Asks a node of this package, or a gateway, how long it keeps an entry and which server holds it. */
 import * as Effect from "effect/Effect"
 import { isRecord, parse } from "../../core/model/JsonCodec.js"
 import { request } from "../cluster/request.js"

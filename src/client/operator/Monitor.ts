@@ -1,7 +1,7 @@
 /**
  * Watches a cluster from outside: each node is probed separately, with its own timeout, so that a frozen node delays no
- * other. State, dialect, round trip and entries are measured here. The rows of metrics come from the servers, and are
- * fetched when a new one can be available.
+ * other. State, dialect, round trip and entries are measured here. Each server also writes a row of metrics at the end
+ * of each of its intervals, and these rows are fetched when a new one is expected.
  *
  * @example
  * import { Effect, Stream } from "effect"
@@ -40,7 +40,7 @@ export * as Rates from "./Rates.js"
 export interface MonitorOptions extends Probe.ProbeOptions {
   /** Addresses as a nodes file holds them. */
   readonly nodes: ReadonlyArray<string>
-  /** Later lists of all nodes. Default: none. */
+  /** Updates of `nodes`, each a complete list. Default: none. */
   readonly changes?: Stream.Stream<ReadonlyArray<string>> | undefined
   /** The time between a node's answer, or its timeout, and the next probe. Default 1 second. */
   readonly interval?: DurationLike | ShortText | undefined

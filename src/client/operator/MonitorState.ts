@@ -214,12 +214,15 @@ export const counted = (
   return leads && !before.leads ? addEvent(next, { at: now, node, kind: "leader", detail: "" }) : next
 }
 
-/** How often rows are fetched, in milliseconds, until their interval is known. */
+/** How often a node's metrics are fetched, in milliseconds, until the interval between its rows is known. */
 const firstRows = 5000
 
 const leastWait = 1000
 
-/** When the next row can be available: a server writes one at the end of each interval, often every five minutes. */
+/**
+ * When to fetch a node's metrics next. A server writes a row at the end of each interval, often every five minutes.
+ * `isNew` is whether the last fetch found a new row: if not, the next fetch follows soon.
+ */
 const nextRows = (rows: ReadonlyArray<Rates.Row>, isNew: boolean, now: number): number => {
   const period = Rates.period(rows)
   if (Number.isNaN(period)) return now + firstRows

@@ -67,7 +67,7 @@ export interface Probe {
   readonly get: (node: string, dialect: Dialect, key: string) => Effect.Effect<Option.Option<Json>, Fault>
   /** @internal How full the node is; none if it does not tell. */
   readonly memory: (node: string) => Effect.Effect<Option.Option<NodeMemory>, Fault>
-  /** @internal What only the node knows of an entry. */
+  /** @internal How long the node keeps an entry and, behind a gateway, which server holds it. */
   readonly locate: (node: string, key: string) => Effect.Effect<Located>
   /** Closes the connection to a node. */
   readonly release: (node: string) => Effect.Effect<void>

@@ -77,7 +77,8 @@ export const period = (rows: ReadonlyArray<Row>): number => {
 }
 
 /**
- * The age of the last row at `now`, in epoch milliseconds, by the server's clock; `NaN` if unknown.
+ * The age of the last row in milliseconds: `now`, in epoch milliseconds, minus the row's time by the server's clock.
+ * `NaN` if that time is unknown.
  *
  * @category functions
  * @since 0.1.0

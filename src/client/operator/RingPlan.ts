@@ -1,7 +1,7 @@
 /**
  * Predicts how a change of the nodes moves keys: which shares of the key space move between which nodes, which nodes
- * take over when a node dies, and how even the shares are. Pure. The shares are those of the hash space; those of many
- * keys are close to them.
+ * take over when a node dies, and how even the shares are. Pure. Shares are fractions of the hash space. With many
+ * keys, the fractions of the keys are close to them.
  */
 import * as Ring from "../../core/ring/Ring.js"
 
@@ -63,7 +63,8 @@ export const compare = (before: Ring.Ring, after: Ring.Ring): Change => {
   const moving = new Map<number, Moving>()
   const lastOf = ({ points }: Ring.Ring) => points[points.length - 1] ?? 0
   let reached = Ring.rank(Math.max(lastOf(before), lastOf(after))) - space
-  // Between two consecutive points of both rings, all hashes have the owner of the second.
+  // This walks the points of both rings in order. In each ring, all hashes between two consecutive points of the walk
+  // belong to the owner of that ring's next point.
   for (let i = 0, j = 0; i < before.points.length || j < after.points.length; ) {
     const point = Math.min(before.points[i] ?? Infinity, after.points[j] ?? Infinity)
     const end = Ring.rank(point)

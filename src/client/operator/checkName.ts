@@ -7,7 +7,11 @@ import type { Connections } from "../transport/Transport.js"
 
 export { advice } from "../cluster/SharedHostName.js"
 
-/** Says what is wrong with a node's name, if anything. Only running programs can tell that a name has moved. */
+/**
+ * Describes the problem if a node's host name leads to more than one node; otherwise undefined. Only a running client
+ * can notice that a name has moved away from its node, so this also returns what such clients have reported to the
+ * nodes.
+ */
 export const checkName = Effect.fnUntraced(function* (connections: Connections, node: string) {
   const { names } = connections
   const addresses = names && (yield* names.addressesOf(node))

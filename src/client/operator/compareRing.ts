@@ -9,7 +9,10 @@ import { request } from "../cluster/request.js"
 import { greetWith } from "../protocol/Dialects.js"
 import type { Connections } from "../transport/Transport.js"
 
-/** Compares a ring with the one that the clients of some nodes use. A node that does not tell is passed over. */
+/**
+ * Asks each node in `asked` which ring its clients use, and calls `onDifference` if that differs from `ring`. A node
+ * that does not say is skipped.
+ */
 export const compareRing = (
   connections: Connections,
   ring: Ring,

@@ -103,8 +103,8 @@ export const none: Decoded<Option.Option<never>> = ok(Option.none())
 export const miss: Decoded<Answer.Miss> = ok(Answer.miss)
 
 /**
- * The path of the first member that does not fit, without its value, which may be a user's. Empty for a value that is
- * no object.
+ * The path of the first member of `u` that does not match its schema in `fields`, for an error message. The member's
+ * value is left out, since it may be a user's data. Empty if `u` is not an object.
  */
 const misfit = (fields: Schema.Struct.Fields, u: unknown): string => {
   if (!isRecord(u)) return ""
@@ -116,7 +116,10 @@ const misfit = (fields: Schema.Struct.Fields, u: unknown): string => {
   return ""
 }
 
-/** Reads a reply whose body is an envelope of a dialect. */
+/**
+ * Makes readers for replies whose body is JSON of the schema `envelope`. A reader checks the HTTP status and the
+ * schema, and then passes the parsed body to `read`. `dialect` is only for the error message.
+ */
 export const enveloped = <T, I>(
   envelope: Schema.Schema<T, I> & { readonly fields: Schema.Struct.Fields },
   dialect: Dialect

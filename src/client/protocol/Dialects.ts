@@ -19,8 +19,9 @@ export const protocols: { readonly [D in Dialect]: Protocol } = {
 const fencedProtocols: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), raft: gobj("raft", true) }
 
 /**
- * The protocol for a node. A client with a configured dialect has not asked whether the node has fences. It sends them
- * anyway, because other servers ignore unknown members.
+ * The protocol for a node. A client with a configured dialect has not asked whether the node has fences. Its
+ * `hasFences` is undefined, and its requests include the member `Fence` anyway, because servers without fences ignore
+ * unknown members.
  */
 export const protocolOf = (dialect: Dialect, hasFences: boolean | undefined): Protocol =>
   (hasFences === false ? protocols : fencedProtocols)[dialect]
@@ -34,11 +35,14 @@ export interface Greeting {
   readonly dialect: Dialect
   /** Whether a `put` replaces the old entry of its key, as on nodes of this package. Published servers keep both. */
   readonly replaces: boolean
-  /** A fence, which only nodes of this package have. */
+  /**
+   * A fresh fence: a token with which the node can refuse a loaded value if its key was written since. Only nodes of
+   * this package send one.
+   */
   readonly fence: string | undefined
   /**
-   * The id of the ring that the node's clients use, if it was asked and compares rings. It is empty while the node
-   * knows none.
+   * The id of the ring that the node's clients use, if the ping asked for it and the node supports that. It is empty
+   * while the node knows of no ring.
    */
   readonly ring: string | undefined
   /** Set if the node was asked, and a client has lately found another node behind the same host name. */
@@ -46,9 +50,9 @@ export interface Greeting {
 }
 
 /**
- * The handshake: a ping that also asks whether the node replaces entries, and for a fence. Only a node that does takes
- * notice, and adds the members `Replaces` and `Fence` to its reply; other clients, which do not ask, never see them.
- * The form of the reply shows the server's dialect.
+ * The handshake: a ping that also asks whether the node replaces entries, and for a fence. Only a node of this package
+ * understands these questions, and adds the members `Replaces` and `Fence` to its reply; other clients, which do not
+ * ask, never see them. The form of the reply shows the server's dialect.
  */
 export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
   command: "ping",
@@ -78,7 +82,10 @@ export const greetWith = (claim: Claim): typeof greet => ({
   encode: () => JSON.stringify({ Replaces: null, Fence: "", ...claim })
 })
 
-/** A handshake that also asks whether another node has the same host name. With `true`, it tells the node so. */
+/**
+ * A handshake that also asks whether a client has found another node behind this node's host name. If `Namesake` is
+ * true, it reports such a finding to the node.
+ */
 export const greetAbout = (Namesake: boolean): typeof greet => ({
   ...greet,
   encode: () => JSON.stringify({ Replaces: null, Fence: "", Namesake })

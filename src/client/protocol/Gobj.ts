@@ -77,14 +77,18 @@ const leaderAddress = (reply: GobjReply): Decoded<Option.Option<string>> => {
   return reply.Message === "" ? none : ok(Option.some(reply.Message))
 }
 
-// Nearly all replies have exactly the expected text: comparing takes a fraction of the time of parsing. A table of
-// texts would have to hash each reply, which takes longer than parsing it.
+// The readers below compare a reply with its expected text before they parse it. Nearly all replies match exactly, and
+// comparing takes a fraction of the time of parsing. A `Map` of the texts would have to hash each reply, which takes
+// longer than parsing it.
 
 /** The exact text of a usual reply. `ttl` is the TTL as the dialect writes it in every reply. */
 const replyText = (ttl: string, value: string, status: 0 | 1, message: string): string =>
   `{"Gobj":{"Key":"","Value":${value},"TTL":${ttl}},"Status":${status},"Message":"${message}","Error":""}\n`
 
-/** Reads the reply to a command with two outcomes; `other` reads one with another text. */
+/**
+ * Makes a reader for the reply to a command with the two outcomes `done` and `notDone`, which it recognizes by their
+ * exact text. Any other reply goes to `other`.
+ */
 const outcome = <A extends string>(ttl: string, done: A, notDone: A, other: ReplyReader<A>): ReplyReader<A> => {
   const [isDone, isNotDone] = [ok(done), ok(notDone)]
   const [doneText, notDoneText] = [replyText(ttl, "null", 1, done), replyText(ttl, "null", 0, notDone)]

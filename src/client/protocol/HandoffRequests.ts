@@ -38,8 +38,8 @@ const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): 
 })
 
 /**
- * The protocol for a node that serves in place of the `absent` owners. `seen` contains ages, so it is called when a
- * request is sent.
+ * The protocol for a fallback node, which serves in place of the owners that `absent` lists. `seen` encodes how long
+ * ago the client last heard from them and lost them, so it is called only when a request is sent.
  */
 export const onFallback = (protocol: Protocol, absent: string, seen: () => string): Protocol => ({
   ...protocol,

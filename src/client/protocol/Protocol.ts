@@ -51,7 +51,10 @@ export const entriesOf = (size: Option.Option<number>): Option.Option<number> =>
 
 /** What a `get` may ask besides the value. Only nodes of this package answer it. */
 export interface Question {
-  /** The node answers whether this fence still holds, instead of reading the entry. */
+  /**
+   * If set, the node answers whether this fence still holds, which means that the key was not written since the fence
+   * was taken, instead of reading the entry.
+   */
   readonly fence?: Fence | undefined
   /** The node adds how long the entry has left. */
   readonly withTimeLeft?: boolean | undefined
@@ -116,8 +119,8 @@ class PutRequest extends KeyRequest<Written> {
 }
 
 /**
- * The JSON member `Fence` of a request. Even when empty, it tells a node that the client understands fences. A `put`
- * returns its fence in it.
+ * The JSON member `Fence` of a request, with a leading comma. A write uses it to send back the fence that the node
+ * handed out before the load. Even when empty, it tells a node that the client understands fences.
  */
 export const memberOf = (fence?: Fence): string => (fence === undefined ? ',"Fence":""' : `,"Fence":"${fence.text}"`)
 
@@ -136,7 +139,10 @@ const timed =
     return { ok: true, answer: new Hit(decoded.answer.value, Number(millis)) }
   }
 
-/** Reads the reply to a `put` with a fence. An empty fence in it says that the fence did not hold. */
+/**
+ * Reads the reply to a `put` or an `add` that carried a fence. An empty `Fence` in the reply means that the node
+ * refused the value, because the fence did not hold.
+ */
 const fenced =
   (read: ReplyReader<Written>): ReplyReader<Written> =>
   (reply) =>
@@ -153,7 +159,8 @@ export const onKeys = (dialect: KeyDialect): OnKeys => {
     put: (key, json, ttl, fence) => {
       const decode = fence === undefined ? dialect.put(key) : fenced(dialect.put(key))
       const encode = () => dialect.entry(key, json, ttl, fence)
-      // A node that hands out fences replaces entries, and a `delete` would break the fence.
+      // A `put` with a valid fence is not preceded by a `delete`. A node that hands out fences replaces entries by
+      // itself, and the `delete` would count as a write and invalidate the fence.
       return fence === undefined || isBroken(fence)
         ? new PutRequest(key, encode, decode, remove)
         : new KeyRequest<Written>("put", encode, "TOO_LARGE", decode)
@@ -169,7 +176,10 @@ export const onKeys = (dialect: KeyDialect): OnKeys => {
 /** The commands in one dialect. A command that the dialect lacks has an empty answer. */
 export interface Protocol extends OnKeys {
   readonly dialect: Dialect
-  /** The owners in whose place a node is asked, as the member `Absent` names them. */
+  /**
+   * Set only for requests to a fallback node: the unreachable owners that it stands in for, encoded as the request's
+   * member `Absent`.
+   */
   readonly absent?: string
   /** Whether the server accepts the empty string as a key. */
   readonly allowsEmptyKey: boolean

@@ -16,7 +16,8 @@ const isUnknown = ({ body, status }: Reply): boolean =>
 
 export const count = (protocol: Protocol, key: string, request: CountRequest): Request<CountResult> => {
   const { command, decode, encode } = protocol.get(key)
-  // A raft server would write an unknown command to its log. Its client only gets here when it did not know the dialect yet.
+  // A raft server would write an unknown command to its log, so it gets a plain `get`, and the result is `UNKNOWN`.
+  // This happens only if the client did not know the node's dialect when the command began.
   if (protocol.dialect === "raft") {
     return {
       command,

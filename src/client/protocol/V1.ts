@@ -88,7 +88,8 @@ export const v1: Protocol = {
   flush: {
     command: "flush",
     encode: () => "{}",
-    // A server that was full believes that it still is after a flush, and ends at the next put. A delete corrects that.
+    // A v1 server that was full believes that it still is after a flush, and crashes at the next put. Putting and
+    // deleting a key before the flush prevents that.
     earlier: [keyCommands.put(filler, () => "0", 1), keyCommands.delete(filler)],
     whenTooLarge: "ERR_FLUSH",
     decode: message((reply) => flushOutcome(reply.Message))

@@ -7,7 +7,10 @@ import type { TlsOptions } from "../../core/model/GhostDBConfig.js"
 import * as Pem from "../../core/model/Pem.js"
 import { illegal } from "../../core/model/shown.js"
 
-/** The text with the lines of a PEM file. Throws, without showing the text, if it is not wholly of that kind. */
+/**
+ * Normalizes the text of a TLS option to the lines of a PEM file. Throws, without showing the text, unless it is valid
+ * PEM of the given `kind`.
+ */
 const pem = (option: "ca" | "cert" | "key", text: string, kind: Pem.Kind): string => {
   const lines = Pem.normalized(text)
   const problem = Pem.problemOf(lines, kind)

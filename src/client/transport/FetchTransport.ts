@@ -45,7 +45,7 @@ export interface FetchTransportOptions {
       })
     | undefined
   /**
-   * Whether a request to the runtime must not wait for work that another one has started: see
+   * Whether the runtime forbids one incoming request to wait for work that another request has started: see
    * {@link Transport.Connections.isolatesCallers}. Default: on Cloudflare Workers.
    */
   readonly isolatesCallers?: boolean | undefined
@@ -122,8 +122,8 @@ const makeSend = (
       const init = { method: "POST", headers: allHeaders, body: json, redirect: "manual", signal } as const
       const response = await fetch(url, init)
       const reading = textWithin(maxReplyBytes, response, onProgress)
-      // The connection may break within a refusal, if the server has not read all of the request: its status says
-      // enough.
+      // A failure to read the body of a 4xx reply is ignored, since its status says enough. The server may break the
+      // connection if it has not read all of the request.
       const text = await (isRefusal(response) ? reading.catch(() => "") : reading)
       return text === undefined ? Exit.fail(tooLarge) : Exit.succeed({ status: response.status, body: text })
     } catch (error) {
@@ -178,8 +178,9 @@ const faultOf = (error: unknown): Fault | undefined => {
 }
 
 /**
- * Tries a separate connection. If that works, the fault is `Reset`, and the client's ping finds out more. A failure is
- * `Refused` only if its error says so, because clients take a refusal as proof that the node serves nobody.
+ * Finds the fault for a `fetch` that failed without a reason, by opening a separate connection. If that works, the
+ * fault is `Reset`, and the client's ping finds out more. A failure is `Refused` only if its error says so, because
+ * clients take a refusal as proof that the node serves nobody.
  */
 const faultOfConnecting = async (url: string, connect: FetchTransportOptions["connect"]): Promise<Fault> => {
   const reset: Fault = { reason: "Reset", detail: "fetch failed" }

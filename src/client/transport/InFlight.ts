@@ -21,7 +21,7 @@ export interface InFlight extends Pick<Connections, "interrupt"> {
   readonly run: (node: string, request: Effect.Effect<Reply, Fault>) => Effect.Effect<Reply, Fault>
 }
 
-/** Starts without requests. When the scope closes, the requests in flight are interrupted. */
+/** Makes an empty set of requests in flight. When the scope closes, the requests in it are interrupted. */
 export const make: Effect.Effect<InFlight, never, Scope.Scope> = Effect.map(Effect.scope, (scope) => {
   const byNode = new Map<string, Set<(exit: Exit.Exit<Reply, Fault>) => void>>()
 

@@ -4,8 +4,8 @@
  * get no answer. A lookup outlives the attempt to connect that has asked for it, and its answer serves the later
  * attempts.
  *
- * A name's last addresses stand in only where the attempt would fail otherwise. Another server may have them by now,
- * and would confirm a delete that the named server never gets.
+ * The addresses from a name's previous lookup are reused only where the attempt to connect would fail otherwise. They
+ * may belong to another server by then, which would confirm a delete that the named server never gets.
  */
 import dns, { type LookupAddress } from "node:dns"
 import { perProcess } from "../../core/model/perProcess.js"
@@ -20,22 +20,29 @@ type Options = Pick<dns.LookupOptions, "family" | "hints">
 /** A lookup is slow after this many milliseconds, and may have left its attempt too little time to connect. */
 const slowAfter = 250
 
-/** The last addresses stand in after this share of an attempt's time. */
+/** If a lookup has not answered after this fraction of `attemptTimeout`, the name's previous addresses are used. */
 const awaitedShare = 3 / 4
 
-/** For an attempt that follows a slow lookup, the last addresses stand in after this many milliseconds. */
+/**
+ * If a name's last lookup was slow and has just ended, the next attempt waits only this many milliseconds before it
+ * uses the previous addresses.
+ */
 const shortPatience = 20
 
-/** A lookup that has waited for a thread for this many milliseconds tries to borrow the program's thread. */
+/**
+ * After waiting this many milliseconds for a thread, a lookup tries to borrow the lookup thread that is normally left
+ * to the rest of the program.
+ */
 const borrowAfter = 50
 
 /**
- * A lookup that has run for this many milliseconds may have lost its packet, and tries to borrow the program's thread
- * for a repetition. This is also the pause between two tries to borrow it.
+ * A lookup that has run for this many milliseconds may have lost its packet. It then tries to run a second time, on the
+ * lookup thread that is normally left to the rest of the program. This is also the pause between two tries to borrow
+ * that thread.
  */
 const repeatAfter = 900
 
-/** After a failed attempt to connect, the next attempt follows within this many milliseconds. */
+/** After a failed attempt to connect, the next attempt is expected within this many milliseconds. */
 const nextAttemptWithin = 3000
 
 /**
@@ -44,7 +51,7 @@ const nextAttemptWithin = 3000
  */
 const lostAfter = 60_000
 
-/** So many names are remembered. */
+/** The maximum number of host names that are remembered. */
 const maxNames = 4096
 
 /**
@@ -56,26 +63,35 @@ const ownThreads = (): number => Math.max(Math.ceil((Number(process.env.UV_THREA
 const after = (millis: number, f: () => void) => AsyncContext.outside(() => setTimeout(f, millis).unref())
 
 interface Waiter extends AddressUser {
-  /** Undefined once the last addresses have stood in. */
+  /**
+   * The callback for the addresses. Undefined once it has been called, which may be with the name's previous addresses.
+   */
   onAnswer: OnAnswer | undefined
 }
 
 class Name {
-  /** The last addresses, until the name servers deny the name. */
+  /**
+   * The addresses from the last successful lookup. They are forgotten when the name servers say that the name does not
+   * exist.
+   */
   last: ReadonlyArray<LookupAddress> | undefined
   waiters: Array<Waiter> = []
-  /** When the lookup that is due was first and last asked for. */
+  /** When the pending lookup was first asked for (`since`), and when last (`askedAt`). */
   since = 0
   askedAt = 0
   running = 0
   /** When the last lookup has ended, and whether it was slow. */
   endedAt = 0
   wasSlow = false
-  /** Whether the name servers have just answered for this name, so that its lookup may borrow the program's thread. */
+  /**
+   * Whether `NameServers.knowAtOnce` has just predicted a quick lookup for this name. Its lookup may then borrow the
+   * thread that is normally left to the rest of the program.
+   */
   isVouchedFor = false
   vouchAt = 0
   /**
-   * Whether a lookup was slow on the borrowed thread all the same. The name may borrow again only after a quick lookup.
+   * Whether a lookup was slow on the borrowed thread, although it was predicted to be quick. The name may borrow that
+   * thread again only after a quick lookup.
    */
   hasMisled = false
 
@@ -135,7 +151,10 @@ class Lookups {
     return name
   }
 
-  /** Asks the name servers directly, so that a name that has an answer does not wait behind names that have none. */
+  /**
+   * If the name's lookup is held up, asks the name servers directly whether they know the name. If they do, the lookup
+   * may borrow an extra thread, so that it does not wait behind names that get no answer.
+   */
   private vouchFor(name: Name): void {
     const now = performance.now()
     const isHeldUp = name.running === 0 || (name.running === 1 && now >= name.since + repeatAfter)
@@ -176,7 +195,7 @@ class Lookups {
       clearTimeout(timer)
       this.running--
       name.running--
-      // If a repetition has overtaken this lookup, this answer is the older one, and is ignored.
+      // If a second lookup of the name has answered before this one, this answer is the older one, and is ignored.
       if (name.since <= startedAt && this.due.delete(name)) {
         name.endedAt = performance.now()
         name.wasSlow = name.endedAt > startedAt + slowAfter
@@ -190,7 +209,7 @@ class Lookups {
     this.running++
     name.running++
     name.isVouchedFor = false
-    // No answer may arrive before the socket that has asked has its listeners.
+    // The answer is delayed by a tick, so that the socket that has asked has its listeners by then.
     const endSoon: OnAnswer = (error, addresses = []) => process.nextTick(end, error, addresses)
     try {
       dns.lookup(name.host, { ...name.options, all: true }, endSoon)
@@ -201,7 +220,7 @@ class Lookups {
 }
 
 /**
- * Gives the addresses of a host, in a later turn. If the lookup is too slow for the attempt, the host's last addresses
- * stand in.
+ * Looks up the addresses of a host, and always calls back asynchronously. If the lookup is too slow for the attempt to
+ * connect, the callback gets the addresses from the host's previous lookup.
  */
 export const lookUp: Lookups["lookUp"] = (...args) => perProcess("lookups", () => new Lookups()).lookUp(...args)

@@ -15,7 +15,10 @@ const linesOf = async (path: string): Promise<ReadonlyArray<ReadonlyArray<string
   return text.split("\n").map((line) => line.replace(/#.*/, "").trim().toLowerCase().split(/\s+/))
 }
 
-/** The names that the system asks for, in its order, as `resolv.conf(5)` defines it. */
+/**
+ * The names that the system's resolver tries for `name`, with and without each search domain, in the order that
+ * `resolv.conf(5)` defines.
+ */
 const spellingsOf = async (name: string): Promise<ReadonlyArray<string>> => {
   if (name.endsWith(".")) return [name]
   const lines = await linesOf("/etc/resolv.conf")
@@ -27,7 +30,10 @@ const spellingsOf = async (name: string): Promise<ReadonlyArray<string>> => {
 
 const isDenial = (error: NodeJS.ErrnoException): boolean => error.code === dns.NOTFOUND || error.code === dns.NODATA
 
-/** Whether the hosts file has the name, or the name servers answer each question on the way to an address of it. */
+/**
+ * Whether a lookup of the name would succeed quickly: the hosts file has it, or the name servers answer within
+ * `maxWait` for each name that the resolver would try, up to one that has an address.
+ */
 export const knowAtOnce = async (name: string): Promise<boolean> => {
   if ((await linesOf("/etc/hosts")).some((words) => words.includes(name.toLowerCase(), 1))) return true
   const spellings = await spellingsOf(name)

@@ -9,8 +9,8 @@ import { queueTimeout } from "./Faults.js"
 import { type Connections, type EarlierRequest, withheld } from "./Transport.js"
 
 /**
- * Posts the earlier requests, each after the reply to the previous request, and then the request itself. If its body is
- * withheld, none of them is sent.
+ * Posts the earlier requests, each after the reply to the previous request, and then the request itself. If `body`
+ * returns undefined, none of them is sent.
  */
 export const inOrder = (
   post: (command: string, body: () => JsonText | undefined) => Effect.Effect<Reply, Fault>,
@@ -70,7 +70,7 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
       }
       const bodyOf = (index: number) => () => {
         const body = exchanges.body(index)
-        // A withheld request needs no further outcome.
+        // A request without a body is not sent, and neither `onReply` nor `onFault` is called for it.
         if (body === undefined) waiting.delete(index)
         return body
       }

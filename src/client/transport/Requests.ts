@@ -1,7 +1,7 @@
 /**
- * The requests of transports that send each one separately, over connections that they do not manage: a limited number
- * to a node at a time, in order of arrival. Further requests wait unencoded, and neither attempt nor deadline needs an
- * interruption to end.
+ * Queues and times the requests of transports that do not manage their own connections, such as `fetch`. A limited
+ * number of requests go to a node at a time, in order of arrival, and the others wait unencoded. Timers end a request
+ * at its attempt timeout or its deadline, without interrupting a fiber.
  */
 
 import * as Effect from "effect/Effect"
@@ -31,7 +31,9 @@ export type Send = (
   onProgress: () => void
 ) => Promise<Exit.Exit<Reply, Fault>>
 
-/** This many bytes of a reply are progress, as over sockets. */
+/**
+ * Each time this many bytes of a reply have arrived, the attempt's timeout starts again, as in the socket transport.
+ */
 const progressBytes = 64 * 1024
 
 /** Whether a reply of this length may take longer than an attempt, and so must be read in parts. */
@@ -56,7 +58,7 @@ export const counter = (onProgress: () => void): ((bytes: number) => number) => 
 
 /** The requests of one client. */
 export interface Requests extends Required<Pick<Connections, "interrupt" | "release" | "replyCount">> {
-  /** A post by `send`, which is called when its turn comes. */
+  /** Posts a request through `send`, which is called once the node's limit on concurrent requests allows it. */
   readonly post: (send: Send, ...request: Parameters<Connections["post"]>) => Effect.Effect<Reply, Fault>
 }
 
@@ -72,7 +74,10 @@ export interface RequestsOptions {
 interface OpenRequest {
   /** Ends the request, unless it has ended already. */
   readonly end: (exit: Exit.Exit<Reply, Fault>) => void
-  /** When the request must have ended, unless its caller is gone, in milliseconds of the monotonic clock. */
+  /**
+   * The time after which a request that is still open counts as abandoned by its caller, in milliseconds of the
+   * monotonic clock.
+   */
   goneAt: number
 }
 
@@ -91,7 +96,7 @@ const ignoredOptions = (settings: TransportSettings): ReadonlyArray<string> => [
   ...(["connections", "idleTimeout", "pipelining"] as const).filter((name) => settings[name] !== defaults[name])
 ]
 
-/** Starts without requests. Requests in flight when the scope closes fail. */
+/** Makes the request queues of one client. Requests in flight when the scope closes fail. */
 export const make = Effect.fnUntraced(function* (
   settings: TransportSettings,
   { concurrency, isolatesCallers }: RequestsOptions
@@ -128,8 +133,8 @@ export const make = Effect.fnUntraced(function* (
       for (const { end } of [...open]) end(Exit.fail(fault))
     })
   /**
-   * Ends requests whose caller is gone: a cancelled request of a Worker takes its timers with it, and ends nothing
-   * itself.
+   * Ends the requests that their callers have abandoned. When Cloudflare Workers cancels an incoming request, it drops
+   * that request's timers too, so nothing else would end them.
    */
   const dropGone = ({ open }: NodeRequests) => {
     const time = now()
@@ -207,8 +212,9 @@ const encodeAndSend = async (
 }
 
 /**
- * Binds `f` to the context of the current request, whoever calls it later. If callers are isolated, `f` also runs as
- * part of that request: on Workers, a promise continues in the request that made it.
+ * Binds `f` to the async context of the current caller, whoever calls it later. If callers are isolated, `f` runs
+ * through a promise that is made here, because on Cloudflare Workers a promise continues in the incoming request that
+ * made it.
  */
 const bound = <A = void>(isolatesCallers: boolean, f: (a: A) => void): ((a: A) => void) => {
   if (!isolatesCallers) return AsyncContext.bind(f)

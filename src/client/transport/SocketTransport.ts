@@ -191,7 +191,7 @@ class OneRequester<A, E> implements Requester {
     return Fibers.isWaiting(this.caller)
   }
 
-  /** A body that is withheld or throws ends the command, and is not sent. */
+  /** Makes the request's body. If `exchange.body` returns undefined or throws, the command ends and nothing is sent. */
   payload(): Payload | undefined {
     try {
       const text = this.exchange.body()
@@ -256,8 +256,9 @@ const endLate = (
   let cancel = () => {}
   let pausedBefore = 0
 
-  // A timer that is overdue counts at once, because replies may be read before it runs. A small part of its delay does
-  // not count: a silent node must time out even if the event loop is always busy, after ten turns or more.
+  // The total time for which this process was paused, measured by how late the timer runs. A timer that is overdue
+  // counts at once, because replies may be read before it runs. Half an `interval` of each delay is left out, so that a
+  // silent node times out even if the event loop is always busy, after ten turns or more.
   const paused = (time: number) => pausedBefore + Math.max(time - wakesAt - interval / 2, 0)
 
   const sleep = () => {
@@ -270,8 +271,9 @@ const endLate = (
     cancel = deadlines.add(wakesAt, wake)
   }
 
-  // Replies that arrived while the process was busy elsewhere are read before anything times out. The timer runs again
-  // meanwhile: otherwise a test clock could skip it, which would look like a blocked process.
+  // Replies that arrived while the process was busy elsewhere are read before anything times out. That is why `pass` is
+  // deferred. The timer is set again at once, since otherwise a test clock could jump past it, which would look like a
+  // blocked process.
   const wake = () => {
     const time = now()
     const blockedSince = time - wakesAt > attemptTimeout * blockedShare ? wakesAt : Infinity

@@ -3,11 +3,14 @@ import type { Fault } from "../../core/model/GhostDBError.js"
 import type * as Deadlines from "../../core/runtime/Deadlines.js"
 import { lateForDeadline, queueTimeout } from "./Faults.js"
 
-/** The time of one request, in milliseconds of the monotonic clock. */
+/** The timeout state of one request. Times are milliseconds of the monotonic clock. */
 export interface RequestTimer {
   readonly deadline: number
   readonly expire: (fault: Fault) => void
-  /** The slices that are left of the attempt; 0 while the request waits to be sent. */
+  /**
+   * How many of the `slicesOfAttempt` equal parts of the attempt's timeout are left; 0 while the request waits to be
+   * sent.
+   */
   slices: number
   sliceEndsAt: number
   /** The number of slices that the attempt has used. It exceeds `slicesOfAttempt` only while a reply arrives slowly. */

@@ -1,6 +1,6 @@
 /**
  * The interface of a transport, which sends bytes to a node and returns the node's bytes. A transport does not know
- * what they mean, or what follows a failure.
+ * what the bytes mean, and leaves retries and failover to the client.
  */
 
 import * as Context from "effect/Context"
@@ -91,7 +91,7 @@ export interface Exchanges {
 }
 
 /**
- * What a transport that dials by itself knows of host names.
+ * Access to the addresses behind a node's host name, in a transport that opens its own connections.
  *
  * @internal
  */
@@ -134,8 +134,9 @@ export interface Connections {
     options?: { readonly urgent?: boolean }
   ) => Effect.Effect<Reply, Fault>
   /**
-   * A `post` and what follows it, for a transport that can call {@link Exchange} from where the reply is read: the
-   * fiber then takes fewer steps. `caller` is the fiber that runs it, if an interruption can end the wait.
+   * Like `post`, but continues with the `onReply` or `onFault` of the {@link Exchange}. The transport calls them
+   * directly where it reads the reply, so the fiber takes fewer steps. `caller` is the fiber that runs it, if an
+   * interruption can end the wait.
    *
    * Absent in a transport that could only call `post`.
    */
