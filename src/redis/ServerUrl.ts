@@ -11,7 +11,7 @@ export interface ServerUrl {
   readonly password: string | undefined
   /** The parameter that `ioredis` would put before each key. */
   readonly keyPrefix: string | undefined
-  /** Whether it has other parameters that mean nothing here. */
+  /** Whether the URL has query parameters that are ignored, apart from `keyPrefix`. */
   readonly hasOthers: boolean
 }
 
@@ -19,7 +19,7 @@ export const expected = 'url must name a server, as "redis://localhost:6379" or 
 const unescaped =
   "the user or the password in url has a character that must be escaped, as %25 for %: or use the option password"
 
-/** Decodes the escapes of a URL. The result is undefined if a `%` begins none. */
+/** Decodes the escapes of a URL. The result is undefined if a `%` does not begin a valid escape. */
 const decode = (text: string): string | undefined => {
   try {
     return decodeURIComponent(text)

@@ -21,7 +21,10 @@ import type { ClientContext } from "./ClientContext.js"
 
 export const version = "Backend/1"
 
-/** What a back end does with keys. A command on many keys answers in their order, and never fails as a whole. */
+/**
+ * The commands of a back end that take keys. A command on many keys gives one result for each key, in the order of the
+ * keys, and never fails as a whole.
+ */
 export interface Commands {
   /** Reads one key. This is the hot path, which is why it does not go through {@link getMany}. */
   readonly get: (key: string, options?: ReadOptions) => Effect.Effect<Read, CommandError>
@@ -30,33 +33,38 @@ export interface Commands {
   readonly add: (entries: ReadonlyArray<Entry>, options?: WriteOptions) => Results<Answer.Written>
   readonly delete: (keys: ReadonlyArray<string>, options?: WriteOptions) => Results<DeleteResult>
   /**
-   * Takes a fence for each key that is about to be loaded. A server without fences gives undefined, and a server that
-   * does not answer gives `Fence.broken`, which no put passes. With `isExact`, entries carry their own expiry, so the
-   * server may keep an old entry until the load is over.
+   * Takes a fence for each key that is about to be loaded: a token by which the server refuses the loaded value if the
+   * key is written meanwhile. A server without fences gives undefined, and a server that does not answer gives
+   * `Fence.broken`, which no put passes. With `isExact`, entries carry their own expiry, so the server may keep an old
+   * entry until the load is over.
    */
   readonly fences: (
     keys: ReadonlyArray<Located>,
     isExact: boolean,
     options?: Options
   ) => Effect.Effect<ReadonlyArray<Fence | undefined>>
-  /** Says for each fence whether its key is still unwritten. The answer is false if the server cannot tell. */
+  /**
+   * Says for each fence whether its key has not been written since the fence was taken. The answer is false if the
+   * server cannot tell.
+   */
   readonly holds: (fenced: ReadonlyArray<Fenced>, options?: Options) => Effect.Effect<ReadonlyArray<boolean>>
   /**
-   * Gives back fences that no `put` has used, each once, for servers that keep something for a fence. It does not wait
-   * for the servers, and other loads of the keys keep their fences.
+   * Releases fences that no `put` has used, so that a server which stores something for each fence, as Redis does, can
+   * remove it. Each fence may be released only once. It does not wait for the servers, and other loads of the keys keep
+   * their fences.
    */
   readonly release: (unused: ReadonlyArray<Fenced>) => Effect.Effect<void>
   /**
-   * Counts a rate limit on the server. An outage is always an error. A wrapper lacks this command, since it may rename
-   * keys.
+   * Counts a rate limit on the server. An outage is always an error. The back end of a user's wrapper around the
+   * service lacks this command, since the wrapper may rename keys.
    */
   readonly count?: Counter | undefined
 }
 
 /**
- * The commands with none left out. A new command is optional in {@link Commands}, because a back end of another copy of
- * the package may lack it. Back ends and middleware of this copy have this type, so the compiler makes each of them say
- * what it does with every command.
+ * The type of a back end's commands in which every command must be listed, even an optional one. A new command is
+ * optional in {@link Commands}, because a back end of another copy of the package may lack it. Back ends and middleware
+ * of this copy have this type, so the compiler makes each of them say what it does with every command.
  */
 export type EveryCommand = { readonly [Name in keyof Required<Commands>]: Commands[Name] }
 
@@ -67,7 +75,9 @@ export interface Fenced {
 }
 
 export interface Backend extends Commands {
-  /** All back ends of one client share this, whatever middleware they have. */
+  /**
+   * The state of the client, such as its scope and listeners. All its back ends share it, whatever their middleware.
+   */
   readonly context: ClientContext
   readonly admin: Admin
   /** True if an outage is answered with a miss or a dropped write, unless a command is `strict`. */
@@ -79,11 +89,19 @@ export interface Backend extends Commands {
    * `{ ...client, get }`, `spreads` is the back end of that client.
    */
   readonly wrapper?: { readonly spreads: Backend | undefined } | undefined
-  /** True while a fence takes a round trip of its own, and the server is known to give one. That is so on Redis. */
+  /**
+   * Whether a load currently needs a separate round trip to get its fence, and the server is known to give one. This is
+   * the case on Redis, where a fence is called a claim.
+   */
   readonly takesClaims?: (() => boolean) | undefined
-  /** The service's own back end, if a store has put middleware of its own on it. */
+  /**
+   * If a store has added middleware of its own, such as a read timeout, this is the back end without that middleware.
+   */
   readonly base?: Backend | undefined
-  /** A near cache gives the entry that it holds for a key at once, so that its reader needs no step of a fiber. */
+  /**
+   * Returns the entry that the near cache holds for a key, or undefined. It is synchronous, which saves the reader a
+   * step of its fiber.
+   */
   readonly peek?: ((key: string, caller?: Fiber.RuntimeFiber<unknown, unknown>) => Read | undefined) | undefined
   /** Names the server of a key, and says for how many milliseconds the server keeps the entry, if it knows. */
   readonly locate?:
@@ -104,8 +122,9 @@ export interface Options {
   /** The command is part of a read, and fails once its server has been silent for this many milliseconds. */
   readonly readTimeout?: number | undefined
   /**
-   * If a user's wrapper passes the command on to a client, the command goes to the back end that this function gives
-   * for the client's back end. In this way, a near cache above the wrapper answers in the client's place.
+   * Chooses the back end that runs the command when a user's wrapper around the service passes it on to a client. It
+   * gets that client's back end, and whether the wrapper has changed the key. In this way, a near cache above the
+   * wrapper can answer in the client's place.
    *
    * COMPAT(0.3.0, programs): Only the near cache of a copy of that release reads `isRenamed`.
    */
@@ -131,24 +150,30 @@ export interface ReadManyOptions extends ReadOptions {
    */
   readonly onResult?: ((index: number, result: KeyResult<Read>) => void) | undefined
   /**
-   * The caller can do without the keys for which this function returns true, so a back end may leave them unread.
-   * `Guesses.ts` says when.
+   * Says whether a key is a guess: a key that the caller reads in advance and can do without. A back end may leave such
+   * keys unread if their server is slow. `Guesses.ts` says when.
    */
   readonly isGuess?: ((key: string) => boolean) | undefined
 }
 
 export interface WriteOptions extends Options {
-  /** This is set on the writes of a fill. They end a load, so they do not cancel loads in flight as other writes do. */
+  /**
+   * Marks a write as a fill, which stores the result of a load. Such a write ends a load, so it does not cancel the
+   * loads in flight as other writes do.
+   */
   readonly fill?: FillKind | undefined
-  /** The deadline counts from this time of the monotonic clock, if the caller has already used some of it. */
+  /** The time of the monotonic clock from which the deadline counts. It is set if the caller has already waited. */
   readonly startedAt?: number | undefined
-  /** A back end that fails open calls this if it answers for a write that no server has confirmed. */
+  /**
+   * Called if a back end that fails open hides an outage, and so returns a result for a write that no server confirmed.
+   */
   readonly onDropped?: (() => void) | undefined
 }
 
 /**
- * A `"load"` stores what a read has missed. A `"replace"` is a write of the user's, such as `refresh`: it can be
- * refused as a load can, and if it is stored it breaks the fences of other loads.
+ * Why a loaded value is stored. A `"load"` follows a miss. A `"replace"` is a write that the user has asked for, as
+ * with `refresh`: the server can refuse it like a `"load"`, but if it is stored, it voids the fences of other loads of
+ * the key.
  */
 export type FillKind = "load" | "replace"
 
@@ -158,24 +183,31 @@ export interface Entry {
   readonly value: unknown
   readonly ttl: Ttl
   /**
-   * With a fence, a `put` stores the entry only if its key was not written since. The same holds for an `add` on a
-   * node.
+   * If this is set, a `put` stores the entry only if its key has not been written since the fence was taken. The same
+   * holds for an `add` on a node.
    */
   readonly fence?: Fence | undefined
 }
 
-/** A user's wrapper may rename a key or send it to another client. An origin says where a read really went. */
+/**
+ * The clients and keys that a read has really reached. They may differ from what the caller asked for, since a user's
+ * wrapper around the service may rename a key or send it to another client.
+ */
 export interface Origin {
-  /** Two reads of one key are about the same entry if their names are equal. A direct read has the empty name. */
+  /**
+   * A text that identifies the origin: two reads of one key concern the same entry if their origins have the same name.
+   * The name is empty for a direct read, whose key and client were not changed.
+   */
   readonly name: string
   readonly places: ReadonlyArray<{ readonly backend: Backend; readonly key: string }>
-  /** This is set if the read does not show which entry its key stands for. Equal names then prove nothing. */
+  /** Set if it is uncertain which entry the key stands for. Two origins with the same `name` may then still differ. */
   readonly doubt?: Doubt | undefined
 }
 
 /**
- * An `"unknown"` entry is kept where this package cannot see it, so only another read can tell whether somebody's load
- * has filled it. A `"bypassed"` entry belongs to a wrapper that has not asked its client, so no load will fill it.
+ * Why a read through a user's wrapper does not show which entry its key stands for. An `"unknown"` entry is kept where
+ * this package cannot see it, so only another read can tell whether somebody's load has filled it. A `"bypassed"` entry
+ * belongs to a wrapper that has not asked its client, so no load will fill it.
  */
 export type Doubt = "unknown" | "bypassed"
 
@@ -185,17 +217,20 @@ export interface Located {
   readonly origin?: Origin | undefined
 }
 
-/** A near cache that shares decoded values gives each entry this slot, which the store that reads it fills. */
+/**
+ * Holds the decoded value of a near cache's entry, so that it is not decoded at each hit. A near cache that shares
+ * decoded values adds this object to each entry, and the store that reads the entry fills it in.
+ */
 export interface Decoded {
-  /** The value belongs to the store with this identity. */
+  /** The identity of the store that has decoded `value`. Other stores must not use the value. */
   store: object | undefined
   value: unknown
 }
 
 export type Hit = Answer.Hit & Pick<Located, "origin"> & { readonly decoded?: Decoded | undefined }
 /**
- * A miss has `isOutage` if no server has answered and the back end fails open. It has `isUnread` if its key was a guess
- * that the read has given up.
+ * A miss has `isOutage` if no server has answered and the back end fails open. It has `isUnread` if the key was
+ * optional (see `isGuess`) and the read has stopped waiting for it.
  */
 export type Miss = Answer.Miss &
   Pick<Located, "origin"> & { readonly isOutage?: boolean | undefined; readonly isUnread?: boolean | undefined }

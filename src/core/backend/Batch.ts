@@ -13,9 +13,9 @@ export const iterable = <A>(what: string, items: Iterable<A>): Iterable<A> => {
 }
 
 /**
- * The iterable for an effect that may run again, as a retry does. It is read in each run, since a collection may have
- * changed. If reading uses it up, as it does `map.keys()`, later runs get the same items, or the same error. An
- * argument that is not iterable is left to {@link iterable}.
+ * Wraps an iterable so that an effect can read it each time it runs, as in a retry. Each run reads the source again,
+ * since a collection may have changed. If the source can be read only once, like `map.keys()`, later runs get the same
+ * items, or the same error. An argument that is not iterable is returned as it is, for {@link iterable} to reject.
  */
 export const repeatable = <A>(items: Iterable<A>): Iterable<A> => {
   if (Array.isArray(items) || typeof items === "string" || !Predicate.isIterable(items)) return items
@@ -65,7 +65,7 @@ export const zip = <K, A>(keys: Iterable<K>, results: ReadonlyArray<A>): Readonl
   return map
 }
 
-/** Turns a command on one key back into an effect that succeeds or fails with that key's result. */
+/** Unwraps the result of a batch of one key: the effect succeeds or fails with that key's result. */
 export const only = <A, E, R>(
   results: Effect.Effect<ReadonlyArray<Either.Either<A, E>>, never, R>
 ): Effect.Effect<A, E, R> =>
@@ -73,7 +73,10 @@ export const only = <A, E, R>(
     result === undefined ? Effect.dieMessage("a command has no result") : fromEither(result)
   )
 
-/** Turns a command on one key into one on many. A back end uses it to send a batch of one by its fast path. */
+/**
+ * Wraps the outcome of a single-key command as the results of a batch of one key. This lets a back end send such a
+ * batch by its faster single-key path.
+ */
 export const ofOne = <A, E>(command: Effect.Effect<A, E>): Effect.Effect<ReadonlyArray<Either.Either<A, E>>> =>
   Effect.match(command, { onFailure: (error) => [Either.left(error)], onSuccess: (answer) => [Either.right(answer)] })
 

@@ -1,7 +1,7 @@
 /**
- * A circuit breaker for the requests of a store's reads. A server is **silent** once it has owed such a request its
- * reply for the read timeout, and has sent nothing meanwhile. Its requests are then given up, and later requests fail
- * at once, until it answers a probe in time. Other commands do not pass here, and keep the client's deadline.
+ * A circuit breaker for the requests of a store's reads. A server is **silent** once such a request has waited for the
+ * read timeout, and the server has sent nothing meanwhile. Its requests are then given up, and later requests fail at
+ * once, until it answers a probe in time. Other commands bypass the breaker, and keep the client's deadline.
  */
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
@@ -15,8 +15,8 @@ export interface Servers<S> {
   /** Gives a number that changes whenever something arrives from the server, such as a part of a large value. */
   readonly progress: (server: S) => number | undefined
   /**
-   * Sends a request, and ends when the server has answered or failed. A client that can do nothing in the background
-   * has no probe.
+   * Sends a test request to a silent server, and ends when the server has answered or failed. A client that can do
+   * nothing in the background has no probe.
    */
   readonly probe: ((server: S) => Effect.Effect<unknown>) | undefined
 }
@@ -27,11 +27,15 @@ export interface Servers<S> {
  */
 const ticksOfTimeout = 16
 
-/** Nothing shows how far an upload has come, so a request has a millisecond more for this many of its bytes. */
+/**
+ * A request gets one extra millisecond for every this many bytes that it sends, since the progress of an upload cannot
+ * be observed.
+ */
 const bytesPerMilli = 500
 
 /**
- * A request that waits. It is a link of a circular list, because a `Set` with such turnover delays garbage collection.
+ * A request that waits for its reply. `since` is the tick at which it began. Such requests form a circular linked list,
+ * because a `Set` with so much turnover delays garbage collection.
  */
 export class Waiting {
   previous: Waiting = this
@@ -59,7 +63,10 @@ interface Line {
   progress: number | undefined
   heardAt: number
   isUsed: boolean
-  /** The tick at which a request began that has failed in the current tick, without a reply. */
+  /**
+   * If a request has failed without a reply in the current tick, this is the tick at which it began. The next request,
+   * usually its retry, counts its waiting time from there.
+   */
   owedSince?: number | undefined
 }
 
@@ -122,7 +129,7 @@ export class Breaker<S> {
     return Effect.gen(this, function* () {
       const clock = yield* Effect.clock
       for (let due = Fibers.now(clock); this.#lines.size > 0; ) {
-        // A timer is always a little late, which must not add up.
+        // Each tick is scheduled from the previous due time, so that the small delays of the timers do not add up.
         due = Math.max(due + this.#interval, Fibers.now(clock) + this.#interval / 2)
         yield* Fibers.sleepUntil(clock, due)
         this.#ticks++
@@ -162,8 +169,8 @@ export class Breaker<S> {
     return Effect.gen(this, function* () {
       for (let isLate = true; isLate; ) {
         isLate = false
-        // A probe is timed in ticks, as a request is. If the clock timed it, the loads of the misses would make each
-        // probe late.
+        // A probe is timed in ticks, as a request is. While the server is silent, reads miss and their loads keep the
+        // process busy, so a probe that was timed by the clock would always be late.
         const waiting = this.watch(server, () => {
           isLate = true
         })
@@ -176,8 +183,9 @@ export class Breaker<S> {
 }
 
 /**
- * Gives a function from a read timeout to what `use` makes of its breaker. The result is kept for all commands, unless
- * nothing could end a silence: without probes, each command has a breaker of its own.
+ * Makes a function that creates the breaker for a read timeout and returns `use(breaker)`. The result is cached for
+ * each timeout. Without a `probe` it is not cached, so each command has its own breaker, since nothing could mark a
+ * silent server as recovered.
  */
 export const breakers = <S, A>(
   servers: Servers<S>,

@@ -16,7 +16,7 @@ export interface ClientContext {
   readonly scope: Scope.Scope | undefined
   /** Starts a write in the background. Closing the client waits for it. */
   readonly forkWrite: BackgroundWrites.ForkWrite
-  /** What {@link fork} has started. Read it through {@link tasksOf}. */
+  /** The background fibers that {@link fork} has started. Read it through {@link tasksOf}. */
   readonly tasks?: Tasks | undefined
   /** A command takes at most this many milliseconds. */
   readonly deadline: number
@@ -28,9 +28,12 @@ export interface ClientContext {
   readonly isOff?: boolean | undefined
   readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
   readonly registry: Registry.Registry
-  /** Each copy of the package that loads values through this client adds one listener. */
+  /**
+   * The listeners that are told of each write before it is sent. Each copy of the package that loads values through
+   * this client adds one.
+   */
   readonly writeListeners: Array<WriteListener>
-  /** Each consumer of `GhostDB.cacheEvents` adds one listener. */
+  /** The listeners for the stores' events. Each consumer of `GhostDB.cacheEvents` adds one. */
   readonly eventListeners: Set<(event: CacheEvent) => void>
 }
 
@@ -41,7 +44,10 @@ export interface WriteListener {
   beforeFlush(): void
 }
 
-/** Says which flights of its keys a write does not concern. `origin` is the name of an `Origin`, if that is known. */
+/**
+ * Returns true for a flight (a lookup or load in progress) that a write to the flight's key does not affect, and so
+ * must not cancel. `origin` is the `name` of the flight's `Origin`, if that is known.
+ */
 export type Spares = (flight: { readonly kind: string; readonly origin: string | undefined }) => boolean
 
 export type Background = Pick<ClientContext, "scope" | "forkWrite" | "tasks">
@@ -50,7 +56,8 @@ const childScope = Effect.acquireRelease(Scope.make(), (scope, exit) => Scope.cl
 
 /**
  * Starts a client in scopes of its own, because a scope refuses new fibers as soon as it begins to close, while its
- * finalizers may still send commands. Background work ends first, then the writes it has left, then the connections.
+ * finalizers may still send commands. On closing, background work ends first, then the background writes that are still
+ * running, and then the connections.
  */
 export const open = <A, E, R>(
   start: (background: Background) => Effect.Effect<A, E, R>
@@ -65,12 +72,13 @@ export const open = <A, E, R>(
   })
 
 export const make = (settings: Omit<ClientContext, "writeListeners" | "eventListeners">): ClientContext => {
-  // Prometheus sees no increase in the first sample of a series, so an alert would miss the first of these events.
+  // Prometheus sees no increase in the first sample of a series, so these counters start at 0. Otherwise an alert would
+  // miss the first outage or dropped removal.
   for (const series of [outages, droppedRemovals]) series.unsafeUpdate(0, settings.registry)
   return { ...settings, writeListeners: [], eventListeners: new Set() }
 }
 
-/** A service that a user has written gets this context, which has a client's default deadline. */
+/** Makes the context for a service that a user has written. It has no scope, and a client's default deadline. */
 export const standalone = (): ClientContext => {
   const place = { scope: undefined, tasks: new Tasks() }
   return make({
@@ -112,9 +120,12 @@ export const tasksOf = (context: Place): Tasks => {
   return tasks
 }
 
-/** Whether work in the background will be ended, by the client's scope or with the clients behind a wrapper. */
+/**
+ * Whether something will end the background work at shutdown: the client's own scope or, for a user's wrapper, the
+ * closing of a client that it wraps.
+ */
 export const willClose = (context: Place): boolean =>
-  // COMPAT(0.3.0, programs): A wrapper's context lacks the method if a copy of that release has made it.
+  // COMPAT(0.3.0, programs): A wrapper's context lacks `hasOpenClient` if a copy of that release has made it.
   context.scope !== undefined || tasksOf(context).hasOpenClient?.() === true
 
 /**

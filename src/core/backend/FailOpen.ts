@@ -16,7 +16,7 @@ import * as Outage from "./Outage.js"
 export const missed = (error: NoMoreServers): Read =>
   Object.assign(new Miss(), { origin: originOf(error), isOutage: true })
 
-/** Puts the answer in place of each outage among the results, and records the outages. */
+/** Replaces each result that is an outage with `answer(error)`, and counts and logs the outages. */
 export const orElse = <A>(
   { context }: Backend,
   answer: (error: NoMoreServers) => A,

@@ -2,9 +2,10 @@
  * The back end of a service that a user has written, or has wrapped around a client. It calls the service's commands,
  * one key at a time.
  *
- * To keep the guarantee, it notes which clients and keys each read reaches, takes fences there, and adds them to the
- * puts that arrive at the same places. So a wrapper may rename keys, or forward to any client. If a loaded value is
- * stored in any other way, the adapter warns once. If a read shows no such place, its callers share no result.
+ * A slow load must not overwrite a newer write. So this adapter notes which clients and keys each read reaches (its
+ * places), takes fences there, and adds them to the puts that arrive at the same places. A wrapper may therefore rename
+ * keys, or forward to any client. If a loaded value is stored in any other way, the adapter warns once. If a read shows
+ * no such place, its callers share no result.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -47,7 +48,7 @@ interface Fences extends Fence.Fence {
   readonly places?: ReadonlyArray<Place & { readonly fence: Fence.Fence | undefined }>
 }
 
-/** A service, with what its reads have shown of it. */
+/** A user's service, and what the adapter has learned about it from its reads. */
 interface Adapted {
   readonly service: GhostDBService
   readonly context: ClientContext.ClientContext
@@ -110,8 +111,8 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
     release: (unused) => releaseAt(unused.flatMap((one) => placesOf(one, spreads))),
     count: undefined
   }
-  // Until the wrapper has run, it is unknown which of the key's entries a write will reach. So flights that read
-  // elsewhere are spared here, and `writing` tells them.
+  // Until the wrapper has run, it is unknown which entry a write will reach. So lookups and loads whose reads the
+  // wrapper has sent to another key or client are not told of the write here. `writing` tells them later.
   return announcingWrites(backend, ({ origin }) => isElsewhere(origin))
 }
 
@@ -122,9 +123,10 @@ const beneath = (options: Options | undefined, backend: Backend, isRenamed: bool
 type Send = <A>(backend: Backend, to: string, write: (via: Backend) => Results<A>) => Results<A>
 
 /**
- * Calls a write of the service, and announces it to the key's flights that read elsewhere. Such a flight hears of the
- * write only if the write reaches its place, so that one tenant's write leaves another tenant's load alone. If the
- * write reaches no client, all flights of the key hear of it.
+ * Runs `command`, a write of the user's service, and announces it to the key's flights (lookups and loads in progress)
+ * whose reads the wrapper has sent to another key or client. Such a flight is told only if the write reaches the same
+ * key and client, so that one tenant's write leaves another tenant's load alone. If the write reaches no client, all
+ * flights of the key are told.
  */
 const writing = <A, E>(
   context: ClientContext.ClientContext,
@@ -139,7 +141,8 @@ const writing = <A, E>(
       const sent = () => write(beneath(options, backend, to !== key))
       if (options?.fill !== undefined) return sent()
       isAnnounced = true
-      // A wrapper beneath this one tells the same flights, and knows better which place the write reaches.
+      // The write goes on to an inner wrapper, which announces it to the same flights, and knows better where it ends
+      // up.
       if (to === key && backend.wrapper !== undefined && backend.context === context) return sent()
       const place = JSON.stringify(nameOf({ backend, key: to }))
       return announce(context, [key], options, sent, ({ origin }) => !isElsewhere(origin) || !origin.includes(place))
@@ -158,8 +161,9 @@ const releaseAt = (places: NonNullable<Fences["places"]>): Effect.Effect<void> =
   )
 
 /**
- * The places at which a fence was taken. A gateway sends only a fence's text to its client, so a fence that comes back
- * from there has no places. It is then released under the same key on the client that the wrapper spreads.
+ * The back ends and keys at which a fence was taken. A gateway sends only a fence's text to its client, so a fence that
+ * comes back from there has no places. It is then released under the same key on `spreads`, the client from which the
+ * wrapper was made, as in `{ ...db, get }`.
  */
 const placesOf = ({ fence, key }: { readonly key: string; readonly fence: Fences }, spreads: Backend | undefined) =>
   fence.places ?? (spreads === undefined ? [] : [{ backend: spreads, key, fence }])
@@ -182,7 +186,10 @@ const adminOf = (service: GhostDBService): Backend["admin"] => ({
 /** The current ring of a service, which is empty if the service has none. */
 export const ringOf = ({ ring }: GhostDBService): Effect.Effect<Ring.Ring> => ring ?? Effect.succeed(Ring.make([]))
 
-/** Calls a command of the service. A fiber that the command leaves behind is not intercepted afterwards. */
+/**
+ * Runs a command of the user's service, and intercepts the commands that it sends to clients with the handlers in
+ * `changes`. A fiber that outlives the command is not intercepted afterwards.
+ */
 const call = <A, E>(
   context: ClientContext.ClientContext,
   changes: Partial<Interception.Interceptor>,
@@ -244,8 +251,8 @@ const read = Effect.fnUntraced(function* (adapted: Adapted, key: string, options
 })
 
 /**
- * A place that a read has asked. If another wrapper lies beneath it, as one may beneath `failOpen`, `further` says
- * where the read went from there.
+ * A back end and key that the wrapper has asked during a read. If that back end leads to another wrapper, as it may
+ * beneath `failOpen`, `further` says where the read went from there.
  */
 interface Step extends Place {
   further?: Origin | undefined
@@ -253,7 +260,7 @@ interface Step extends Place {
 
 const originFrom = ({ hasClient, spreads }: Adapted, key: string, steps: ReadonlyArray<Step>): Origin => {
   const places: Array<Place> = steps.map(({ backend, key }) => ({ backend, key }))
-  // A wrapper that reads elsewhere may still write to the client that it has spread.
+  // A wrapper made as `{ ...db, get }` may still write to `db` even if it reads elsewhere, so `db` is added.
   if (spreads !== undefined && !places.some(({ backend }) => backend.context === spreads.context)) {
     places.push({ backend: spreads, key })
   }
@@ -264,9 +271,9 @@ const originFrom = ({ hasClient, spreads }: Adapted, key: string, steps: Readonl
 }
 
 /**
- * Why a read does not show which entry its key stands for, or undefined if it does. A read shows its entry only if it
- * has asked for a name with its key in it. Any other name may belong to a switch, which all tenants read alike. A
- * further wrapper beneath the read must have shown its own entry too, which it has not if it was interrupted.
+ * Says why it is uncertain which entry a key stands for, or returns undefined if it is certain. That requires that the
+ * wrapper has read a key which contains `key`: any other key may hold a setting, such as a feature switch, that all
+ * tenants read alike. An inner wrapper must have identified its own entry too, which it has not if it was interrupted.
  */
 const doubtOf = (key: string, steps: ReadonlyArray<Step>): Doubt | undefined => {
   for (const { backend, further } of steps) {
@@ -277,8 +284,8 @@ const doubtOf = (key: string, steps: ReadonlyArray<Step>): Doubt | undefined => 
 }
 
 /**
- * The id of a client. All copies of the package share it, since one copy's write is announced to another copy's
- * flights.
+ * The id of a client. All copies of the package share it, since one copy's write is announced to another copy's loads
+ * in flight.
  */
 const clientId = /* @__PURE__ */ perOwner("Backend/1/clientId", () => crypto.randomUUID())
 
@@ -320,7 +327,8 @@ const store = Effect.fnUntraced(function* (
   const intercept =
     (send: Send): Interception.Interceptor["store"] =>
     (backend, command, entry) => {
-      // A fence without places comes from an outage or from a gateway's client. It goes with every put of the wrapper.
+      // A fence without `places` comes from an outage or from a gateway's client. It goes with every put of the
+      // wrapper.
       const place =
         fence !== undefined && fence.places === undefined
           ? { fence }
@@ -332,7 +340,7 @@ const store = Effect.fnUntraced(function* (
       return Effect.map(sent, (results) => {
         const written = results[0] && Either.getOrUndefined(results[0])
         isRefused ||= isSameEntry && written === "REFUSED"
-        // A put without a fence has no place, so its entry cannot be recognised under another key.
+        // `TOO_LARGE` counts under any key: without a fence, a put whose key the wrapper has changed cannot be matched.
         isTooLarge ||= written === "TOO_LARGE"
         return results
       })
@@ -345,7 +353,8 @@ const store = Effect.fnUntraced(function* (
     (send) => ({ store: intercept(send) }),
     () => service[command]<Json>(key, value as Storable<Json>, ttl)
   )
-  // After these answers the fill counts its fence as used, also at the places that the wrapper has only read.
+  // After `REFUSED` or `STORED`, the caller regards its fence as used and does not release it. So the fences of the
+  // keys that the wrapper has read but not written are released here.
   if (isRefused || answer === "STORED") yield* releaseAt(fence?.places?.filter((place) => !reached.has(place)) ?? [])
   if (isRefused) return "REFUSED"
   if (answer === "STORED" && fence !== undefined && reached.size === 0) yield* warnOnce(context)

@@ -15,7 +15,10 @@ export const unread: KeyResult<Read> = /* @__PURE__ */ Either.right(
   /* @__PURE__ */ Object.assign(/* @__PURE__ */ new Miss(), { isUnread: true })
 )
 
-/** The guesses of one command, whose results have the type `A`. */
+/**
+ * The guesses (optional keys) of one read: `has` recognizes them, and `unread` is the result for one that is not
+ * awaited. The read's results have the type `A`.
+ */
 export interface Guesses<A> {
   readonly has: (key: string) => boolean
   readonly unread: KeyResult<A>
@@ -24,7 +27,10 @@ export interface Guesses<A> {
 export const of = (options: ReadManyOptions | undefined): Guesses<Read> | undefined =>
   options?.isGuess && { has: options.isGuess, unread }
 
-/** Gives up the guesses of a command on several servers when their grace is over. */
+/**
+ * A timer for a read from several servers. It starts when the first result arrives. If only guesses (optional keys) are
+ * still missing when it fires, the read ends without them.
+ */
 export class Grace<A> {
   #cancel: (() => void) | undefined = undefined
 

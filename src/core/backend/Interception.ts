@@ -1,7 +1,8 @@
 /**
- * A user's wrapper passes on nothing but a key, a value and a TTL. So while `FromService` calls a wrapper, it leaves an
- * interceptor in the fiber, and each service of this package that the wrapper reaches hands its command to the
- * interceptor. No other part of a back end travels outside its arguments.
+ * Carries options and fences through a user's wrapper around the service, which itself passes on only a key, a value
+ * and a TTL. While `FromService` calls a wrapper, it leaves an interceptor in the fiber, and each service of this
+ * package that the wrapper reaches hands its command to the interceptor. Everything else that a back end needs is
+ * passed as an argument.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -23,7 +24,8 @@ export const direct: Interceptor = {
   delete: (backend, key) => backend.delete([key])
 }
 
-// Forked fibers inherit the interceptor, since a wrapper may run commands concurrently or with a timeout.
+// The fiber's current interceptor. Forked fibers inherit the interceptor, since a wrapper may run commands concurrently
+// or with a timeout.
 const local = /* @__PURE__ */ Fibers.inherited<Interceptor | undefined>(
   `effect-ghostdb/${version}/Interceptor`,
   undefined

@@ -8,10 +8,15 @@ import * as Fibers from "../runtime/Fibers.js"
 import type { Backend, Commands, EveryCommand, Results, WriteOptions } from "./Backend.js"
 import type { ClientContext, Spares } from "./ClientContext.js"
 
-/** What middleware puts in the place of a back end's members. It also lists the commands that it only passes on. */
+/**
+ * The members of a back end that a middleware replaces. It must list every command, even one that it only passes on.
+ */
 export type Middleware = EveryCommand & Partial<Omit<Backend, keyof Commands>>
 
-/** The back end with this middleware. Spreading a back end instead would let a new command pass by unseen. */
+/**
+ * Applies middleware to a back end. Use this instead of a spread, with which the compiler would not report a new
+ * command that the middleware does not handle.
+ */
 export const withMiddleware = (backend: Backend, middleware: Middleware): Backend => ({ ...backend, ...middleware })
 
 /** Runs around a write of any kind. `write` sends it, with the options given. */

@@ -1,4 +1,7 @@
-/** A read through a user's wrapper says where it went even if it fails, so that its callers can share one load. */
+/**
+ * Attaches to an error the `Origin` of its read: the clients and keys that the read has reached through a user's
+ * wrapper. Callers need it to share one load even if the read has failed.
+ */
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import type { Origin } from "./Backend.js"
 
@@ -13,5 +16,5 @@ export const withOrigin = (error: NoMoreServers, origin: Origin): NoMoreServers 
 
 export const originOf = (error: NoMoreServers): Origin | undefined => Reflect.get(error, id)
 
-/** Whether a flight's read went to another key or client than its caller named. */
+/** Whether a wrapper has sent a read to another key or client than its caller named. `origin` is an `Origin`'s name. */
 export const isElsewhere = (origin: string | undefined): origin is string => origin !== undefined && origin !== ""

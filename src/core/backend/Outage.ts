@@ -16,7 +16,7 @@ export const isOutage = (error: unknown): error is NoMoreServers =>
 export const isOutageResult = <A>(result: KeyResult<A>): result is Either.Left<NoMoreServers, A> =>
   result._tag === "Left" && isOutage(result.left)
 
-/** No node served `count` commands, and the callers continue without the cache. */
+/** Counts and logs that no node has served `count` commands, whose callers continue without the cache. */
 export const record = (context: ClientContext.ClientContext, error: NoMoreServers, count = 1): Effect.Effect<void> =>
   Effect.zipRight(
     Metric.incrementBy(ClientMetrics.outages, count),

@@ -7,8 +7,9 @@ import { illegal, shown } from "../model/shown.js"
 const mark = "\u0001"
 
 /**
- * The kinds of reserved keys, by the word after the mark. An `overwritten` key is put again and again, whatever the
- * user does. Of a `volatile` key only the current value matters, so near caches do not hold it.
+ * The kinds of reserved keys, by the word after the control character `mark`, with their traits. The package overwrites
+ * an `overwritten` key again and again, whatever the user does. For a `volatile` key only the current value matters, so
+ * near caches do not hold it.
  */
 const kinds = /* @__PURE__ */ new Map<string, ReadonlyArray<"overwritten" | "volatile">>([
   ["lock", ["volatile"]],
@@ -24,7 +25,10 @@ const kinds = /* @__PURE__ */ new Map<string, ReadonlyArray<"overwritten" | "vol
   ["generation", ["overwritten", "volatile"]]
 ])
 
-/** The word of a reserved key; the generations of all adapters are one kind. Other keys have the empty word. */
+/**
+ * The kind of a reserved key, which is the word between `mark` and the colon, or "" for any other key. All words of the
+ * form `<adapter>-generation` give the kind "generation".
+ */
 const kindOf = (key: string): string => {
   if (key.charCodeAt(0) !== 1) return ""
   const word = key.slice(1, Math.max(key.indexOf(":"), 0))
@@ -35,7 +39,7 @@ const kindOf = (key: string): string => {
 /** A user's key that looks reserved is escaped with this prefix. If it has the prefix already, it gets it once more. */
 const escapes = /^(?:\u0001key:)*/
 
-/** Whether this package gives a key of that form a meaning of its own. */
+/** Whether a key has the form of a reserved key, with or without escape prefixes. */
 export const isOwn = (key: string): boolean =>
   typeof key === "string" && key.charCodeAt(0) === 1 && kinds.has(kindOf(key.replace(escapes, "")))
 
@@ -45,37 +49,50 @@ export const isOwn = (key: string): boolean =>
  */
 export const ofUser = (key: string): string => (isOwn(key) ? `${mark}key:${key}` : key)
 
-/** The key of a key's lock. */
+/** The reserved key that holds the lock for loading `key`. */
 export const lock = (key: string): string => `${mark}lock:${key}`
 
 /** The key of the entry in which near caches tell each other of their writes. */
 export const notices = "\u0001notices:"
 
-/** The key of a tag's version. No server refuses it, whatever the tag. */
+/**
+ * The key that holds a tag's version. It is made well-formed Unicode, so that no server refuses it, whatever the tag.
+ */
 export const tag = (tag: string): string => `${mark}tag:${tag}`.toWellFormed()
 
-/** The key of the version that clears a store: all its entries carry it as a tag. */
+/**
+ * The key of the tag version that all entries of the store with this prefix depend on. Changing it clears the store.
+ */
 export const prefix = (prefix: string): string => `${mark}prefix:${prefix}`.toWellFormed()
 
-/** A key, a tag or a prefix in a namespace, whose name has no colon. */
+/** Puts a key, a tag or a prefix (`text`) into the namespace `name`, which must not contain a colon. */
 export const inNamespace = (name: string, text: string): string => `${mark}namespace:${name}:${text}`
 
-/** Takes {@link inNamespace} apart. Any other text has no name. */
+/**
+ * Splits a result of {@link inNamespace} into the namespace's name and the text. Any other text is returned without a
+ * name.
+ */
 export const outOfNamespace = (whole: string): { readonly name?: string; readonly text: string } => {
   if (kindOf(whole) !== "namespace") return { text: whole }
   const rest = afterKind(whole)
   return { name: rest.slice(0, rest.indexOf(":")), text: afterKind(rest) }
 }
 
-/** The key of the numbers that a process reports; with an empty `process`, the key of the list of processes. */
+/**
+ * The key under which a process publishes its stores' statistics; with an empty `process`, the key of the list of
+ * processes.
+ */
 export const report = (process: string): string => `${mark}report:${process}`
 
-/** The key of a declared table's mark, which says from what state of the database the table's entries were made. */
+/**
+ * The key of an outbox's mark for a table or a queue: a hash of the database's setup from which the cached entries were
+ * made.
+ */
 export const ofOutbox = (name: string): string => `${mark}outbox:${name}`
 
 /** A part of the key space. Two spaces never have a key in common. */
 export interface Space {
-  /** The key of the tag version whose `id` is the generation of the entries. */
+  /** The key of a tag version whose `id` is the current generation of this space's entries. */
   readonly generation: string
   /** The key of an entry. */
   readonly entry: (key: string) => string
@@ -124,7 +141,9 @@ export const tagOf = (key: string): string | undefined => (kindOf(key) === "tag"
 /** The prefix of the store whose version has this key. */
 export const prefixOf: (key: string) => string = afterKind
 
-/** Names the entry, the tag or the store that a key stands for, as a log does. */
+/**
+ * Describes a key for a log message, as `the key "a"`, `the tag "b"` or `the prefix "c"`, with its namespace if any.
+ */
 export const describe = (key: string): string => {
   const isVersion = typeof key === "string" && isTagVersion(key)
   const { name, text } = outOfNamespace(isVersion ? afterKind(key) : String(key))

@@ -31,7 +31,10 @@ import * as ReservedKeys from "./ReservedKeys.js"
 
 const id = Symbol.for(`effect-ghostdb/${version}`)
 
-/** A service from {@link make} has this member. A wrapper that is made as `{ ...db, get }` copies it. */
+/**
+ * The hidden member in which a service from {@link make} keeps its back end and its original members. A wrapper that is
+ * made as `{ ...db, get }` copies it.
+ */
 interface Derived {
   readonly [id]?: { readonly backend: Backend; readonly members: GhostDBService }
 }
@@ -159,7 +162,8 @@ export const failOpen = (service: GhostDBService): GhostDBService => {
   return open
 }
 
-// The commands on many keys are no members of the service: a wrapper that changes `get` changes `getMany` with it.
+// The commands on many keys are not members of the service, so that a wrapper which replaces `get` affects `getMany`
+// too.
 
 type ByKey<A> = Effect.Effect<ReadonlyMap<string, KeyResult<A>>>
 
@@ -181,7 +185,7 @@ export const storeMany = (
 ): ByKey<StoreResult> => {
   const distinct = Batch.distinctEntries(pairs)
   const entries = Array.from(distinct, ([key, value]) => ({ key: ReservedKeys.ofUser(key), value, ttl }))
-  // A wrapper passes each value to a service, which checks it.
+  // Behind a user's wrapper, the values are not checked for JSON losses here: the wrapped service checks each of them.
   const checked = backend.wrapper === undefined ? entries : []
   return Effect.map(afterWarnings(backend, `${command}Many`, checked, backend[command](entries)), (results) =>
     Batch.zip(

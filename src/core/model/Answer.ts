@@ -19,7 +19,7 @@ export class Hit {
 export class Miss {
   readonly _tag = "Miss"
 
-  /** A node of this package sends a fence with each miss, which saves the load a request for one. */
+  /** A node of this package sends a fence with each miss, so the load that follows need not request a fence. */
   constructor(readonly fence?: Fence | undefined) {}
 }
 
@@ -31,7 +31,7 @@ export const miss: Miss = /* @__PURE__ */ new Miss()
 /**
  * The answer to a `put` or an `add`.
  *
- * - `REFUSED`: the entry had a fence, and its key may have been written since that was handed out.
+ * - `REFUSED`: the entry had a fence, and its key may have been written since the fence was handed out.
  * - `TOO_LARGE`: the request exceeds `maxRequestBytes` or the server's own limit.
  * - `NOT_STORED`: an `add` found an entry, or a client that fails open dropped the write.
  */

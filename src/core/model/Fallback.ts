@@ -1,14 +1,15 @@
 /**
- * What commands on keys carry for the hinted handoff, which clients and nodes share: a request to a fallback node names
- * the key's absent owners, and a node may answer with a redirect. `server/handoff/README.md` explains the whole.
+ * The fields that commands on keys carry for the hinted handoff, shared by clients and nodes. While a key's owner (its
+ * node on the ring) is unreachable, a fallback node serves the key. A request to a fallback node names the absent
+ * owners, and a node may answer with a redirect. `server/handoff/README.md` explains the handoff.
  */
 
-/** An owner that a client cannot reach. */
+/** A node that owns a key on the ring, and that the client cannot reach. */
 export interface Absent {
   readonly owner: string
   /**
-   * The number of the owner's current absence on the fallback node, as far as the client knows it. Each return of the
-   * owner begins a new term.
+   * The fallback node's sequence number for the owner's current absence, as far as the client knows it. Each return of
+   * the owner begins a new term.
    */
   readonly term: number
 }
@@ -19,11 +20,14 @@ export interface Sighting {
   readonly sinceHeard: number
   /** For how long the client has certainly been unable to reach the owner. */
   readonly sinceLost: number
-  /** Whether the owner refuses connections. It then counts as down for everybody, so its return will end the term. */
+  /**
+   * Whether the owner refuses connections. It then counts as down for everybody, so its return will end the current
+   * `term` of its absence.
+   */
   readonly isDown: boolean
 }
 
-/** A node reads at most this many owners from one request, and `maxAddressLength` characters of an address. */
+/** A node reads at most this many absent owners from one request, and `maxAddressLength` characters of an address. */
 const maxOwners = 1024
 export const maxAddressLength = 300
 
@@ -37,13 +41,16 @@ export const decodeAbsent = (text: string): ReadonlyArray<Absent> =>
     return { owner: one.slice(0, at).slice(0, maxAddressLength), term: Number(one.slice(at + 1)) }
   })
 
-/** Encodes a request's member `Seen`, whose sightings are in the order of the owners in `Absent`. */
+/**
+ * Encodes what the client has seen of absent owners as a request's member `Seen`, in the order of the owners in
+ * `Absent`.
+ */
 export const encodeSeen = (sightings: ReadonlyArray<Sighting>): string =>
   sightings
     .map(({ isDown, sinceHeard, sinceLost }) => `${Math.ceil(sinceHeard)} ${Math.ceil(sinceLost)} ${Number(isDown)}`)
     .join(",")
 
-/** COMPAT(0.1.0, requests): The member is optional, because clients of that release send none. */
+/** COMPAT(0.1.0, requests): The request's member `Seen` is optional, because clients of that release send none. */
 export const decodeSeen = (text: string | undefined): ReadonlyArray<Sighting> =>
   (text?.split(",", maxOwners) ?? []).map((one) => {
     const [heard, lost, down] = one.split(" ", 3)
@@ -52,13 +59,16 @@ export const decodeSeen = (text: string | undefined): ReadonlyArray<Sighting> =>
 
 /** A node has not carried a command out. The client does what the redirect asks for, and sends the command again. */
 export type Redirect =
-  /** The node has been away, and needs a handoff before it serves. */
+  /** The node has been away, and does not serve until a client has told it which of its keys were written meanwhile. */
   | { readonly _tag: "Returning" }
-  /** The node awaits the hints of peers, which the client may be able to reach. */
+  /**
+   * The node still waits for some peers' hints (the keys that they have written in its place). The client may be able
+   * to reach those peers.
+   */
   | { readonly _tag: "Quarantined" }
-  /** The node has hints that nobody has passed on to this owner. */
+  /** The node has written keys in place of `owner`, and nobody has passed that list (the hints) on to the owner. */
   | { readonly _tag: "HasHints"; readonly owner: string }
-  /** The request names an old term: the owner has returned, `age` milliseconds ago. */
+  /** The request refers to an absence of `owner` that ended `age` milliseconds ago. `term` is the current number. */
   | { readonly _tag: "NewTerm"; readonly owner: string; readonly term: number; readonly age: number }
 
 /** Encodes a redirect as the member `Returned`, which is the only member of such a reply. */

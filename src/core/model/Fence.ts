@@ -12,7 +12,10 @@ export const broken: Fence = { text: "broken" }
 
 export const isBroken = ({ text }: Fence): boolean => text.endsWith("broken")
 
-/** Marks a fence as that of a write. If a node carries out a put with it, that breaks the fences of other loads. */
+/**
+ * Marks a fence as belonging to an explicit write, such as `refresh`, rather than to a load after a miss. If a node
+ * carries out a put with it, that voids the fences of other loads.
+ */
 export const forWrite = ({ text }: Fence): Fence => ({ text: `w${text}` })
 
 export const isForWrite = (text: string): boolean => text.startsWith("w")
@@ -25,14 +28,14 @@ export const byKey = "by key"
 
 /**
  * Identifies the node that has made a fence. The result differs between nodes, and after a node's restart. All gateways
- * give the same.
+ * give the same result.
  */
 export const issuerOf = (text: string | undefined): string | undefined => text?.split("-")[1] ?? text
 
 /**
- * Reads from the fence of a missing tag version whether the node may have lost that version. The node knows of all
- * writes `since` that time, in milliseconds since 1970, and it changes the `epoch` whenever it may have lost a version.
- * Other servers say neither, which gives undefined.
+ * Parses the fence that came with the miss of a tag version, to tell whether the node may have lost that version.
+ * `since` is the time, in milliseconds since 1970, from which the node knows of all writes. `epoch` changes whenever
+ * the node may have lost a version. The fences of other servers have neither, and give undefined.
  */
 export const epochOf = (fence: Fence | undefined): { readonly since: number; readonly epoch: string } | undefined => {
   const text = fence?.text ?? ""

@@ -15,9 +15,9 @@ import { escaped, illegal, kindOf, shown } from "./shown.js"
 import { type DurationLike, parseDuration, type ShortText } from "./Ttl.js"
 
 /**
- * How connections are encrypted if `protocol` is `"https"`, over sockets: other transports leave that to the platform.
- * PEM texts, not file names; in one line, as environment variables hold them, their line feeds are spelt `\n`. One that
- * cannot be used is a defect of the layer.
+ * The TLS settings of the socket transport, used if `protocol` is `"https"`. Other transports leave TLS to the
+ * platform. Certificates and keys are PEM texts, not file names. A text may be in one line, as in an environment
+ * variable, with its line feeds spelt `\n`. A text that cannot be used is a defect of the layer.
  *
  * @category options
  * @since 0.1.0
@@ -48,8 +48,8 @@ export interface GhostDBOptions {
   /** Default `"http"`. */
   readonly protocol?: "http" | "https" | undefined
   /**
-   * The number of points of a node on the ring, 1 or more. Must be the same for all clients of the cluster, so it
-   * is best set in the nodes file, by a line such as `# ghostdb: replicas=500`. The option overrides that line. Default 1.
+   * The number of points of a node on the ring, 1 or more. Must be the same for all clients of the cluster, so it is
+   * best set in the nodes file, by a line such as `# ghostdb: replicas=500`. The option overrides that line. Default 1.
    */
   readonly replicas?: number | undefined
   /**
@@ -58,8 +58,9 @@ export interface GhostDBOptions {
    */
   readonly retry?: Schedule.Schedule<unknown, NodeFailure> | undefined
   /**
-   * When to ping dead nodes. Starts with the first death after all nodes were live; if it ends, the next death starts
-   * it again. Default: every second, with a jitter of a fifth so that many clients do not return at once.
+   * When to ping dead nodes. The schedule starts when a node dies while all others are live. If it ends, the next death
+   * of a node starts it again. Default: every second, with a jitter of a fifth so that many clients do not return at
+   * once.
    */
   readonly revive?: Schedule.Schedule<unknown> | undefined
   /** How long one attempt on one node may take, connecting included. Default 1 second. */
@@ -67,8 +68,8 @@ export interface GhostDBOptions {
   /** How long one command may take, all retries and failovers included. Default 5 seconds. */
   readonly deadline?: DurationLike | ShortText | undefined
   /**
-   * After how many suspect failures (resets, timeouts, unreadable replies) of different commands in a row, without a
-   * success between them, a node is dead although it answers pings. Default 3.
+   * A node is marked dead, even if it answers pings, after this many different commands in a row have failed on it with
+   * a reset, a timeout or an unreadable reply, without a success between them. Default 3.
    */
   readonly failureThreshold?: number | undefined
   /**
@@ -84,30 +85,33 @@ export interface GhostDBOptions {
    */
   readonly idleTimeout?: DurationLike | ShortText | undefined
   /**
-   * The most requests in flight on one connection, over sockets. Further requests wait in this client, in order; the
-   * time of their attempt has not begun. Default 256: enough for 25,000 commands a second with a node that is 10 ms
-   * away.
+   * The most requests in flight on one connection, over sockets. Further requests wait in this client, in order, and
+   * their `attemptTimeout` does not run meanwhile. Default 256: enough for 25,000 commands a second with a node that is
+   * 10 ms away.
    */
   readonly pipelining?: number | undefined
   /**
    * What happens to the entries of a node that is back: `"keep"` leaves them, as the other SDKs do; `"flush"` empties
-   * the node before it serves keys again, which only published servers need. Default `"keep"`.
+   * the node before it serves keys again, which only GhostDB's own published servers need. Default `"keep"`.
    */
   readonly onRevival?: "keep" | "flush" | undefined
   /**
-   * Whether `put` overwrites. Published servers keep the old entry beside the new one, and later expire or evict both
-   * with it; so a `delete` goes out with each `put`. `false` saves that: for programs that never put a key again before
-   * it has expired or was deleted. Nodes of this package replace by themselves, in one request, unless `dialect` keeps
-   * the client from asking them. Default `true`.
+   * Whether `put` replaces an existing entry. GhostDB's published servers keep the old entry beside the new one, and
+   * drop both when the old one expires or is evicted, so the client sends a `delete` with each `put`. `false` omits the
+   * `delete`, which suits programs that never put a key again before it has expired or was deleted. Nodes of this
+   * package replace an entry in one request, unless `dialect` keeps the client from detecting them. Default `true`.
    */
   readonly overwrites?: boolean | undefined
-  /** Sent with every request, for instance to an authenticating proxy. Default: none. */
+  /** HTTP headers that are sent with every request, for instance to an authenticating proxy. Default: none. */
   readonly headers?: Readonly<Record<string, string | Redacted.Redacted<string>>> | undefined
-  /** Used if `protocol` is `"https"`. Default: the system's certificate authorities. */
+  /** The TLS settings, used if `protocol` is `"https"`. Default: the system's certificate authorities. */
   readonly tls?: TlsOptions | undefined
-  /** A larger request is not sent, and answers `NOT_STORED`. Default 4 MiB, which servers accept. */
+  /**
+   * The size limit of a request. A larger one is not sent, and its command answers `NOT_STORED`. Default 4 MiB, which
+   * servers accept.
+   */
   readonly maxRequestBytes?: number | undefined
-  /** A larger reply is a failure. Default 64 MiB. */
+  /** The size limit of a reply. A larger one is a failure. Default 64 MiB. */
   readonly maxReplyBytes?: number | undefined
   /**
    * The dialect of the nodes; `"auto"` finds it by a ping at a node's first use and at each revival. Default `"auto"`.
@@ -133,8 +137,8 @@ export interface GhostDBOptions {
    * - `"standIn"`: the next live node of the ring, as with the other SDKs.
    * - `"whenDown"`: that node too, but only while the dead one refuses connections. One that is merely silent may serve
    *   other clients, so commands on its keys fail, and stores load without it. Since 0.3.0.
-   * - `"none"`: no node; commands on these keys fail with a `NoMoreServers` that names their node, and an entry is never
-   *   on another node than its own.
+   * - `"none"`: no node; commands on these keys fail with a `NoMoreServers` that names their node, and an entry is
+   *   never on another node than its own.
    */
   readonly failover?: "standIn" | "whenDown" | "none" | undefined
   /**
@@ -263,7 +267,7 @@ const isTls = (value: unknown) => {
   return texts.every((text) => typeof text === "string") && (key === undefined || Redacted.isRedacted(key))
 }
 
-// These rules serve untyped code. In typed code, the compiler checks most of them.
+// The rules that validate the options are mainly for untyped code. In typed code, the compiler checks most of them.
 const oneOf = (name: keyof Settings & keyof GhostDBOptions, ...known: ReadonlyArray<unknown>): Rule => [
   `one of ${known.join(", ")}`,
   (value) => known.includes(value),
@@ -385,7 +389,8 @@ export const unknownTlsOptions = (tls: TlsOptions = {}): ReadonlyArray<string> =
   )
 
 /**
- * The options that have no effect: `tls` without `protocol: "https"`, and names that no option has, in untyped code.
+ * Warnings about the options that have no effect: `tls` without `protocol: "https"`, and names that no option has, in
+ * untyped code.
  *
  * @internal
  */

@@ -59,9 +59,9 @@ export type FailureReason = typeof FailureReason.Type
 export const NodeFailure = Schema.Struct({
   /** The address as the nodes file writes it. */
   node: Schema.String,
-  /** For programs: one of twelve words. */
+  /** The kind of failure, for programs to match on: one of the twelve values of `FailureReason`. */
   reason: FailureReason,
-  /** For people: a few words, such as the code of a system error. May be empty. */
+  /** A short description for people, such as the code of a system error. May be empty. */
   detail: Schema.String,
   /**
    * The HTTP status, 400 to 499, of a reply that refuses this request: 401 for wrong credentials, 429 for too many
@@ -98,14 +98,15 @@ const isSlowClient = (reason: FailureReason): boolean => reason === "QueueTimeou
 export const isAboutTls = (detail: string): boolean => /CERT|SSL|TLS|ISSUER|SIGNATURE|EPROTO/i.test(detail)
 
 /**
- * Whether the server has hung up by itself. Redis does so at any HTTP request, and a node with TLS at a plain one.
+ * Whether the server has closed the connection. Redis does so at any HTTP request, and a node with TLS does so at an
+ * unencrypted request.
  *
  * @internal
  */
 export const isHangUp = ({ detail, reason }: Fault): boolean =>
   reason === "Reset" && /^the node closed|ECONNRESET|EPIPE|UND_ERR_SOCKET/.test(detail)
 
-/** What to do if all nodes failed in this way. */
+/** The advice that an error message gives if all nodes have failed in this way; undefined if there is none. */
 const adviceOn = ({ detail, node, reason, status }: NodeFailure): string | undefined => {
   if (node.startsWith("redis:")) return undefined
   if (detail.includes("name servers")) return "check the node's name, and the name servers of this machine"

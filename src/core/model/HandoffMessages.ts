@@ -1,15 +1,16 @@
 /**
- * The messages of the route `/handover` and their replies, which clients and nodes share. They are alike in all
- * dialects. Each time is an age in milliseconds, so that no two clocks are compared. `server/handoff/README.md`
- * explains the whole.
+ * The messages of the route `/handover` and their replies, which clients and nodes share. They serve the hinted
+ * handoff: while a key's owner is away, fallback nodes note which of its keys are written (the hints), and a client
+ * passes these on when the owner returns. The messages are alike in all dialects. Times are sent as ages in
+ * milliseconds, so that no two clocks are compared. `server/handoff/README.md` explains the handoff.
  */
 import * as Schema from "effect/Schema"
 import { isRecord } from "./JsonCodec.js"
 
-/** What a client has learned from one of the owner's peers, which are all other nodes. */
+/** What a client has learned from a peer, which is any node other than the returning owner. */
 export interface Peer {
   readonly node: string
-  /** Whether the client has passed the peer's hints on. */
+  /** Whether the client has passed the peer's hints (the owner's keys that were written there) on to the owner. */
   readonly isReached: boolean
   /**
    * For how many milliseconds back the peer's hints are complete. If the peer was not reached, for how long it has
@@ -33,16 +34,18 @@ export type Message =
   | { readonly _tag: "InvalidateAll" }
   /** Lets a fallback node forget the hints with this id, because the owner has them. */
   | { readonly _tag: "Confirm"; readonly owner: string; readonly id: number }
-  /** Lets an owner serve again, because the client has tried all its peers. */
+  /** Lets a returning owner serve again, because the client has tried to collect the hints of all its peers. */
   | { readonly _tag: "Settle"; readonly peers: ReadonlyArray<Peer>; readonly away: number | undefined }
-  /** Tells an owner in quarantine about some of the peers that it awaits. */
+  /** Tells an owner about peers whose hints it still awaits. Until it has all hints, it hides its older entries. */
   | { readonly _tag: "Report"; readonly peers: ReadonlyArray<Peer> }
-  /** Asks a gateway for the fences of keys. It shares the route, but is no part of the handoff. */
+  /**
+   * Asks a gateway for the fences of keys. This message shares the route `/handover`, but is no part of the handoff.
+   */
   | { readonly _tag: "TakeFences"; readonly keys: ReadonlyArray<string>; readonly isExact: boolean }
   /** Gives a gateway back the fences that no `put` has used. */
   | { readonly _tag: "ReleaseFences"; readonly unused: ReadonlyArray<readonly [key: string, fence: string]> }
 
-/** A document that is no message. The problem names a member, and never quotes it. */
+/** A request body that is not a valid message. `problem` names the faulty member, and never quotes its value. */
 export interface Malformed {
   readonly _tag: "Malformed"
   readonly problem: string
@@ -51,7 +54,10 @@ export interface Malformed {
 const Texts = Schema.Array(Schema.String)
 const Ages = Schema.Record({ key: Schema.String, value: Schema.Finite })
 
-/** The wire has no tag: the members that are present tell the messages apart. Unknown members are ignored. */
+/**
+ * The members of all messages. On the wire a message has no `_tag`: the members that are present tell the messages
+ * apart. Unknown members are ignored.
+ */
 const members = {
   Away: Schema.optional(Schema.Finite),
   Owner: Schema.optional(Schema.String),
@@ -135,8 +141,8 @@ export const decode = (document: unknown): Message | Malformed => {
   }
   if (Written !== undefined) return { _tag: "Invalidate", keys: Written, renewsVersions: document.Renews }
   if (Known !== undefined) {
-    // COMPAT(0.1.0, requests): A client of that release sends no list of peers, but one age for all of them. It does not
-    // say which peers it has reached, so they count as a single peer that was reached.
+    // COMPAT(0.1.0, requests): A client of that release sends no list of peers, but one age for all of them. It does
+    // not say which peers it has reached, so they count as a single peer that was reached.
     const peers = Kept === undefined ? [{ node: "", isReached: true, age: Known }] : peersOf(document)
     return { _tag: "Settle", peers, away }
   }
@@ -150,7 +156,7 @@ export const decode = (document: unknown): Message | Malformed => {
 export interface Status {
   /** True if no client has sent the node `Settle` since it started, or since the asking client lost it. */
   readonly isBehind: boolean
-  /** The peers whose hints the node awaits. A gateway names none. */
+  /** The peers whose hints (keys written in this node's absence) the node still awaits. A gateway names none. */
   readonly awaits: ReadonlyArray<string> | undefined
 }
 
@@ -167,12 +173,12 @@ export const decodeStatus = (document: unknown): Status | undefined =>
 
 /** The reply to `Collect`: which keys a fallback node has written for an owner. */
 export interface Hints {
-  /** The owner's next term, if it is back. */
+  /** If the owner is back, the sequence number (term) that requests must name during its next absence. */
   readonly term: number | undefined
   readonly id: number
   /** For how many milliseconds back the node's hints are complete. */
   readonly age: number
-  /** `null` stands for all keys. */
+  /** The owner's keys that were written. `null` stands for all keys. */
   readonly keys: ReadonlyArray<string> | null
   /** A Bloom filter of further keys, which were too many to list. Only nodes read it. */
   readonly filter: string | undefined

@@ -53,7 +53,10 @@ export type ToJson<A> = [A] extends [Json]
               }
           : NotJson
 
-/** An index signature can be absent too, but is not optional; an undefined element of a tuple becomes null. */
+/**
+ * Whether `K` is an optional member of `A`. An index signature does not count, although its keys can be absent. Nor
+ * does an element of a tuple, since JSON turns an undefined element into null.
+ */
 type IsOptional<A, K extends keyof A> =
   A extends ReadonlyArray<unknown>
     ? false

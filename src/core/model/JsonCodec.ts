@@ -25,13 +25,16 @@ const encoder = new TextEncoder()
 
 const decoder = new TextDecoder()
 
-/** A JSON text in the form in which it is kept until it is sent. */
+/** Converts JSON to the form in which it is kept until it is sent: a string if it is short, and else UTF-8 bytes. */
 export const jsonText = (json: string): JsonText => (json.length < long ? json : encoder.encode(json))
 
 /** {@link jsonText} as a string again. */
 export const stringOf = (json: JsonText): string => (typeof json === "string" ? json : decoder.decode(json))
 
-/** The body's size in bytes if it is over the limit. No character takes more than three bytes. */
+/**
+ * The size of a JSON text in bytes if it exceeds `limit`, and otherwise undefined. A short text is not encoded to find
+ * out, since no character takes more than three bytes.
+ */
 export const oversizeBytes = (body: JsonText, limit: number): number | undefined => {
   if (body.length * 3 <= limit) return undefined
   const size = typeof body === "string" ? encoder.encode(body).length : body.length

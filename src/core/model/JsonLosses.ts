@@ -9,8 +9,8 @@ import { quoted, shown } from "./shown.js"
 const maxLevels = 9_998
 
 /**
- * Whether a value is nested too deeply for published servers, which would carry out something else. Depending on the
- * release of Node.js, `JSON.stringify` overflows the stack at half that depth, or has no limit.
+ * Whether a value is nested too deeply for GhostDB's published servers, which would misread the request. Depending on
+ * the release of Node.js, `JSON.stringify` overflows the stack at half of `maxLevels`, or has no limit.
  */
 export const isTooDeep = (value: unknown): boolean => {
   try {
@@ -38,8 +38,9 @@ export interface Flaw {
 const identifier = /^[A-Za-z_$][\w$]*$/
 
 /**
- * Formats a path as in code: `$.prices[0]`. A name may be data, as the key of a record is, and then stands as `*`.
- * Without a schema, all that can be told is whether a name looks like one in a program.
+ * Formats a path as in code: `$.prices[0]`. A member name that `isShown` rejects is printed as `*`, since it may be
+ * user data, such as the key of a record. The default, for values without a schema, shows the names that look like
+ * identifiers.
  */
 export const showPath = (
   path: ReadonlyArray<PropertyKey>,
@@ -73,7 +74,10 @@ export const maxDepth = 512
 /** The most flaws that are collected for one value, and the most warnings that a client gives. */
 const most = 1000
 
-/** After this many objects, a walk remembers those that it visits. So cycles end, and small values need no such set. */
+/**
+ * A walk through a value starts to remember the objects that it visits only after this many. That is enough to end a
+ * cycle, and small values need no `Set`.
+ */
 const few = 1000
 
 /** Inside a `for…in` loop, V8 answers `hasOwnProperty.call` without a lookup. */
@@ -90,7 +94,7 @@ class Walk {
   #objects = 0
   #seen: Set<object> | undefined = undefined
 
-  /** `isStrict`: the value must be read back as it is, and the first flaw ends the walk. */
+  /** With `isStrict`, anything that would not be read back unchanged is a flaw, and the first flaw ends the walk. */
   constructor(private readonly isStrict: boolean) {}
 
   visit(part: unknown, depth: number): void {
@@ -177,7 +181,7 @@ export class Losses {
    * too deeply.
    */
   warnings(command: string, key: string, value: unknown): ReadonlyArray<string> {
-    // These are not stored at all.
+    // A function, a symbol or undefined cannot be stored at all, so it needs no warning.
     if (typeof value === "function" || typeof value === "symbol" || value === undefined) return none
     const walk = new Walk(false)
     try {

@@ -13,7 +13,7 @@ export const freeze = (json: Json): void => {
 
 /**
  * Freezes a decoded value that several callers share: its arrays and plain objects. It leaves instances of classes
- * alone, because Effect's own fill in members lazily, such as their hash.
+ * alone, because Effect's own classes fill in members lazily, such as their hash.
  */
 export const freezeData = (value: unknown): void => {
   const open = [value]

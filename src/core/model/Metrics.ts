@@ -73,7 +73,7 @@ export class WatchdogMetrics extends Schema.Class<WatchdogMetrics>("effect-ghost
   PutRequests: Count,
   /** Published servers leave it at 0. */
   AddRequests: Count,
-  /** On published servers, this package's client sends one before each `put`. */
+  /** Delete requests. On GhostDB's published servers, this package's client sends one before each `put`. */
   DeleteRequests: Count,
   FlushRequests: Count,
   /** Gets that found nothing. */

@@ -34,8 +34,8 @@ const codeOf = (character: string): string =>
   `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0")}`
 
 /**
- * A character that nobody sees, as pages, chats and word processors put into text: controls, blanks other than a space
- * and a tab, marks of direction, joiners, soft hyphens, fillers.
+ * Matches an invisible character, such as web pages, chats and word processors put into text: controls, blanks other
+ * than a space and a tab, marks of direction, joiners, soft hyphens, fillers.
  */
 const invisible = /(?![ \t])[\p{Cc}\p{Cf}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]/u
 
@@ -107,8 +107,8 @@ export const parseAddress = (address: string, defaultPort: number): Endpoint => 
 export const format = (host: string, port: number): string => `${host.includes(":") ? `[${host}]` : host}:${port}`
 
 /**
- * The server that an address names, in one spelling: without regard to capitals, a port left out, a final dot, and the
- * ways of writing an IPv6 address. The address must be valid.
+ * Normalizes an address, so that all spellings of one server are equal: letter case, an omitted port, a final dot and
+ * the notation of an IPv6 address make no difference. The address must be valid.
  */
 export const serverOf = (address: string, defaultPort: number): string => {
   const { host, port } = parseAddress(address, defaultPort)

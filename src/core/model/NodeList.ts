@@ -15,18 +15,27 @@ export const make = (nodes: Iterable<string>, replicas: number | undefined): Nod
 export const equals = (self: NodeList, that: NodeList): boolean =>
   self.replicas === that.replicas && self.length === that.length && self.every((node, at) => node === that[at])
 
-/** The most points that a node may have. More would block the process for seconds. */
+/** The most points that a node may have on the ring. More would block the process for seconds. */
 export const maxReplicas = 65536
 
-/** The number of points that is advised for a new cluster. `npm run lab -- points` measures its gain and cost. */
+/**
+ * The number of ring points for each node that is advised for a new cluster. `npm run lab -- points` measures its gain
+ * and cost.
+ */
 export const advisedReplicas = 500
 
 export const isReplicas = (value: number): boolean => Number.isInteger(value) && value >= 1 && value <= maxReplicas
 
-/** The number of points of each node: that of the option, else that of the list, else 1 as in GhostDB's other SDKs. */
+/**
+ * The number of points that each node has on the ring: the client's `replicas` option, else the number in the nodes
+ * file, else 1 as in GhostDB's other SDKs.
+ */
 export const replicasOf = (self: NodeList, option: number | undefined): number => option ?? self.replicas ?? 1
 
-/** Whether an option gives the nodes another ring than their file does. A single node has all keys in any ring. */
+/**
+ * Whether the client's `replicas` option gives a different ring than the number in the nodes file. This is never so for
+ * a single node, which has all keys in any ring.
+ */
 export const isOverridden = (self: NodeList, option: number | undefined): boolean =>
   self.length > 1 && self.replicas !== undefined && replicasOf(self, option) !== self.replicas
 

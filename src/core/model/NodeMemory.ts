@@ -1,4 +1,4 @@
-/** How full a node is. A node of this package tells it in reply to a ping with the member `Memory`. */
+/** How full a node is. A node of this package reports it when a ping has the member `Memory`. */
 export interface NodeMemory {
   /** The memory that its entries have taken, and the most that they may take, in bytes. */
   readonly bytes: number

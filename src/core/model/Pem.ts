@@ -28,7 +28,10 @@ const inLines = (text: string): string => {
       )
 }
 
-/** A client's text as Node.js takes it, whether it comes from a file or from an environment variable. */
+/**
+ * Repairs the encoding and the line breaks of a client's PEM text, so that Node.js accepts it whether it comes from a
+ * file or from an environment variable.
+ */
 export const normalized = (text: string): string => inLines(fromUtf16(text))
 
 /** The complete blocks of one kind. */
@@ -44,7 +47,10 @@ export const incompleteness = (text: string, kind: Kind): string | undefined => 
   return /-----[BE]/.test(text.replace(block, "")) ? "is cut off: one of its PEM blocks is incomplete" : undefined
 }
 
-/** What is wrong with a text, as the rest of a sentence that begins with its name. The text is never quoted. */
+/**
+ * Says what is wrong with a PEM text, in words that follow the text's name, such as "is cut off: …"; undefined if
+ * nothing is. The text is never quoted.
+ */
 export const problemOf = (text: string, kind: Kind): string | undefined => {
   const problem = incompleteness(text, kind)
   if (problem !== undefined) return problem

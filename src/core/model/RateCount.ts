@@ -1,6 +1,7 @@
 /**
  * The count of a rate limit, and what taking tokens does to it. Clients and nodes share this arithmetic, and
- * `redis/commands/RateLimitScript.ts` repeats it in Lua. All times are milliseconds, and points in time count from the epoch.
+ * `redis/commands/RateLimitScript.ts` repeats it in Lua. All times are milliseconds, and points in time count from the
+ * epoch.
  */
 import { isRecord } from "./JsonCodec.js"
 
@@ -12,12 +13,12 @@ export interface Count {
 }
 
 /**
- * Effect's two algorithms, each in the two forms that its versions have.
+ * The fixed window and the token bucket of Effect's rate limiter, each in the two variants that Effect's versions have.
  *
  * - `growingWindow`: each token makes the window longer.
  * - `window`: the first token opens a window of the full length. Without a limit, it grows.
- * - `bucket`: tokens return at a fixed beat.
- * - `restingBucket`: the beat starts anew when a token is taken from the full bucket.
+ * - `bucket`: tokens are refilled at fixed intervals.
+ * - `restingBucket`: like `bucket`, but the refill interval starts anew when a token is taken from the full bucket.
  */
 const algorithms = ["growingWindow", "window", "bucket", "restingBucket"] as const
 
@@ -27,7 +28,10 @@ export type Algorithm = (typeof algorithms)[number]
 export interface Take {
   readonly algorithm: Algorithm
   readonly tokens: number
-  /** The time that one token stands for. */
+  /**
+   * The milliseconds that one token stands for: a bucket regains one token in this time, and a window lasts this long
+   * for each token.
+   */
   readonly interval: number
   /** The most tokens in a window or a bucket. It is absent if there is no limit. */
   readonly limit?: number | undefined
@@ -36,8 +40,9 @@ export interface Take {
 }
 
 /**
- * A window answers with the tokens taken and the time that it has left. A bucket answers with the tokens left and the
- * time since its last refill. Both include the tokens of a call that is refused.
+ * The result of one call of a rate limiter. A window answers with the tokens taken and the time that it has left. A
+ * bucket answers with the tokens left and the time since its last refill. Both include the tokens of a call that is
+ * refused.
  */
 export type Answer = readonly [tokens: number, millis: number]
 
@@ -57,7 +62,7 @@ const fromBucket = (take: Take, count: Count | undefined, now: number): Taken =>
   const { algorithm, allowOverflow, interval, limit, tokens } = take
   if (interval === 0 || limit === undefined) return [[(limit ?? Infinity) - tokens, 0], count]
   const last = count ?? { tokens: limit, at: now }
-  // The clock of whoever counted last may be ahead.
+  // `last.at` may lie in the future, since the clock of the process that counted last may be ahead.
   const refills = Math.max(0, Math.floor((now - last.at) / interval))
   const held = Math.min(limit, last.tokens + refills)
   const at = algorithm === "restingBucket" && held === limit ? Math.max(now, last.at) : last.at + refills * interval
@@ -77,20 +82,26 @@ export const take = (take: Take, count: Count | undefined, now: number): Taken =
 export const after = (takes: ReadonlyArray<Take>, count: Count | undefined, now: number): Count | undefined =>
   takes.reduce((count, one) => take(one, count, now)[1], count)
 
-/** The same count by a clock that is `millis` ahead. */
+/** Converts the times of a count to a clock that is `millis` ahead. */
 export const shifted = ({ at, tokens, until }: Count, millis: number): Count => ({
   tokens,
   at: at + millis,
   until: until + millis
 })
 
-/** The count that some calls found before they were counted, and the time. Their answers follow from these two. */
+/**
+ * The count as it was before a batch of calls, and the time at which the batch was counted. The answer to each call can
+ * be computed from these two.
+ */
 export interface Found {
   readonly count?: Count | undefined
   readonly now: number
 }
 
-/** A count as it is stored. `first` is the `id` of the first version that it descends from. */
+/**
+ * A count as it is stored. Each change makes a new version with a higher `number`. `first` is the `id` of the first
+ * version in that chain.
+ */
 export interface Version {
   readonly id: string
   readonly first: string

@@ -2,14 +2,15 @@
  * Counting a rate limit on the server, in one step and by the server's clock. `server/node/RateLimitCommand.ts` and
  * `redis/commands/RateLimitScript.ts` are the two servers' sides.
  *
- * The server keeps the count in an entry that clients which count by themselves (`adapters/RateCounts.ts`) use too: the
- * head for versions with odd numbers. The server writes only even numbers there. So those clients go on from the
- * server's count, their next change replaces that very entry, and the odd number tells the server that it has to take
- * their count over.
+ * Clients that count by themselves (`adapters/RateCounts.ts`) keep numbered versions of a count, and have one entry, a
+ * head, for the latest version with an odd number. The server keeps its count in that same entry, but writes only even
+ * numbers there. So those clients go on from the server's count, their next change replaces that very entry, and the
+ * odd number tells the server that it has to take their count over.
  *
- * A request that is sent again gets its first reply, from the **receipt** of its sender. A few receipts lie in the
- * count's entry. With more senders, each has an entry of its own, so that a call does not read and write those of all
- * others. A receipt of the sender {@link elsewhere} then says until when there may be such entries.
+ * A request that is sent again is not counted twice: the server repeats its first reply, which it has stored as the
+ * sender's **receipt**. A few receipts lie in the count's entry. With more senders, each receipt has an entry of its
+ * own, so that a call does not read and write the receipts of all other senders. A receipt under the sender name
+ * {@link elsewhere} then says until when there may be such entries.
  */
 import type * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "./GhostDBError.js"
@@ -24,12 +25,18 @@ export interface CountRequest {
   /** For how many milliseconds the request may be sent again. Until then, the server repeats its first reply. */
   readonly retriedFor: number
   readonly takes: ReadonlyArray<Take>
-  /** The latest version that clients have counted by themselves, after a reply with `isForeign`. */
+  /**
+   * The latest count that clients have kept by themselves, for the server to take over. It is sent after a reply with
+   * `isForeign`.
+   */
   readonly inherited?: Version | undefined
 }
 
 export interface CountReply extends Found {
-  /** Set if nothing was counted, because clients have counted by themselves and the request inherits nothing. */
+  /**
+   * Set if the server has counted nothing, because the stored count was written by clients that count by themselves,
+   * and the request has no `inherited` version to go on from.
+   */
   readonly isForeign?: true | undefined
 }
 
@@ -39,7 +46,9 @@ export type Counter = (
   request: CountRequest
 ) => Effect.Effect<CountReply | undefined, NoMoreServers | KeyError>
 
-/** The value of `first` in all versions that a server writes, and so in the versions that descend from them. */
+/**
+ * The value of `Version.first` in every count that a server writes, and so in the counts that clients derive from it.
+ */
 export const onServer = "server"
 
 /** The most calls in one request. */
@@ -55,14 +64,14 @@ export const fewReceipts = 4
 export const maxReceipts = 256
 
 /**
- * The sender of the receipt that says until when other receipts may have entries of their own. No real sender has this
- * name.
+ * A reserved sender name, which no real sender has. A receipt (stored reply) under this name is only a marker: it says
+ * until when other senders' receipts may be in entries of their own.
  */
 export const elsewhere = "*"
 
 /**
- * A count that lies more than so many milliseconds in the future is moved to the present: the clock that it was made by
- * was wrong, and no token would return until that time.
+ * If a count's time is more than this many milliseconds in the future, the count is moved to the present: it was made
+ * by a wrong clock, and no token would be refilled until that time.
  */
 export const maxLead = 1000
 

@@ -7,7 +7,9 @@ export interface Role {
    * Whether nodes may record this client's ring as the one in use. Otherwise the client only asks which ring that is.
    */
   readonly claims: boolean
-  /** Gets the ids of both rings whenever a node shows that they differ. */
+  /**
+   * Called when a node reports that other clients use a different ring, with the ids of this client's ring and theirs.
+   */
   readonly onDifference: (node: string, own: string, others: string) => Effect.Effect<void>
   /**
    * Is called when a host name leads to several nodes, which a ring's id does not show. Without this function, no name
@@ -16,7 +18,7 @@ export interface Role {
   readonly onNamesakes?: (node: string, mistake: string) => Effect.Effect<void>
 }
 
-/** What a client tells a node. */
+/** What a client tells a node about its ring, so that the node can compare it with the ring of other clients. */
 export interface Claim {
   /** The id of the client's ring. It is empty if the client only asks which ring the other clients use. */
   readonly Ring: string

@@ -11,8 +11,8 @@ export interface Reply {
 }
 
 /**
- * A JSON document; a long one as UTF-8 bytes. Each garbage collection would copy the strings of all commands in flight;
- * bytes lie outside the heap.
+ * A JSON document, as a string or, if it is long, as UTF-8 bytes. Bytes lie outside the heap, whereas each garbage
+ * collection would copy the strings of all commands in flight.
  *
  * @category models
  * @since 0.1.0
@@ -21,8 +21,8 @@ export type JsonText = string | Uint8Array
 
 /**
  * The body of a request, or a function that makes it when the request can be written, so that a waiting request holds
- * no encoded copy of its value. With undefined the request is withheld: it is not sent, and its reply is {@link
- * withheld}. An exception of the function is a defect of the command.
+ * no encoded copy of its value. If the function returns undefined, the request is withheld: it is not sent, and its
+ * reply is {@link withheld}. An exception of the function is a defect of the command.
  *
  * @category models
  * @since 0.1.0
@@ -30,7 +30,7 @@ export type JsonText = string | Uint8Array
 export type Body = JsonText | (() => JsonText | undefined)
 
 /**
- * Makes the body.
+ * Returns the text of a request's body, and calls the body first if it is a function.
  *
  * @category functions
  * @since 0.1.0

@@ -6,9 +6,10 @@ import * as Predicate from "effect/Predicate"
 import { illegal, kindOf, shown } from "./shown.js"
 import { type ShortText, Ttl } from "./Ttl.js"
 
-/** The stack, with room for the package's own frames: the engine keeps ten unless told otherwise. */
+/** The current stack trace, with up to 50 frames. The default of ten might show only this package's own frames. */
 const stack = (): string => {
-  // Only the types of Node.js know this member, and the page of `ghostdb ui` is compiled without them.
+  // The cast is needed because only the types of Node.js declare `stackTraceLimit`, and the page of `ghostdb ui` is
+  // compiled without them.
   const engine = Error as unknown as { stackTraceLimit: number }
   const limit = engine.stackTraceLimit
   engine.stackTraceLimit = 50
@@ -18,8 +19,9 @@ const stack = (): string => {
 }
 
 /**
- * Where the package was called, by the stack: its first frame outside the package, whose code is in modules or in the
- * one file that Node.js loads (`entries.ts`). Empty if that is unknown, as in a program's own bundle.
+ * The place in the user's code that has called the package, as ` at file:line:column`. It is the first stack frame
+ * outside the package, whose code is either in separate modules or in the one file that Node.js loads (`entries.ts`).
+ * The result is empty if the place is unknown, as in a program's own bundle.
  */
 const place = (): string => {
   const [, own = "", ...frames] = stack()

@@ -1,7 +1,7 @@
 /**
- * A value that all copies of this package in a process share, whatever their releases: a workspace may install two, and
- * a hot reload loads another. The name stands for the value's shape. A later release may add members; a change needs a
- * new name.
+ * Returns a value that all copies of this package in a process share, whatever their releases, and makes it at first
+ * use. A workspace may install two copies, and a hot reload loads another. `name` identifies the value and its shape: a
+ * later release may add members, but any other change needs a new name.
  */
 export const perProcess = <A>(name: string, make: () => A): A => {
   const id = Symbol.for(`effect-ghostdb/${name}`)

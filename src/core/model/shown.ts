@@ -38,5 +38,5 @@ export const shown = (value: unknown): string => {
 export const kindOf = (value: unknown): string =>
   value === undefined || value === null || typeof value === "object" ? shown(value) : `a ${typeof value}`
 
-/** The defect of a call that the compiler, or the manual, does not allow. */
+/** Makes the exception for an invalid argument, which the types or the documentation forbid. It is used as a defect. */
 export const illegal = (problem: string): Cause.IllegalArgumentException => new Cause.IllegalArgumentException(problem)

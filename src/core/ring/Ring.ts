@@ -36,7 +36,7 @@ export type TypeId = typeof TypeId
  */
 export interface Ring extends Pipeable.Pipeable {
   readonly [TypeId]: TypeId
-  /** The points of each node. */
+  /** The number of points that each node has on the ring. */
   readonly replicas: number
   /** @internal in the order in which they were added */
   readonly addresses: ReadonlyArray<string>
@@ -83,7 +83,8 @@ export const crc32 = (text: string): number => {
     code = text.codePointAt(i)!
     if (code > 0xffff) i++
     else if (code >= 0xd800 && code < 0xe000) code = 0xfffd
-    // The first byte begins with a 1 for each byte, and those that follow hold six bits each.
+    // In UTF-8, the first byte begins with a 1 bit for each byte of the character, and the other bytes hold six bits
+    // each.
     let following = code < 0x800 ? 1 : code > 0xffff ? 3 : 2
     crc = (crc >>> 8) ^ crcTable[(crc ^ ((0xf80 >> following) | (code >> (6 * following)))) & 0xff]!
     while (following-- > 0) crc = (crc >>> 8) ^ crcTable[(crc ^ (0x80 | ((code >> (6 * following)) & 0x3f))) & 0xff]!
@@ -92,8 +93,8 @@ export const crc32 = (text: string): number => {
 }
 
 /**
- * A number whose order is that of the hashes' hexadecimal strings without leading zeros: the digits moved to the left,
- * then the count of digits, which puts "1" before "10".
+ * Turns a hash into a number that sorts as the hash's hexadecimal string without leading zeros does. The number
+ * consists of the left-aligned digits and then the count of digits, which puts "1" before "10".
  *
  * @internal
  */
@@ -223,8 +224,8 @@ const filter = (self: Ring, keeps: (node: string) => boolean): Ring => {
 }
 
 /**
- * A ring of some of the nodes, whose points are copied at its first use. A client makes one whenever a node dies, and most
- * are never used.
+ * A ring of the nodes that `keeps` accepts. Its points are copied only at its first use, because a client makes such a
+ * ring whenever a node dies, and most of these rings are never used.
  *
  * @internal
  */
@@ -314,7 +315,7 @@ export const owners: {
 })
 
 /**
- * The number of the 2^32 hashes that are not after this one in the ring's order.
+ * How many of the 2^32 hashes sort before or at `point`, which is a result of `orderKey`.
  *
  * @internal
  */
@@ -322,7 +323,8 @@ export const rank = (point: number): number => {
   const digits = point % 16
   const leftJustified = (point - digits) / 16
   if (leftJustified === 0) return 1
-  // For each length, the hashes with so many digits up to this one's first digits; the least of them is 1, 10, 100, …
+  // For each length from 1 to 8 digits, this counts the hashes of that length from the smallest (1, 10, 100, …) up to
+  // the point's leading digits.
   let count = 1 - 0x11111111 + digits
   for (let bits = 0; bits < 32; bits += 4) count += leftJustified >>> bits
   return count

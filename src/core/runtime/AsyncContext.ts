@@ -10,7 +10,10 @@ import { asyncHooks, emptyResource, type ResourceClass } from "./NodeInternals.j
 /** The class `AsyncResource`; undefined where it cannot be looked up: see {@link provide}. */
 let Resource = asyncHooks()?.AsyncResource
 
-/** The context of no request. An ordinary resource would keep the context of a request that loads this module. */
+/**
+ * An empty async context, which belongs to no request. An ordinary `AsyncResource` would keep the context of the
+ * request, if any, during which this module is loaded.
+ */
 let nowhere = Resource && emptyResource(Resource)
 
 /** Supplies the class `AsyncResource` if this module could not look it up. A module that can import it calls this. */
@@ -20,7 +23,7 @@ export const provide = (found: ResourceClass): void => {
   nowhere = emptyResource(found)
 }
 
-/** A function that calls `f` in the context of this call. */
+/** Returns a function that always calls `f` in the async context that is current when `bind` is called. */
 export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
   if (Resource === undefined) return f
   const here = new Resource("effect-ghostdb")
@@ -28,8 +31,8 @@ export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
 }
 
 /**
- * Calls `f` in the context of no request. This is for connections, timers and fibers, which outlive the request that
- * first needs them.
+ * Calls `f` in an empty async context, which belongs to no request. This is for connections, timers and fibers, which
+ * outlive the request that first needs them.
  */
 export const outside = <A>(f: () => A): A =>
   nowhere === undefined ? f() : nowhere.runInAsyncScope(f, undefined, undefined)

@@ -15,13 +15,16 @@ export interface Backoff<In> {
    * without an interruption. Returns false immediately if the schedule has ended.
    */
   readonly next: (input: In, deadline: number) => Effect.Effect<boolean>
-  /** When the next delay ends, by the same clock, for callers that do not wait; undefined if the schedule has ended. */
+  /**
+   * When the next delay ends, by the monotonic clock, for callers that do not wait; undefined if the schedule has
+   * ended.
+   */
   readonly nextAt: (input: In) => Effect.Effect<number | undefined>
 }
 
 /**
  * Runs a schedule from its start. A `ScheduleDriver` does the same, but by the wall clock, which may be changed, and
- * always sleeps for the whole delay. `delay` waits for this number of milliseconds, or less if something ends the wait.
+ * always sleeps for the whole delay. `delay` is the function that sleeps, and it may return early.
  */
 export const make = <In>(
   schedule: Schedule.Schedule<unknown, In>,

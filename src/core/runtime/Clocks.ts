@@ -5,7 +5,9 @@ import * as Effect from "effect/Effect"
 /** The system's clock, even in a test. */
 export const real = (): Clock.Clock => Clock.make()
 
-/** A clock with another wall time and another `sleep`. Durations are measured as before. */
+/**
+ * Derives a clock that takes its wall time from `wall` and sleeps with `sleep`. Its monotonic time is that of `clock`.
+ */
 export const derive = (clock: Clock.Clock, wall: () => number, sleep: Clock.Clock["sleep"]): Clock.Clock => ({
   [Clock.ClockTypeId]: Clock.ClockTypeId,
   unsafeCurrentTimeMillis: wall,

@@ -1,6 +1,6 @@
 /**
- * Ends waits at their deadlines. With tens of thousands of callers, a fiber and a timer for each would take more memory
- * than the callers.
+ * Runs callbacks at deadlines, on shared timers. With tens of thousands of callers, a fiber and a timer for each would
+ * take more memory than the callers.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -26,8 +26,8 @@ interface Timer {
 }
 
 /**
- * Starts without deadlines. After the scope closes, no callback runs. Callbacks of the same millisecond share a timer,
- * unless they are `isolated`.
+ * Makes an empty `Deadlines`. After the scope closes, no callback runs. Callbacks of the same millisecond share a
+ * timer, unless `isolated` is true.
  */
 export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.Return<Deadlines, never, Scope.Scope> {
   const clock = yield* Effect.clock

@@ -46,7 +46,10 @@ export const results = <A, E, R>(
   )
 }
 
-/** A value that is there, or else the effect that gives it. On the hot path, even a finished effect costs too much. */
+/**
+ * Either a value that is already available, or an effect that computes it. The plain value is allowed because, on the
+ * hot path, even a finished effect costs too much.
+ */
 export type Maybe<A extends object, R = never> = A | Effect.Effect<A, never, R>
 
 export const isThere = <A extends object, R>(maybe: Maybe<A, R>): maybe is A => !Effect.isEffect(maybe)
@@ -54,7 +57,7 @@ export const isThere = <A extends object, R>(maybe: Maybe<A, R>): maybe is A => 
 export const toEffect = <A extends object, R>(maybe: Maybe<A, R>): Effect.Effect<A, never, R> =>
   isThere(maybe) ? Fibers.succeed(maybe) : maybe
 
-/** The values in their order. Only the effects are run. */
+/** Resolves each `Maybe` to its value, in order. Only those that are effects are run. */
 export const all = <A extends object, R>(
   maybes: ReadonlyArray<Maybe<A, R>>
 ): Effect.Effect<ReadonlyArray<A>, never, R> =>

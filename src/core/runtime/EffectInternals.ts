@@ -1,7 +1,7 @@
 /**
- * All that this package relies on in Effect beyond its documents. Where possible, a private value is found by running
- * Effect and watching it, so that its name does not matter. Everything else has a probe, and a safe answer for when the
- * probe fails.
+ * All that this package relies on in Effect beyond its documentation. Where possible, a private value is found by
+ * running Effect and watching it, so that its name does not matter. Everything else has a probe, and a safe answer for
+ * when the probe fails.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -31,10 +31,13 @@ const showsSteps = /* @__PURE__ */ Probes.once(() => {
   return !Effect.runSync(look) && traverse(look).every(Boolean)
 })
 
-/** Whether a request would park the fiber until its traversal sends a batch. In doubt, the answer is yes. */
+/**
+ * Whether the fiber may be inside a batched traversal, such as `Effect.forEach` with `batching`, where an
+ * `Effect.request` suspends it until the batch is sent. If that cannot be detected, the answer is true.
+ */
 export const mayBeInTraversal = (fiber: object): boolean => !showsSteps() || hasSteps(fiber)
 
-/** Whether a step is the end of its effect, and not a wait for requests. */
+/** Whether a result of `Effect.step` is the effect's final `Exit`, and not a `Blocked` that waits for requests. */
 export const hasEnded = <A, E>(step: Exit.Exit<A, E> | Effect.Blocked<A, E>): step is Exit.Exit<A, E> =>
   Exit.isExit(step)
 
@@ -78,7 +81,10 @@ export const canTakeRequests = (): boolean => showsParts() && copiesRequests()
 
 // Batches
 
-/** The references of a resolver's fiber, or none if Effect does not run it at once. */
+/**
+ * Runs a trial batch, and returns the `FiberRefs` that its resolver sees. They are empty if Effect does not run the
+ * resolver synchronously.
+ */
 const referencesInBatch = (): FiberRefs.FiberRefs => {
   let references = FiberRefs.empty()
   const note = Effect.map(Effect.getFiberRefs, (found) => {
@@ -91,7 +97,7 @@ const referencesInBatch = (): FiberRefs.FiberRefs => {
 let ofBatches: ReadonlyArray<unknown> | undefined
 
 /**
- * Whether a reference is Effect's own record of a batch, and so says nothing about who a caller is. Effect keeps a
+ * Whether a `FiberRef` is Effect's own record of a batch, and so says nothing about who a caller is. Effect keeps a
  * batch's requests, and the fiber that owns its forks, in references that it does not export. They are found by
  * comparing the references of two equal batches. If this misses a reference, callers only form smaller batches.
  */
@@ -129,7 +135,7 @@ export const transformerKey = "@effect/sql/Statement/currentTransformer"
 
 const unbatched = "the requests of loads in a batched traversal are sent one by one"
 
-/** Reports each member that is missing. */
+/** Runs the probes, and reports each private member of Effect that is missing or behaves differently. */
 export const check = async (report: (missing: Probes.Missing) => void): Promise<void> => {
   const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
   if (!showsSteps()) {

@@ -1,7 +1,8 @@
 /**
- * Effects and their fibers, as this version of Effect has them: which services a fiber has, who waits for a reply, and
- * in which `AsyncLocalStorage` context a fiber goes on, see {@link AsyncContext}. Effect resumes a fiber in the context
- * of whoever wakes it. So a wait that others end must go through this module, and so must a fiber that no caller owns.
+ * Helpers for fibers, written for this version of Effect: they read a fiber's services, tell whether a caller still
+ * waits for a reply, and control in which `AsyncLocalStorage` context a fiber continues (see {@link AsyncContext}).
+ * Effect resumes a fiber in the context of whoever wakes it. So a fiber that other code will wake must wait through
+ * this module, and a fiber that belongs to no caller must be forked through it.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -47,14 +48,14 @@ export const optional = <Self, S>(context: Context.Context<never>, tag: Context.
 /** All services of a context. */
 export const servicesOf = (context: Context.Context<never>): Iterable<unknown> => context.unsafeMap.values()
 
-/** The services that may say who a caller is, by their keys. */
+/** The services that may identify a caller, such as a tenant, with their keys: all but the span and the scope. */
 export const callerServices = (context: Context.Context<never>): Iterable<readonly [unknown, unknown]> =>
   [...context.unsafeMap].filter(([key]) => key !== Tracer.ParentSpan.key && key !== Scope.Scope.key)
 
-/** These references only describe a fiber's work, or belong to this package. */
+/** The `FiberRef`s that this package has made. They do not identify a caller, so `callerReferences` leaves them out. */
 const incidental = /* @__PURE__ */ new Set<unknown>()
 
-/** The references that may say who a caller is, with their values. */
+/** The fiber's `FiberRef`s that may identify a caller, such as a tenant, with their values. */
 export const callerReferences = (
   fiber: Fiber.RuntimeFiber<unknown, unknown>
 ): Iterable<readonly [unknown, unknown]> => {
@@ -111,10 +112,10 @@ export const withService = <Self, S, A, E, R>(
 
 // Results
 
-/** A success that needs no fiber. Every `Either` is an effect. */
+/** Like `Effect.succeed`, but `resultOf` can read the result without running a fiber. Every `Either` is an effect. */
 export const succeed: <A>(value: A) => Effect.Effect<A> = Either.right
 
-/** A failure that needs no fiber. */
+/** Like `Effect.fail`, but `resultOf` can read the result without running a fiber. */
 export const fail: <E>(error: E) => Effect.Effect<never, E> = Either.left
 
 /** The result of an effect that is already finished, as a synchronous schema's effect is; otherwise undefined. */
@@ -158,14 +159,18 @@ export const inherited = <A>(
 // Callers
 
 /**
- * The fiber that waits, if an interruption can end its wait. A canceller for each would cost a third of a command.
+ * The fiber that waits for a command, or undefined if it is uninterruptible. A command checks this fiber to learn
+ * whether its caller was interrupted, because an interruption handler for each wait would cost a third of a command's
+ * time.
  *
  * @category models
  * @since 0.1.0
  */
 export type Caller = Fiber.RuntimeFiber<unknown, unknown> | undefined
 
-/** Calls `f` with the current fiber, and with it as a {@link Caller}. */
+/**
+ * Calls `f` with the current fiber, and with the same fiber as a {@link Caller}, or undefined if it is uninterruptible.
+ */
 export const withCaller: <A, E, R = never>(
   f: (fiber: Fiber.RuntimeFiber<unknown, unknown>, caller: Caller) => Effect.Effect<A, E, R>
 ) => Effect.Effect<A, E, R> = (f) =>
@@ -175,23 +180,23 @@ export const withCaller: <A, E, R = never>(
 
 /**
  * An effect that waits until it is resumed, and continues with the effect passed to `resume`, in the caller's own
- * context. The caller's fiber runs it once.
+ * `AsyncLocalStorage` context. The caller's fiber runs it once.
  */
 export const wait = <A, E>(
   _: Caller,
   register: (resume: (next: Effect.Effect<A, E>) => void) => void
 ): Effect.Effect<A, E> => async(register)
 
-/** Whether the caller still waits. */
+/** Whether the caller still waits for its command, which means that it has not been interrupted. */
 export const isWaiting = (caller: Caller): boolean =>
   caller === undefined || Cause.isEmpty(caller.getFiberRef(FiberRef.interruptedCause))
 
 const stopped = /* @__PURE__ */ new WeakSet<object>()
 
 /**
- * Interrupts the current fiber, which goes on while it is uninterruptible. A stream waits for ever for a fiber that is
- * interrupted from within. So the fiber first dies of `defect`, and is interrupted only if it calls this function
- * again.
+ * Stops the current fiber. At its first call, an interruptible fiber dies with `defect`, because a stream would wait
+ * forever for a fiber that interrupts itself. If the fiber calls this again, or is uninterruptible, it is interrupted,
+ * which takes effect once it is interruptible.
  */
 export const stop = (defect: unknown): Effect.Effect<void> =>
   withCaller((fiber, caller) => {
@@ -202,7 +207,7 @@ export const stop = (defect: unknown): Effect.Effect<void> =>
 
 // Contexts
 
-/** Runs the tasks of another scheduler in one context, whoever schedules them. */
+/** Runs the tasks of another scheduler in one fixed `AsyncLocalStorage` context, whoever schedules them. */
 class Within implements Scheduler.Scheduler {
   constructor(
     readonly base: Scheduler.Scheduler,
@@ -220,12 +225,12 @@ class Within implements Scheduler.Scheduler {
 
 /**
  * Calls `f` with the fiber's own scheduler, without any `Within` around it. The user's code runs with that scheduler,
- * because it may change its context.
+ * because that code may change its `AsyncLocalStorage` context.
  */
 const withOwnScheduler = <A, E, R>(f: (own: Scheduler.Scheduler) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiberRuntime(({ currentScheduler: current }) => f(current instanceof Within ? current.base : current))
 
-/** A scheduler for the context of this call. */
+/** Wraps a scheduler so that its tasks run in the `AsyncLocalStorage` context that is current at this call. */
 const here = (own: Scheduler.Scheduler) =>
   new Within(
     own,
@@ -237,7 +242,10 @@ export const async = <A, E = never>(
   register: (resume: (next: Effect.Effect<A, E>) => void) => Effect.Effect<void> | void
 ): Effect.Effect<A, E> => Effect.async<A, E>((resume) => register(AsyncContext.bind(resume)))
 
-/** A wait for a `Deferred`, a latch or a queue, after which the fiber goes on in its own context. */
+/**
+ * Wraps a wait for a `Deferred`, a latch or a queue, so that the fiber continues in its own `AsyncLocalStorage`
+ * context, whoever wakes it.
+ */
 export const stay = <A, E, R>(wait: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   withOwnScheduler((own) => Effect.withScheduler(wait, here(own)))
 
@@ -245,7 +253,7 @@ export const stay = <A, E, R>(wait: Effect.Effect<A, E, R>): Effect.Effect<A, E,
 export const stayStream = <A, E, R>(self: Stream.Stream<A, E, R>): Stream.Stream<A, E, R> =>
   Stream.unwrapScoped(Effect.map(Stream.toPull(self), (pull) => Stream.repeatEffectChunkOption(stay(pull))))
 
-/** An effect whose finalizers run in its own context, whoever interrupts it. */
+/** Wraps an effect so that its finalizers run in its own `AsyncLocalStorage` context, whoever interrupts it. */
 export const interruptible = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   withOwnScheduler((own) =>
     Effect.uninterruptibleMask((restore) =>
@@ -266,8 +274,9 @@ export const timeoutOption = <A, E, R>(
 ): Effect.Effect<Option.Option<A>, E, R> => interruptible(Effect.interruptible(Effect.timeoutOption(self, millis)))
 
 /**
- * Forks work of the client itself, in the context of no request. Otherwise it would keep the first caller's context.
- * The work is interruptible even if its caller is not: otherwise closing its scope would wait for it forever.
+ * Forks the client's own background work with `fork`, in an `AsyncLocalStorage` context that belongs to no request.
+ * Otherwise it would keep the first caller's context. The work is interruptible even if its caller is not: otherwise
+ * closing its scope would wait for it forever.
  */
 export const outside = <A, E, R, B, F, S>(
   work: Effect.Effect<A, E, R>,
@@ -280,20 +289,20 @@ export const outside = <A, E, R, B, F, S>(
     )
   )
 
-/** `Effect.forkScoped` by {@link outside}. */
+/** Like `Effect.forkScoped`, but the fiber runs in the async context of no request: see {@link outside}. */
 export const forkScoped = <A, E, R>(
   work: Effect.Effect<A, E, R>
 ): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R | Scope.Scope> => outside(work, Effect.forkScoped)
 
-/** `Effect.forkIn` by {@link outside}. */
+/** Like `Effect.forkIn`, but the fiber runs in the async context of no request: see {@link outside}. */
 export const forkIn =
   (scope: Scope.Scope) =>
   <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> =>
     outside(work, Effect.forkIn(scope))
 
 /**
- * Forks interruptible work that starts in this turn of the event loop, so that its request leaves with its caller's
- * request. The fiber is a daemon, so the caller has to end it.
+ * Forks interruptible work that starts in this turn of the event loop, so that its network request is sent together
+ * with its caller's. The fiber is a daemon, so the caller has to end it.
  */
 export const forkNow = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> =>
   Effect.forkDaemon(Effect.interruptible(work))

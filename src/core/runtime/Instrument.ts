@@ -1,4 +1,7 @@
-/** The metrics of the client. Each is resolved once for its labels, since that costs more than encoding a command. */
+/**
+ * Constructors for the client's metrics. A metric is looked up with its labels only once, when it is made, since the
+ * lookup costs more than encoding a command.
+ */
 import * as Metric from "effect/Metric"
 import * as MetricBoundaries from "effect/MetricBoundaries"
 import * as MetricKey from "effect/MetricKey"

@@ -11,7 +11,10 @@ export const warning = ({ consequence, member, owner }: Missing): string =>
 
 let checked: Promise<void> | undefined
 
-/** Checks the members, unless that has been done. It does not wait for a probe that has to load a module. */
+/**
+ * Checks the private members of Effect and Node.js that this package uses, once for the process, and logs a warning for
+ * each that is missing. It does not wait for a probe that has to load a module.
+ */
 export const start: Effect.Effect<void> = /* @__PURE__ */ Effect.map(Effect.runtime<never>(), (runtime) => {
   if (checked !== undefined) return
   const warn = (missing: Missing) => void Runtime.runFork(runtime)(Effect.logWarning(warning(missing)))

@@ -19,7 +19,7 @@ export interface Latest<S extends object> {
   readonly onChange: (look: (state: S, before: S) => void) => void
   /** Waits for a state that satisfies the predicate; never ends after the scope has closed. */
   readonly until: (holds: (state: S) => boolean) => Effect.Effect<void>
-  /** Changes the state atomically, given the time in milliseconds. The same object means no change. */
+  /** Changes the state atomically, given the time in milliseconds. If `f` returns the same object, nothing changes. */
   readonly update: (f: (state: S, now: number) => S) => Effect.Effect<{ readonly before: S; readonly after: S }>
 }
 
@@ -27,7 +27,7 @@ export interface Latest<S extends object> {
 export interface LatestOptions<S> {
   /** Called with each change before others see it. The effect that it returns runs as the update's last step. */
   readonly onUpdate?: (before: S, after: S) => Effect.Effect<void>
-  /** The state after the scope has closed. */
+  /** Computes the final state, when the scope closes, from the last one. */
   readonly whenClosed?: (last: S) => S
 }
 

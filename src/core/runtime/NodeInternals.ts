@@ -1,4 +1,4 @@
-/** All that this package relies on in Node.js beyond its documents. It imports nothing of Node.js. */
+/** All that this package relies on in Node.js beyond its documentation. It imports nothing of Node.js. */
 import * as Predicate from "effect/Predicate"
 import * as Probes from "./Probes.js"
 
@@ -54,8 +54,8 @@ export const emptyResource = (Resource: ResourceClass): Resource => {
 }
 
 /**
- * Whether the probe leaves no cost behind. Before Node.js 24, the first use of an `AsyncLocalStorage` slows every
- * promise of the process for good, so only the tests probe those versions.
+ * Whether `removesStores` can be run without a lasting cost. Before Node.js 24, the first use of an `AsyncLocalStorage`
+ * slows every promise of the process for good, so only the tests probe those versions.
  */
 const isFreeToProbe = (): boolean => {
   const navigator: unknown = Reflect.get(globalThis, "navigator")
@@ -92,7 +92,9 @@ export const missingReaders: Probes.Missing = {
   consequence: "a client that sends many unusual requests at once can take more of a node's memory"
 }
 
-/** Reports each member that is missing. */
+/**
+ * Reports it if `emptyResource` does not work on this version of Node.js. The probe runs only on version 24 and newer.
+ */
 export const check = (report: (missing: Probes.Missing) => void): void => {
   if (!isFreeToProbe() || removesStores()) return
   report({

@@ -8,7 +8,7 @@ export type Registry = ReadonlyArray<MetricLabel.MetricLabel>
 export const global: Registry = []
 
 /**
- * The registry of the fiber. A client keeps the registry that it was made with, since counts at a socket belong to no
- * fiber.
+ * The registry of the fiber. A client keeps the registry that it was made with, since some counts, such as the bytes on
+ * a socket, are made outside of any fiber.
  */
 export const current: Effect.Effect<Registry> = Effect.succeed(global)

@@ -9,16 +9,19 @@ import * as Fibers from "./Fibers.js"
 interface SharedBatch<I, A, E, K> {
   readonly group: string
   readonly entries: Map<K, { readonly item: I; readonly result: Deferred.Deferred<A, E> }>
-  /** The first key of each identity, which stands for the keys that are equal to it. */
+  /**
+   * Maps each result of `identityOf` to the first key that gave it. That key stands for all keys that are equal to it.
+   */
   readonly firstKeys: Map<unknown, K>
   callers: number
-  /** Undefined when the run has ended. */
+  /** The fiber that runs the batch; undefined once it has ended. */
   fiber: Fiber.Fiber<void> | undefined
 }
 
 /**
- * Lets a caller join the batch of this moment. `use` asks for items at once, each with its key, and waits for their
- * results in its effect. Of several items with one key, the first counts. Only callers of one `group` share a batch.
+ * Lets a caller join the batch that is being collected. `use` must add its items synchronously, by calling `ask` with
+ * each key and item, and return an effect that waits for their results. Of several items with one key, the first
+ * counts. Only callers of the same `group` share a batch.
  */
 export type Join<I, A, E, R, K> = <B, F>(
   use: (ask: (key: K, item: I) => Effect.Effect<A, E>) => Effect.Effect<B, F>,

@@ -6,7 +6,7 @@ import type * as Scope from "effect/Scope"
 import * as Deadlines from "./Deadlines.js"
 import * as Fibers from "./Fibers.js"
 
-/** Runs of work by key. */
+/** Runs work for a key, and lets concurrent callers of that key share one run. */
 export interface SharedWork<A, E> {
   /**
    * Joins the key's run in flight, or starts one, and waits for its end, but only until `deadline` (milliseconds of the
@@ -25,7 +25,7 @@ interface SharedRun<A, E> {
 /** If a timer is late by more than this share of its duration, this process was blocked. */
 const blocked = 1 / 16
 
-/** Runs the work in fibers of the scope. */
+/** Makes a `SharedWork`, whose runs are fibers of the current scope. */
 export const make = <A, E>(options: {
   readonly work: (key: string, deadline: number) => Effect.Effect<A, E>
   /** The most time for a run, in milliseconds. */
@@ -44,7 +44,7 @@ export const make = <A, E>(options: {
     ([scope, clock, deadlines]) => {
       const { late, closed = late, timedOut = () => late } = options
       const runs = new Map<string, SharedRun<A, E>>()
-      // The run of an isolated caller is part of its request.
+      // With `isolated`, a run belongs to its caller's request, so it keeps that request's async context.
       const forkIn = options.isolated ? Effect.forkIn : Fibers.forkIn
       const fork = <B, E2>(effect: Effect.Effect<B, E2>) => forkIn(scope)(Effect.interruptible(effect))
 
@@ -62,7 +62,8 @@ export const make = <A, E>(options: {
             settle(exit)
             work.unsafeInterruptAsFork(FiberId.none)
           }
-          // `Effect.timeout` would need four more fibers for each node's first use.
+          // The timeout uses `deadlines`, since `Effect.timeout` would need four more fibers for each run, such as the
+          // run at each node's first use.
           let forget = deadlines.add(endsAt, () => {
             const time = Fibers.now(clock)
             if (time - endsAt <= options.timeout * blocked) end(timedOut(key, endsAt))

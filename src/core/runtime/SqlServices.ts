@@ -3,7 +3,7 @@ import type * as Context from "effect/Context"
 import * as Predicate from "effect/Predicate"
 import * as Fibers from "./Fibers.js"
 
-/** The service is a pair of a connection and a depth. */
+/** Recognizes the service of an SQL transaction by its shape: a pair of a connection and a nesting depth. */
 const isTransaction = (service: unknown): service is object =>
   Array.isArray(service) && Predicate.isNumber(service[1]) && Predicate.hasProperty(service[0], "executeUnprepared")
 

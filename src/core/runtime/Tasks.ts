@@ -9,7 +9,7 @@ export class Tasks {
   /** `isOfClient` is false for a service that a user has written, whose closing cannot be observed. */
   constructor(readonly isOfClient = false) {}
 
-  /** This is set when the client has closed. */
+  /** True once the client has closed. */
   isClosed = false
   private readonly running = new Set<Task>()
   private readonly reached = new Set<Tasks>()
@@ -25,7 +25,7 @@ export class Tasks {
   /** Notes that the wrapper which owns these tasks has sent a command to the client which owns `others`. */
   reach(others: Tasks): void {
     if (others === this || this.reached.has(others)) return
-    // A wrapper may make a client for each command.
+    // Closed clients are dropped, since a wrapper may make a new client for each command.
     for (const tasks of this.reached) if (tasks.isClosed) this.reached.delete(tasks)
     this.reached.add(others)
   }

@@ -41,11 +41,11 @@ export interface CacheEvent {
   readonly store: string
   /** When it happened, in milliseconds since the epoch. */
   readonly at: number
-  /** Of `Hit`, `Stale` and `NegativeHit`: the milliseconds that a load of this store takes on average. */
+  /** Set for `Hit`, `Stale` and `NegativeHit`: the milliseconds that a load of this store takes on average. */
   readonly saved?: number | undefined
-  /** Of `Stored` and `NotStored`: the milliseconds that the load took, for all its keys together. */
+  /** Set for `Stored` and `NotStored`: the milliseconds that the load took, for all its keys together. */
   readonly took?: number | undefined
-  /** Of `Stored`, if a value was replaced because of its age: whether the new one is the same. */
+  /** Set for `Stored`, if a value was replaced because of its age: whether the new value equals the old one. */
   readonly isUnchanged?: boolean | undefined
 }
 

@@ -12,9 +12,9 @@ const counter = (name: string, description: string): Metric.Metric.Counter<numbe
   Instrument.counter(`ghostdb.client.${name}`, description)
 
 /**
- * `db.client.operation.duration`: the duration of commands in seconds, retries included. With an error type (the tag of
- * the error), of commands that failed with it. A batch of many keys is one operation, `BATCH get`, whose keys are
- * counted in {@link operations}.
+ * `db.client.operation.duration`: the duration of commands in seconds, retries included. With `errorType` (the tag of
+ * an error), it is the series for the commands that failed with that error. A batch of many keys is one operation,
+ * `BATCH get`, whose keys are counted in {@link operations}.
  *
  * @category metrics
  * @since 0.1.0
@@ -84,8 +84,8 @@ export const nodes: (state: "live" | "dead") => Metric.Metric.Counter<number> = 
 export const networkIo: (direction: "transmit" | "receive") => Metric.Metric.Counter<number> = Telemetry.networkIo
 
 /**
- * `ghostdb.client.cache_aside.hits`: lookups that found a value. Callers that share a lookup count once, here and
- * below.
+ * `ghostdb.client.cache_aside.hits`: lookups that found a value. Callers that share a lookup count once, here and in
+ * the other `cache_aside` counters of lookups.
  *
  * @category metrics
  * @since 0.1.0
@@ -179,7 +179,8 @@ export const storeGets = (store: string, outcome: "hit" | "miss"): Metric.Metric
   Instrument.counter("ghostdb.client.store.gets", "Keys of reads that load nothing", { store, outcome })
 
 /**
- * `ghostdb.client.store.miss_reasons`: the keys that a store has missed for a `MissReason`, in any way to read.
+ * `ghostdb.client.store.miss_reasons`: the keys that a store has missed for this `MissReason`, whichever of its methods
+ * has read them.
  *
  * @category metrics
  * @since 0.5.0
@@ -197,7 +198,8 @@ export const storeNotStored = (store: string, reason: string): Metric.Metric.Cou
   Instrument.counter("ghostdb.client.store.not_stored", "Keys whose loads have left no entry", { store, reason })
 
 /**
- * `ghostdb.client.store.failed_audits`: the entries that an audit could not check, because their loads have failed or hung.
+ * `ghostdb.client.store.failed_audits`: the entries that an audit could not check, because their loads have failed or
+ * hung.
  *
  * @category metrics
  * @since 0.5.0

@@ -1,4 +1,4 @@
-/** Keeps keys and values out of spans and logs, into which the messages of errors go. */
+/** Keeps keys and values out of spans and logs, which they could reach through the messages of errors. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -42,8 +42,8 @@ export const withoutValue = (error: ParseResult.ParseError, ast: SchemaAST.AST):
 }
 
 /**
- * Marks an exception from a schema's function as one that may quote its input, as those of `JSON.parse` do. Only the
- * caller gets to see its message, and no log or span.
+ * Marks an exception from a schema's function as one that may quote its input, as those of `JSON.parse` do. The caller
+ * still sees its message, but logs and spans do not show it.
  */
 export const thrownBySchema = (defect: unknown): unknown => {
   if (Predicate.isObject(defect)) mark(defect, true)

@@ -42,7 +42,7 @@ const ownDurations = boundaries([
  */
 const durations = Array.isArray(ownDurations) ? ownDurations : perProcess("durations/1", () => ownDurations)
 
-/** Records the outcomes of the commands with one name. */
+/** Records the outcome and duration of each command of one kind, such as `get`. */
 export interface Recorder {
   readonly operation: Operation
   readonly succeeded: (answer: unknown, seconds: number) => void
@@ -50,7 +50,7 @@ export interface Recorder {
   readonly failed: (errorType: string, seconds: number) => void
 }
 
-/** The name of an answer, whose lower case is its label: `hit`, `miss`, `STORED`, … */
+/** The outcome of a command's answer, such as `hit`, `miss` or `STORED`. In lower case, it is the metric's label. */
 const outcomeOf = (answer: unknown): string => {
   // The labels are those of the public service, which does not say why a value was not stored.
   if (typeof answer === "string") return answer === "REFUSED" || answer === "TOO_LARGE" ? "NOT_STORED" : answer
@@ -59,7 +59,9 @@ const outcomeOf = (answer: unknown): string => {
   return Option.isOption(answer) ? (answer._tag === "Some" ? "hit" : "miss") : "ok"
 }
 
-/** The duration of commands in seconds; with an error type, of commands that failed with it. */
+/**
+ * The duration of commands in seconds. With `errorType`, it is the series for the commands that failed with that error.
+ */
 export const operationDuration = (operation: string, errorType?: string) =>
   histogram("db.client.operation.duration", durations, "Time that commands took, retries included", {
     "db.operation.name": operation,
@@ -173,12 +175,12 @@ export const attemptFailures = (node: string, reason: string) => attemptFailures
 /** Commands that failed over to another node. */
 export const failovers = counter("ghostdb.client.failovers", "Commands that failed over to another node")
 
-/** The nodes in a state. */
+/** The number of nodes that are in a state, `live` or `dead`. */
 export const nodes = memoize((state) =>
   upDownCounter("ghostdb.client.nodes", "Nodes of all clients, by state", { "ghostdb.node.state": state })
 )
 
-/** Bytes, by direction. */
+/** The bytes that were sent (`transmit`) or received (`receive`). */
 export const networkIo = /* @__PURE__ */ memoize((direction) =>
   counter("ghostdb.client.network.io", "Bytes of requests and replies", {
     "network.io.direction": direction,

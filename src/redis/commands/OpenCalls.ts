@@ -19,7 +19,9 @@ class RingStart extends Open {
   expire(): void {}
 }
 
-/** A deadline may pass this many milliseconds late, so that many commands end in one step. */
+/**
+ * Deadlines are rounded up to a multiple of this many milliseconds, so that one run of the timer ends many commands.
+ */
 const precision = 10
 
 export class OpenCalls {
@@ -48,7 +50,7 @@ export class OpenCalls {
 
   /**
    * Sets the timer for a deadline, unless it fires earlier already. The timer is not cancelled when the last command
-   * ends, because a restart costs more than an idle run.
+   * ends, because restarting it costs more than letting it fire for nothing.
    */
   private wake(deadline: number): void {
     if (deadline >= this.wakesAt) return

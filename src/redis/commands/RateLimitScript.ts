@@ -18,8 +18,8 @@ import { type CallEnvironment, now, type RedisRequest } from "./Call.js"
 import { one } from "./Keys.js"
 
 /**
- * The function `take` of `model/RateCount.ts` in Lua. It gives no answers: the client works them out from the count
- * that the script found.
+ * The function `take` of `core/model/RateCount.ts` in Lua. It gives no answers: the client works them out from the
+ * count that the script found.
  */
 const arithmetic = `
 local function fromWindow(take, count, now)
@@ -48,11 +48,12 @@ end
 `
 
 /**
- * The function `count` of `server/node/RateLimitCommand.ts` in Lua. The reply is nil if the user lacks a right that the script
- * needs. Counts are formatted by hand, since `cjson` keeps only 14 digits.
+ * The function `count` of `server/node/RateLimitCommand.ts` in Lua. The reply is nil if the user lacks a right that the
+ * script needs. Counts are formatted by hand, since `cjson` keeps only 14 digits.
  *
- * The key of a receipt has the slot of its count, by a hash tag. It is not among `KEYS`, because a Cluster refuses a
- * command with two keys while their slot moves. Where the server refuses that key, the receipt stays with the count.
+ * A receipt is the stored reply to a sender's last request. If it has a key of its own, a hash tag puts that key in the
+ * count's slot. The key is not among `KEYS`, because a Cluster refuses a command with two keys while their slot moves.
+ * Where the server refuses that key, the receipt stays in the count's entry.
  */
 export const script = `${arithmetic}
 local function json(count)
@@ -150,7 +151,8 @@ export const counter = (env: CallEnvironment): Counter => {
     Effect.suspend(() => {
       if (refusedAt !== undefined && now(env) < refusedAt + askAgainAfter) return Effect.succeed(undefined)
       const command: RedisRequest<CountReply | undefined> = {
-        // Other processes change the entry all the time, so there is nothing to compare it with after a failover.
+        // The write is not recorded for a repair: other processes change the entry all the time, so there is nothing to
+        // compare it with after a failover.
         content: undefined,
         send: (connection, key, onReply) =>
           counting.run(connection, key, [JSON.stringify(request)], (fault, reply) =>

@@ -2,7 +2,8 @@
  * A server may lose a `flush` like any other write. No list of keys says what it removed, so it is run again: only on
  * the server that may have lost it, a few times at most, and with a line in the log.
  *
- * Tag versions stay. The entries that a restored version was made for are gone from all servers.
+ * The repetition does not remove tag versions. An old version that has come back does no harm, since the entries that
+ * it was made for are gone from all servers.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -34,8 +35,8 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<(server: Server, heirs: ReadonlyArray<Server>) => void> {
   const runFork = Runtime.runFork(yield* Effect.runtime())
   /**
-   * The servers that are being scanned, and which repetition that is. A scan may outlast the server's record of its
-   * flush.
+   * The servers on which a flush is being repeated, each with the number of that repetition. The number is kept here
+   * too, because the scan may outlast `server.writes.flush`.
    */
   const running = new Map<Server, number>()
   const repetitionsOn = (server: Server) => server.writes.flush?.repetitions ?? running.get(server)
@@ -48,7 +49,8 @@ export const make = Effect.fnUntraced(function* (
     const scans = entryScans(env)
     for (let attempts = 1; env.servers.masters.includes(server); attempts++) {
       const result = yield* Effect.either(scans.run(server, () => now(env) + env.settings.deadline))
-      // The server may lose the last removals, however long ago the scan began.
+      // The flush is recorded again at its end, since the server may lose the last removals, however long ago the scan
+      // began.
       if (Either.isRight(result)) return server.flushed(repetitionsOn(server) ?? 0)
       if (attempts === maxAttempts) return warn(givenUp, { ...result.left.failures[0], node: server.name })
       yield* Effect.sleep("1 second")

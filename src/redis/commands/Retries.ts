@@ -36,13 +36,13 @@ export class Retries {
     const { deadlines, servers, settings } = this.env
     const time = this.now()
     const took = time - this.countedUntil
-    // Only a timeout takes long by itself. Any other failure comes right after the pause, unless the process is
-    // blocked.
+    // Time in which this process was blocked is not counted. Except for a timeout, a failure comes right after the
+    // pause, so any further delay is taken for such time.
     const counted = fault.reason.endsWith("Timeout")
       ? took
       : took - blockedFor(took - this.pause, settings.attemptTimeout)
-    // While the server pauses writes, a write waits as long as it would for a reply, since each planned failover has
-    // such a pause.
+    // Time in which the server pauses writes is not counted, because each planned failover has such a pause. A write
+    // then waits as long as it would for a reply.
     if (fault !== paused) this.spent += counted
     this.countedUntil = time
     const left = settings.attemptTimeout - this.spent

@@ -10,7 +10,10 @@ import { type CallEnvironment, type Start, start as startAlone } from "./Call.js
 
 type Reader = (result: Either.Either<Read, NoMoreServers>) => void
 
-/** The readers of each version in this turn. Commands with different timeouts have different environments. */
+/**
+ * The callers that wait for each tag version in this turn of the event loop, by environment and key. Commands with
+ * different timeouts have different environments, and so share no read.
+ */
 const ofTurn = /* @__PURE__ */ new Map<CallEnvironment, Map<string, Array<Reader>>>()
 
 const endTurn = () => ofTurn.clear()

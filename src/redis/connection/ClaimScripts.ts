@@ -1,5 +1,6 @@
 /**
- * The scripts behind claims, and the form that a claim has on the server.
+ * The Lua scripts for claims. A claim is a marker that a load puts on its key before it reads its source, and the
+ * loaded value is stored only if the marker is still there. On the server, a claim has one of two forms:
  *
  * - On a key without an entry, a claim is a list that has its id once for each load that holds it. `MGET`, by which
  *   this package reads, takes a list for a miss; `SET` and `UNLINK` end it, and so does the `LREM` of its last holder.
@@ -16,12 +17,13 @@ import type { OnReply, ServerConnection } from "./Connection.js"
 export const mark = "ghostdb-claim:"
 
 /**
- * The most holders of a claim. With more, the claim's list starts anew. Otherwise holders that never release it, such
- * as killed processes, could let the list of a key that is asked for all the time grow without end.
+ * The most loads that can hold one claim at a time. With more, the claim's list starts anew. Otherwise holders that
+ * never release it, such as killed processes, could let the list of a key that is asked for all the time grow without
+ * end.
  */
 const maxHolders = 256
 
-/** A script on one key, which a server knows by its hash once it has run. */
+/** A Lua script on one key. It is sent by its hash, and in full only if the server does not know the hash. */
 export class Script {
   readonly hash: string
 
@@ -57,9 +59,9 @@ end
 `
 
 /**
- * Estimates the gets and misses of programs, without the reads of claims, from a server's counts of all reads and of
- * the calls of each command. Each `look` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`,
- * follow it.
+ * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the claim scripts
+ * make. `hits` and `misses` are the server's counts of all reads, and `calls` gives the number of calls of a command.
+ * Each run of the Lua in `look` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow it.
  */
 export const withoutOwnReads = (hits: number, misses: number, calls: (command: string) => number) => {
   const [looks, lists, lifetimes] = [calls("type"), calls("lindex"), calls("pttl")]
@@ -73,9 +75,9 @@ export const withoutOwnReads = (hits: number, misses: number, calls: (command: s
 }
 
 /**
- * Claims a key, and replies with `found`. It takes a new id, a lifetime in milliseconds, and a third argument if the
- * entry records its own expiry. Such an entry is kept for at least that lifetime, because its expiry must not look like
- * a write.
+ * Claims a key before a load, and replies with what the key then holds (`found` in `look`): the claim's id, or the hash
+ * of the entry. The arguments are a new id, a lifetime in milliseconds, and a third argument if the entry records its
+ * own expiry. Such an entry is kept for at least that lifetime, because its expiry must not look like a write.
  */
 export const claim = new Script(`${look}
 if kind == 'string' then
@@ -104,22 +106,23 @@ if ARGV[3] then redis.call('SET', key, ARGV[2], 'EX', ARGV[3]) else redis.call('
 return 1`
 
 /**
- * Stores a text if the key still has what `claim` found. Takes that finding, the text, and its TTL in seconds, if any.
+ * Stores a loaded value if the key has not changed since `claim`. The arguments are the reply of `claim`, the value's
+ * text, and its TTL in seconds, if any.
  */
 export const fill = new Script(`${look}
 if found ~= ARGV[1] then return 0 end${store}`)
 
-/** Takes what `claim` found, and replies with 1 if the key still has it. */
+/** Takes the reply of `claim` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
 export const check = new Script(`${look}
 return found == ARGV[1] and 1 or 0`)
 
-/** Takes the arguments of {@link fill}, and stores the text if the key has nothing but a claim. */
+/** Takes the arguments of {@link fill}, and stores the text if the key is empty or holds only a load's claim. */
 export const add = new Script(`${look}
 if kind ~= 'none' and (kind ~= 'list' or not found) then return 0 end${store}`)
 
 /**
- * Takes the arguments of {@link fill}, and stores the text even on a server that is full. Redis refuses no later write
- * of a script that has begun with a removal.
+ * Takes the arguments of {@link fill}, and stores the text even on a server that is full. It removes the key first,
+ * because Redis does not refuse a write for lack of memory once a script has made a removal.
  */
 export const replace = new Script(`
 local key = KEYS[1]

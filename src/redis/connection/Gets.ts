@@ -1,4 +1,6 @@
-/** Reads entries by `MGET`, for which a claim is a miss. */
+/**
+ * Reads entries by `MGET`. Unlike `GET`, it reports a miss for a key that holds only a load's claim, which is a list.
+ */
 import type { Fault } from "../../core/model/GhostDBError.js"
 import type { OnReply, ServerConnection } from "./Connection.js"
 import { isPassing, lacksCommand, refusalOf } from "./Faults.js"
@@ -20,7 +22,10 @@ const answer = (key: string, fault: Fault | undefined, value: unknown, onReply: 
   else onReply(own, undefined)
 }
 
-/** Whether a refusal of many keys may be due to some of them, such as one outside the user's rights. */
+/**
+ * Whether the server may have refused an `MGET` because of only some of its keys, such as a key outside the user's
+ * rights.
+ */
 const mayConcernSome = (fault: Fault): boolean =>
   fault.reason === "BadReply" && !isPassing(fault) && !lacksCommand(fault)
 

@@ -23,7 +23,9 @@ export const selectedBy = (client: Redis): number | undefined => {
   return Predicate.hasProperty(condition, "select") ? Number(condition.select) : undefined
 }
 
-/** Warns of the members that a program's client lacks, with what that costs. */
+/**
+ * Returns a warning for each private member of `ioredis` that a program's client lacks, which names the consequence.
+ */
 export const missingIn = (client: Redis | Cluster): ReadonlyArray<string> => {
   const lacks = (member: string, cost: string) => [`GhostDB: this version of ioredis has no ${member}, so ${cost}`]
   if (isCluster(client)) {

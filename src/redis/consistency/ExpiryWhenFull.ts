@@ -1,4 +1,7 @@
-/** Lets a tag expire on a server that is full and evicts nothing. Its entries would otherwise keep their old values. */
+/**
+ * Lets a tag be invalidated on a server that is full and evicts nothing, and so refuses the write of the tag's new
+ * version. The tag's entries would otherwise keep their old values.
+ */
 
 import * as Scripts from "../connection/ClaimScripts.js"
 import type { OnReply, ServerConnection } from "../connection/Connection.js"

@@ -17,7 +17,7 @@ interface FirstNode {
 const defaultHost = "127.0.0.1"
 
 /**
- * Parses a first node that is given as text, and returns the options that it sets. Here `rediss://` does not ask for
+ * Parses a startup node that is given as text, and returns the options that it sets. Here `rediss://` does not ask for
  * TLS.
  */
 const parsed = (text: string): ClientOptions => {
@@ -91,11 +91,11 @@ const lookUp = async (
 }
 
 export class FirstNodes {
-  /** The name of the first node that has led to each address. */
+  /** Maps each resolved address to the name of the startup node that has resolved to it. */
   private readonly origins = new Map<string, string>()
-  /** The lookups that are under way, by the first node's name. */
+  /** The lookups that are under way, by the startup node's name. */
   private readonly lookups = new Map<string, Promise<Address>>()
-  /** The first nodes of which a lookup has ended. */
+  /** The names of the startup nodes for which a DNS lookup has ended, with or without success. */
   private readonly tried = new Set<string>()
 
   constructor(
@@ -107,17 +107,17 @@ export class FirstNodes {
     return this.all.map(({ address }) => address)
   }
 
-  /** Gives the address to which a first node leads at present. Any other address stays as it is. */
+  /** Resolves the address of a startup node by DNS. Any other address is returned unchanged. */
   async resolve(address: Address): Promise<Address> {
     const { all } = this
     if (!all.some((node) => nameOf(node.address) === nameOf(address))) return address
-    // The other first nodes with options of their own are resolved too, since the Cluster may announce them by IP
+    // The other startup nodes with options of their own are resolved too, since the Cluster may announce them by IP
     // address, where their options must also apply.
     for (const node of all) if (Object.keys(node.own).length > 0) this.lookUp(node.address).catch(() => {})
     return this.lookUp(address)
   }
 
-  /** Gives the options of the first node that has this address, or whose name leads to it. */
+  /** Gives the own options of the startup node that has this address, or whose name resolves to it. */
   async optionsAt(address: Address): Promise<ClientOptions> {
     const name = nameOf(address)
     const withOptions = this.all.filter(({ own }) => Object.keys(own).length > 0)

@@ -1,6 +1,7 @@
 /**
- * The user and the password, where a function or an Effect gives them. Each new connection asks, since the tokens of
- * clouds expire. But a token outlasts most troubles of the service that issues it, so the last token is used meanwhile.
+ * Provides the user name and password when the options give a function or an Effect for them. It is run for each new
+ * connection, since a cloud's access tokens expire. While it fails or is slow, the last token is used, since a token
+ * outlasts most outages of the service that issues it.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -13,7 +14,7 @@ import { faultOf, LoginError } from "../connection/Faults.js"
 import { countdown, later } from "../connection/Timers.js"
 import type { Renewed, Text } from "../RedisOptions.js"
 
-/** Runs an Effect of the options. */
+/** Runs an Effect, such as one that the user has given as `username` or `password`, and returns its promise. */
 export type Run = <A>(effect: Effect.Effect<A, unknown>, options?: { readonly signal: AbortSignal }) => Promise<A>
 
 type Given = Text | Renewed | undefined
@@ -30,7 +31,10 @@ export interface Login {
 /** A new connection waits at most this many milliseconds for fresh credentials, and then uses the last ones. */
 const maxPatience = 250
 
-/** The most milliseconds for which a call's outcome is reused. It is less than the longest pause between two connections. */
+/**
+ * The outcome of a call for credentials is reused for at most this many milliseconds, which is less than the longest
+ * pause between two attempts to connect.
+ */
 const maxRest = 900
 
 /** An Effect that has missed its deadline is interrupted after this many more milliseconds. */
@@ -76,7 +80,7 @@ class RenewedLogin implements Login {
   private error: LoginError | undefined
   private failures = 0
   private readonly running = new Set<AbortController>()
-  /** Until this time, a new connection takes the outcome of the latest call. */
+  /** Until this time, a new connection reuses the outcome of the latest call for credentials, and makes no new call. */
   private restsUntil = -Infinity
   /** Whether a connection has had to wait for credentials since the function last answered. */
   private isNeeded = false
@@ -138,7 +142,7 @@ class RenewedLogin implements Login {
     return call
   }
 
-  /** Runs the function once. */
+  /** Runs the user's function or Effect for credentials once. */
   private start(onFailure: (detail: string) => void): void {
     const [askedAt, interruption] = [performance.now(), new AbortController()]
     const cancel = later(this.timeouts.deadline + overtime, () => interruption.abort())

@@ -15,10 +15,13 @@ export interface CanvassOptions {
   readonly limit: number
 }
 
-/** After this many milliseconds without an answer, another informant is asked too. */
+/** After this many milliseconds without an answer, another node or Sentinel is asked too. */
 const headStart = 250
 
-/** This many milliseconds are enough for one informant to be late, and for another to take its place. */
+/**
+ * How many milliseconds a query waits for further answers: enough for one node to be late, and for another to answer in
+ * its place.
+ */
 export const fullPatience = 1.5 * headStart
 
 const garbled: Fault = { reason: "BadReply", detail: "the reply names no master" }
@@ -36,7 +39,7 @@ export const canvass = (
   const faults: Array<Fault> = []
   /** The connections that owe an answer, each with the function that cancels the timer which marks it as late. */
   const open = new Map<Connection, () => void>()
-  /** The open connections that are not late yet, with their informants. */
+  /** The open connections that are not late yet, each with the address of its node or Sentinel. */
   const awaited = new Map<Connection, Address>()
   let answers = 0
   let isOver = false
@@ -57,7 +60,10 @@ export const canvass = (
     awaited.delete(connection)
     return open.delete(connection)
   }
-  /** Ends the query unless a further answer comes in time. */
+  /**
+   * Called after each answer, which took `took` milliseconds. If the answers are sufficient, it ends the query unless a
+   * further answer comes in time.
+   */
   const settleSoon = (took: number) => {
     const count = ++answers
     const patience = inquiry.patience()

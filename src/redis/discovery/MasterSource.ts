@@ -35,7 +35,7 @@ export interface Master {
   readonly slots?: readonly [first: number, last: number]
 }
 
-/** One question for the masters, which may be put to several informants. */
+/** One query for the current masters, which may be sent to several informants (Cluster nodes or Sentinels). */
 export interface Inquiry {
   /** The nodes or Sentinels to ask, in order. Answers may add more. */
   readonly informants: () => ReadonlyArray<Address>
@@ -43,15 +43,15 @@ export interface Inquiry {
   readonly missing: () => number
   /** This many more informants than needed are asked at once, so that a silent one delays nothing. */
   readonly spare: number
-  /** Notes an informant's answer, or is rejected with a `Fault`. */
+  /** Asks one node or Sentinel and records its answer. The promise is rejected with a `Fault` if that fails. */
   readonly ask: (connection: Connection, informant: Address) => Promise<void>
   /**
    * For how many milliseconds to wait for further answers. It is undefined unless the answers so far are sufficient.
    */
   readonly patience: () => number | undefined
   /**
-   * Gives at least one master, or the fault with which commands fail. `asked` has the informants that have answered,
-   * failed or been late.
+   * Ends the query, and gives at least one master, or the fault with which commands fail. `asked` has the informants
+   * that have answered, failed or been late.
    */
   readonly conclude: (faults: ReadonlyArray<Fault>, asked: ReadonlyArray<Address>) => ReadonlyArray<Master> | Fault
 }
@@ -60,27 +60,38 @@ export interface Inquiry {
 export interface Occasion {
   /** The node or Sentinel whose report has caused the query, if any. */
   readonly from: Address | undefined
-  /** Whether a master is away, or not at its address, so that the last informant may be behind the others. */
+  /**
+   * Whether a master is unreachable, refuses commands or is not at its address, so that the node or Sentinel which
+   * answered last may be out of date.
+   */
   readonly isSuspect: boolean
   /** Whether any master has its connection. */
   readonly isConnected: boolean
-  /** True if this is only a periodic query and a seed has just confirmed the masters, which counts as one answer. */
+  /**
+   * True if this is only a periodic query and a seed (an address in the options) has just confirmed the masters, which
+   * counts as one answer.
+   */
   readonly isConfirmed: boolean
 }
 
-/** What a seed says: the present masters, other servers altogether, or neither. */
+/**
+ * The result of checking a seed (an address in the options). It leads to the present masters (`Confirmed`), to entirely
+ * different servers (`Elsewhere`), or neither is certain (`Unclear`).
+ */
 export type Sighting<A> =
   | { readonly _tag: "Confirmed" | "Unclear" }
   | { readonly _tag: "Elsewhere"; readonly servers: A }
 
 /**
- * What the watch over the seeds needs from a Cluster or a group of Sentinels. The seeds are the addresses in the
- * options, and an `A` identifies the servers that a seed leads to.
+ * What the class `Seeds`, which notices when seeds move to other servers, needs from a Cluster or a group of Sentinels.
+ * The seeds are the addresses in the options, and an `A` identifies the servers that a seed leads to.
  */
 export interface Seeded<A> {
   readonly seeds: () => ReadonlyArray<Address>
   readonly dial: (informant: Address) => ReturnType<Dial>
-  /** False until the first masters are known, with which a seed's answer is compared. */
+  /**
+   * Whether the seeds should be checked. It is false until masters are known that a seed's answer can be compared with.
+   */
   readonly needsLook: () => boolean
   readonly look: (connection: Connection, seed: Address) => Promise<Sighting<A>>
   readonly areAlike: (one: A, other: A) => boolean
@@ -97,19 +108,19 @@ export interface SeedWatch {
   readonly close: () => void
 }
 
-/** The warning of a process that follows its seeds. */
+/** The warning that is logged when a process switches to other servers, because its configured addresses lead there. */
 export const movedAway = (moved: ReadonlyArray<Address>, to: string): string =>
   `GhostDB follows ${moved.map(nameOf).join(", ")} to ${to}: if that has entries from earlier, as after a rollback, they may be old, so run flush`
 
-/** The warning about an informant that belongs to other servers than those in use. */
+/** The warning about a node or Sentinel that belongs to other servers than those in use. */
 export const ignoring = (informant: Address, other: string): string =>
   `GhostDB ignores ${nameOf(informant)}, which belongs to ${other} than the one in use: let all configured addresses lead to the same one, or a new process may use the other, and miss this process's writes`
 
-/** A Cluster, or the Sentinels of a group. */
+/** The source from which the current masters are learned: a Cluster, or the Sentinels of a group. */
 export interface Source {
   readonly inquire: (occasion: Occasion) => Inquiry
   readonly dial: (informant: Address) => ReturnType<Dial>
-  /** The watch over its seeds. */
+  /** Watches whether the addresses in the options have moved to other servers. */
   readonly seeds: SeedWatch
   /** Whether a change of the masters would go unnoticed until the next query. */
   readonly isDeaf?: () => boolean
@@ -119,7 +130,9 @@ export interface Source {
 export interface SourceEvents {
   /** Reports that the masters may have changed. `from` is a node or Sentinel that knows of the change. */
   readonly changed: (from?: Address) => void
-  /** Reports that the seeds lead to other servers, so that a query under way is about the wrong ones. */
+  /**
+   * Reports that the addresses in the options lead to other servers, so that a query under way is about the wrong ones.
+   */
   readonly moved: () => void
   readonly warn: (message: string) => void
 }

@@ -15,7 +15,7 @@ const shareKnown = ({ masters }: Layout, { knows }: Layout): number => {
 
 /**
  * Whether an answer is about the same Cluster as `present`: its node knows most of the present masters. A node that was
- * moved to another Cluster knows only itself of them.
+ * moved to another Cluster knows none of these masters but itself.
  */
 export const isKin = (present: Layout, answer: Layout): boolean => shareKnown(present, answer) > 1 / 2
 
@@ -26,7 +26,7 @@ export const isKin = (present: Layout, answer: Layout): boolean => shareKnown(pr
 export const mayBeKin = (present: Layout, answer: Layout): boolean =>
   shareKnown(present, answer) > 0 || shareKnown(answer, present) === 1
 
-/** Of answers about several Clusters, the first one about the Cluster that most of them belong to. */
+/** Finds the Cluster that most of the answers are about, and returns the first of those answers. */
 export const commonest = (answers: ReadonlyArray<Layout>): Layout | undefined =>
   best(answers, (one) => answers.filter((other) => isKin(one, other)).length)
 
@@ -35,8 +35,8 @@ const byMajority = (answers: ReadonlyArray<Layout>, present: Layout): Layout | u
   best(answers, ({ text }) => answers.filter((other) => other.text === text).length + (text === present.text ? 0.5 : 0))
 
 /**
- * The layout to follow; undefined if all answers are about other Clusters. The latest failover wins, as it does among the
- * nodes themselves, so that a majority which has not heard of it yet does not lead back to the old master.
+ * The layout to follow; undefined if all answers are about other Clusters. The latest failover wins, as it does among
+ * the nodes themselves, so that a majority which has not heard of it yet does not lead back to the old master.
  */
 export const winner = (answers: ReadonlyArray<Layout>, present: Layout): Layout | undefined => {
   const kin = answers.filter((answer) => isKin(present, answer))

@@ -28,8 +28,9 @@ export const slotOf = (key: string): number => {
 }
 
 /**
- * The target of a moving slot sends a command back unless `ASKING` came first. The detail begins with `ASK`, not with
- * `NOPERM`, because the command itself is allowed, and is served once the slot has moved.
+ * The fault of a command that the target of a moving slot has redirected back, as it does unless `ASKING` came first.
+ * The detail begins with `ASK`, not with `NOPERM`, because the command itself is allowed, and is served once the slot
+ * has moved.
  */
 const sentBack: Fault = {
   reason: "BadReply",
@@ -40,7 +41,10 @@ const unsettled: Fault = { reason: "BadReply", detail: "MOVED: the servers do no
 
 const unnamed: Fault = { reason: "BadReply", detail: "MOVED: the key's server lacks a cluster-announce-hostname" }
 
-/** A slot has moved to a master that discovery has yet to name. */
+/**
+ * The fault of a command whose slot has moved to a master that is not known yet. `cause` is why the query for the
+ * masters fails, if it does.
+ */
 const undiscovered = (cause: Fault | undefined): Fault =>
   cause === undefined
     ? unsettled
@@ -88,7 +92,8 @@ export class ClusterRoute implements Route {
         if (next === undefined) return onReply(undiscovered(this.servers.discoveryFault), undefined)
         if (!visited.includes(next)) return go(next, !isForGood, visited)
         if (isAsked || !isForGood) return onReply(isAsked ? sentBack : unsettled, undefined)
-        // Where addresses keep their roles, an open connection may still lead to the master from before a failover.
+        // The servers redirect in a circle, so their connections are renewed. If an address always leads to the current
+        // master, an open connection may still lead to the master from before a failover.
         for (const one of visited) one.renew()
         onReply(unsettled, undefined)
       })

@@ -1,6 +1,7 @@
 /**
- * What a client has written to one server a moment ago. Replication does not wait for writes, and a server may start
- * again from an older snapshot: then it lacks the last writes, and answers with the values that they replaced.
+ * Records a client's recent writes to one server, so that they can be checked after a failover or restart. Replication
+ * does not wait for writes, and a server may start again from an older snapshot: then it lacks the last writes, and
+ * answers with the values that they replaced.
  */
 import { crc32 as crc32OfBytes } from "node:zlib"
 import type { JsonText } from "../../core/model/Wire.js"
@@ -20,7 +21,7 @@ export type Content = number
 export const nothing: Content = 0
 
 export const contentOf = (text: JsonText): Content =>
-  // A native call costs as much as a hundred characters.
+  // Short texts are hashed in JavaScript, since a native call costs as much as hashing a hundred characters.
   (typeof text === "string" && text.length < 100 ? crc32(text) : crc32OfBytes(text) | 0) || 1
 
 /** The size of a chunk, in bytes. */
@@ -76,7 +77,7 @@ class Chunk {
 /** A `flush` that has removed a server's entries. The removed keys are not recorded. */
 export interface LastFlush {
   readonly at: number
-  /** How often the client has run it again. */
+  /** How often the client has repeated the flush because a server may have lost it. */
   readonly repetitions: number
 }
 
@@ -111,7 +112,7 @@ export class LastWrites {
     if (this.flush !== undefined && this.flush.at <= time) this.flush = undefined
   }
 
-  /** Removes the writes, and gives what each key should hold. */
+  /** Clears the recorded writes, and returns the checksum that each key should hold according to its last write. */
   take(): ReadonlyMap<string, Content> {
     const contents = new Map<string, Content>()
     for (const chunk of this.chunks.splice(0)) for (const [key, content] of chunk) contents.set(key, content)

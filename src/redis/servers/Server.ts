@@ -1,7 +1,7 @@
 /**
- * The account of one master: where it is, who it is, whether it answers, and which writes it may still lose. Commands,
- * repairs and tracking read the account. It keeps a connection to the master, and reconnects whenever the connection
- * ends.
+ * Everything that the client knows of one master: its address, its identity, whether it answers, and which writes it
+ * may still lose. Commands, repairs and tracking read this state. A `Server` keeps a connection to the master, and
+ * reconnects whenever the connection ends.
  */
 import type { Fault } from "../../core/model/GhostDBError.js"
 import type * as Deadlines from "../../core/runtime/Deadlines.js"
@@ -28,13 +28,16 @@ export interface ServerEnvironment {
   readonly deployment: Deployment
   readonly now: () => number
   readonly deadlines: Deadlines.Deadlines
-  /** The server has got or lost its connection, or its outage has begun or ended. */
+  /** Called when the server has got or lost its connection, or its outage has begun or ended. */
   readonly changed: (server: Server) => void
-  /** The server has ceased to answer or to serve, so it may have a successor. */
+  /** Called when the server stops answering or refuses commands, since another master may have replaced it. */
   readonly failed: () => void
-  /** A different server process may be answering, which may lack the last writes. It has got no command yet. */
+  /**
+   * Called when a new connection may lead to a different Redis process, which may lack the last writes. That connection
+   * has carried no command on a key yet.
+   */
   readonly replaced: (server: Server) => void
-  /** A setting has no effect on this server. */
+  /** Called with a warning when a setting has no effect on this server. */
   readonly ignored: (warning: string) => void
 }
 
@@ -43,13 +46,16 @@ export interface Route extends ServerConnection {
   readonly server: Server
 }
 
-/** While a server may lose writes, it is asked at this interval whether it still answers, in milliseconds. */
+/** The milliseconds between two pings of a server, while it has recent writes that it may still lose. */
 const probeInterval = 5000
 
 /** `renew` replaces no connection that is younger than this, in milliseconds. */
 const minAge = 1000
 
-/** A server that was busy answers all its connections together, but one reply may lead by this many milliseconds. */
+/**
+ * After a second connection is answered, a silent connection gets at most this many more milliseconds before it counts
+ * as dead. A server that was only busy answers both at about the same time.
+ */
 const maxLead = 250
 
 const notReady: Fault = {
@@ -64,7 +70,7 @@ const closed: Fault = { reason: "Reset", detail: "the client is closed" }
 const lacksInfo = (fault: Fault): boolean =>
   isForbidden(fault.detail) || (fault.detail.startsWith("ERR") && !isPassing(fault))
 
-/** What a new connection finds out. */
+/** What a new connection learns about its server. `run` is the `run_id` from `INFO`, or "" if that is not available. */
 interface Greeting {
   readonly run: string
   /** The number by which the server knows the connection, unless a proxy hides it. */
@@ -76,15 +82,15 @@ export class Server implements Route {
   readonly writes = new LastWrites()
   readonly get: ServerConnection["get"] = batched(this)
   address: Address | undefined
-  /** Who should be at the address, according to the Cluster or the Sentinels. */
+  /** The identity of the server that should be at `address`, according to the Cluster or the Sentinels. */
   id: string | undefined
   /** The ID under which every node of the Cluster lists this server. */
   private node: string | undefined
   /** The connection, while it takes commands. */
   connection: Connection | undefined
   /**
-   * What the log and the topology show while the server counts as dead. Servers close idle connections, so a reset is
-   * an outage only if no other connection follows in time.
+   * The fault that the log and the topology show while the server counts as dead. Servers close idle connections, so a
+   * reset is an outage only if no other connection follows in time.
    */
   outage: Fault | undefined
   /** Whether there has been no connection for `attemptTimeout`. */
@@ -102,7 +108,7 @@ export class Server implements Route {
     after: (millis, f) => afterRunningFor(this.env.deadlines, this.env.now, millis, f),
     changed: () => this.gateChanged()
   })
-  /** The `run_id` of the server that the gate's last probe has reached. */
+  /** The `run_id` of the server that `gate` reached when it last probed whether writes work. */
   private probedRun: string | undefined
   private clientId: unknown
   /** Why the last connection has ended. */
@@ -126,7 +132,8 @@ export class Server implements Route {
   }
 
   /**
-   * Why there is no connection. A missing password comes first, since it also keeps discovery from finding a successor.
+   * Why there is no connection. A missing password takes precedence over other faults, since it also keeps the client
+   * from finding a new master.
    */
   get fault(): Fault {
     return (this.isClosed ? undefined : this.env.deployment.login?.fault()) ?? this.failure
@@ -142,7 +149,10 @@ export class Server implements Route {
     return this.env.now() < this.unwellAt + probeInterval
   }
 
-  /** Connects to `address`, unless `id` is that of the present server. After a redirection, there is no `id`. */
+  /**
+   * Connects to `address`, unless `id` shows that it is the server already in use. `node` is its ID in `CLUSTER NODES`.
+   * A server that is known only from a redirection has no `id`.
+   */
   locate(address: Address, id?: string, node?: string): void {
     const isSame = this.address !== undefined && (id === this.id || this.id === undefined)
     this.id = id
@@ -153,7 +163,10 @@ export class Server implements Route {
     this.connect()
   }
 
-  /** Replaces a connection that leads to another server than its address does now. */
+  /**
+   * Reconnects, unless the connection is younger than `minAge`. This is for when the address may lead to another server
+   * than the open connection does.
+   */
   renew(): void {
     if (this.connection !== undefined && this.env.now() >= this.connectedAt + minAge) this.connect()
   }
@@ -190,7 +203,10 @@ export class Server implements Route {
     this.startProbing()
   }
 
-  /** The server has confirmed a flush, or is about to get it again. */
+  /**
+   * Records that the server has confirmed a flush, or that a flush is about to be repeated on it. `repetitions` says
+   * how often the flush has been repeated.
+   */
   flushed(repetitions: number): void {
     this.writes.flush = { at: this.env.now(), repetitions }
     this.startProbing()
@@ -206,8 +222,9 @@ export class Server implements Route {
   }
 
   /**
-   * Ends the account. When the client closes (`isEnd`), commands that were sent still go out: nobody waits for the
-   * release of a claim, which may be the last thing that a short program does.
+   * Closes the connection to this master and stops reconnecting. `isEnd` is true if the whole client is closing, and
+   * false if only this server is given up. With `isEnd`, commands that were already sent still go out, because no
+   * caller waits for the release of a claim, and that release may be the last command of a short program.
    */
   close(isEnd: boolean): void {
     this.isClosed = true
@@ -247,14 +264,15 @@ export class Server implements Route {
       this.probedRun = run
       onReady()
     }
-    // The gate probes only while the server has a connection, and so an address.
+    // The cast is safe: `WriteGate` probes only while the server has a connection, and so an address.
     return this.open(this.address as Address, greeted, onClose)
   }
 
   private gateChanged(): void {
     const { fault } = this.gate
     if (fault !== undefined) this.outage = fault
-    // If the probe has reached another server that takes writes, the connection still leads to the replica.
+    // If the write probe has succeeded on a different Redis process, the main connection still leads to the replica, so
+    // it is replaced.
     if (fault === undefined && this.probedRun !== this.run) this.connect()
     else this.endOutage()
   }
@@ -292,7 +310,8 @@ export class Server implements Route {
    */
   private challenge(old: Connection, address: Address): void {
     if (old !== this.connection || this.rival !== undefined || !old.canDiscard) return
-    // A proxy that answers the greeting by itself does not show whether its server is busy.
+    // Without a `run_id` or a client id, a proxy may have answered `INFO` and `HELLO` by itself. A second connection
+    // would then not show whether the server behind it is busy.
     if (this.run === "" && this.clientId === undefined) return
     const heard = old.socket?.bytesRead
     const { attemptTimeout, deadline } = this.env.deployment.settings
@@ -323,19 +342,22 @@ export class Server implements Route {
     if (db !== 0) await this.select(connection, db)
     const [info, hello, nodes] = await Promise.all([
       connection.ask("info").then(String, (fault) => (lacksInfo(fault) ? "" : Promise.reject(fault))),
-      // Unlike `CLIENT ID`, this needs no right.
+      // `HELLO` gives the connection's id. Unlike `CLIENT ID`, it needs no right.
       connection.ask("hello").catch(() => undefined),
       node === undefined ? "" : connection.ask("cluster", "NODES").then(String, () => "")
     ])
     if (/^loading:1/m.test(info)) return Promise.reject(notReady)
     if (isUnderSentinel && /^role:slave/m.test(info)) return Promise.reject(noMaster)
-    // Another pod may have got the address.
+    // A node that does not know the expected ID belongs to another Cluster: another pod may have got the address.
     if (node !== undefined && nodes.includes("myself") && !nodes.includes(node)) return Promise.reject(stranger)
     const [, run = ""] = /^run_id:(\w+)/m.exec(info) ?? []
     return { run, clientId: Array.isArray(hello) && hello.includes("id") ? hello[hello.indexOf("id") + 1] : undefined }
   }
 
-  /** Lets a connection take commands. If the gate is shut, writes wait up to `patience` milliseconds for it to open. */
+  /**
+   * Makes `connection` the one that takes commands. If `gate` is holding writes back, they wait up to `patience`
+   * milliseconds for it to open.
+   */
   private adopt(connection: Connection, { clientId, run }: Greeting, patience: number): void {
     const isReplaced = this.run !== undefined && (run === "" || run !== this.run)
     this.run = run
@@ -398,7 +420,7 @@ export class Server implements Route {
     }
     if (!isDemoted(fault) || connection !== this.connection) return
     this.demotedAt = this.env.now()
-    // The address may lead to the new master by now.
+    // The server has become a replica, so the client reconnects: the address may already lead to the new master.
     connection.close(fault)
   }
 
@@ -413,7 +435,8 @@ export class Server implements Route {
     const { deadlines, now } = this.env
     deadlines.add((since ?? now()) + probeInterval, () => {
       const sentAt = now()
-      // A master that is cut off from its group answers, but takes no writes.
+      // A master that is cut off from its group answers pings, but refuses writes. So no write is forgotten if the
+      // server has lately refused a command, and has confirmed no write since the last ping.
       const isCutOff = !this.writes.date(sentAt) && sentAt < this.unwellAt + lossWindow
       this.send("ping", [], (fault) => {
         const hasAnswered = fault === undefined || isForbidden(fault.detail)

@@ -1,4 +1,6 @@
-/** The masters of one server, of a group under Sentinel, or of a Cluster, and which of them has a key. */
+/**
+ * Keeps a client's masters, whether of a single server, a group under Sentinel or a Cluster, and routes keys to them.
+ */
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
@@ -14,11 +16,14 @@ import { lossWindow } from "./LastWrites.js"
 import { type Route, Server, type ServerEnvironment } from "./Server.js"
 
 export interface ServersEvents {
-  /** The masters have changed, or whether one of them answers. */
+  /** Called when the list of masters has changed, or when one of them has begun or ceased to answer. */
   readonly changed: () => void
-  /** The last writes to `server` may be lost. Its keys belong to `heirs`, which have got no command for them yet. */
+  /**
+   * Called when the last writes to `server` may be lost. `heirs` are the servers that have taken over its keys, which
+   * is `server` itself after a restart. They have got no command for those keys yet.
+   */
   readonly doubt?: (server: Server, heirs: ReadonlyArray<Server>) => void
-  /** A setting has no effect on a server. Each warning comes once. */
+  /** Called with a warning when a setting has no effect on a server. Each warning comes once. */
   readonly ignored?: (warning: string) => void
 }
 
@@ -66,7 +71,7 @@ export class Servers {
     this.masters = [this.add(options.deployment.name)]
   }
 
-  /** Connects. */
+  /** Connects to the only server, or starts to ask the Cluster or the Sentinels for the masters. */
   start(events: ServersEvents): void {
     const { deployment, warn } = this.options
     const [first] = this.masters
@@ -87,7 +92,7 @@ export class Servers {
     }
   }
 
-  /** The name that stands in failures which belong to no server in particular. */
+  /** The name of the deployment, which is shown as the `node` of a failure that belongs to no particular server. */
   get name(): string {
     return this.options.deployment.name
   }
@@ -102,12 +107,15 @@ export class Servers {
     return this.options.deployment.login?.fault() ?? this.directory?.fault
   }
 
-  /** The masters, and the servers that have entries of a moving slot before they have a slot. */
+  /** All servers that may hold entries: the masters, and the servers that are importing their first slot. */
   get holders(): ReadonlyArray<Server> {
     return [...this.masters, ...this.importers.keys()]
   }
 
-  /** The master of a key. If the key's slot has no master, this is the first master, which reports that. */
+  /**
+   * The master of a key. If the key's slot has no master, this is the first master, whose reply then reports the
+   * problem.
+   */
   of(key: string): Server {
     return (this.isCluster ? this.slots[slotOf(key)] : undefined) ?? this.masters[0]
   }
@@ -129,8 +137,9 @@ export class Servers {
   }
 
   /**
-   * Follows a `MOVED`. Gives the slot's master, unless that server is new among the masters: it may have been a replica
-   * that lacks the last writes, so it gets commands only when the whole layout shows whose place it has taken.
+   * Handles a `MOVED` redirection, and returns the slot's new master. If that server is not a known master, it asks for
+   * the masters and returns undefined: the server may have been a replica that lacks the last writes, so it gets
+   * commands only when the whole layout shows which master it has replaced.
    */
   moved(slot: number, announced: Address): Server | undefined {
     const address = this.options.deployment.translate(announced)
@@ -187,7 +196,7 @@ export class Servers {
     setImmediate(() => this.wake())
   }
 
-  /** Takes over the masters that the Cluster or the Sentinels name. */
+  /** Updates the masters and their slots to those that the Cluster or the Sentinels have named. */
   private follow(found: ReadonlyArray<Master>): void {
     const before = this.masters
     const listed = new Set<Server>()
@@ -222,8 +231,9 @@ export class Servers {
   }
 
   /**
-   * Gives up a server that is no master any more. A server that answers, and whose slots have gone to other masters,
-   * has handed its keys over and lost nothing.
+   * Closes a server that has ceased to be a master, and reports if it may have lost writes. `heirs` are the servers
+   * that have its slots, and `masters` are the masters before the change. A server that answers, and whose slots have
+   * gone to existing masters, has handed its keys over and lost nothing.
    */
   private retire(server: Server, heirs: ReadonlyArray<Server>, masters: ReadonlyArray<Server>): void {
     const promoted = heirs.filter((heir) => !masters.includes(heir))
@@ -254,7 +264,8 @@ export const belongsToCluster = Effect.fnUntraced(function* (deployment: Deploym
   const servers = yield* make(deployment, yield* Deadlines.make(false))
   return yield* Effect.async<boolean>((resume) => {
     const answer = (isCluster: boolean) => resume(Effect.succeed(isCluster))
-    // A failure that is no refusal has ended the connection, and the next connection asks again.
+    // Asks the server, at each new connection. A failure other than an error reply has ended the connection, so the
+    // next connection asks again.
     const ask = () => {
       const { connection } = servers.masters[0]
       connection?.send("cluster", ["SLOTS"], (fault) => {

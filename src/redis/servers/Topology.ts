@@ -12,7 +12,7 @@ import type { Server } from "./Server.js"
 export interface Changes {
   /** The current state, then its changes, until the scope closes. */
   readonly changes: Stream.Stream<Topology>
-  /** Reads the accounts of the masters again. */
+  /** Updates the topology from the current state of the masters. */
   readonly changed: (masters: ReadonlyArray<Server>) => void
 }
 
@@ -20,7 +20,10 @@ const none: Topology = { live: [], dead: [], placement: "ring", leader: Option.n
 
 const names = (nodes: ReadonlyArray<{ readonly node: string }>) => nodes.map(({ node }) => node).join()
 
-/** Gives the topology from the accounts of the masters. It is the same object if no server has changed. */
+/**
+ * Computes the topology from the state of the masters. It returns `before` if the live and the dead servers are the
+ * same.
+ */
 const next = (before: Topology, masters: ReadonlyArray<Server>, now: DateTime.Utc): Topology => {
   const live: Array<LiveNode> = []
   const dead: Array<DeadNode> = []

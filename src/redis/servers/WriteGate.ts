@@ -18,10 +18,16 @@ export interface GateEnvironment {
   readonly changed: () => void
 }
 
-/** The milliseconds between two probes of a replica: while writes wait, while they fail, and while there are none. */
+/**
+ * The milliseconds between two probes of a server that has become a replica: `waiting` while writes wait for the gate
+ * to open, `failing` once they fail at once, and `idle` if in that state no write has come since the last probe.
+ */
 const pauses = { waiting: 50, failing: 250, idle: 1000 }
 
-/** The key of a command that Redis holds back while it pauses writes, as it does with every script. */
+/**
+ * Returns the key of a command that Redis holds back while it pauses writes, which is any write or script. For other
+ * commands it returns undefined.
+ */
 const keyOfWrite = (name: string, args: ReadonlyArray<string | Buffer>): string | Buffer | undefined => {
   if (name === "set" || name === "unlink" || name === "lrem") return args[0]
   return name === "evalsha" || name === "eval" ? args[2] : undefined
@@ -34,7 +40,7 @@ export class WriteGate {
   isHopeless = false
   /** The key of the last write. The probe uses it, since it is in the server's slots and in the user's rights. */
   private key: string | Buffer | undefined
-  /** Whether a write was turned away since the last probe. */
+  /** Whether a write was attempted since the last probe. */
   private isWanted = false
   private cancelProbe = () => {}
   private cancelTimeout = () => {}
@@ -50,12 +56,15 @@ export class WriteGate {
     return this.fault
   }
 
-  /** Shuts the gate, because the server's connection has ended in a way that a write may have caused. */
+  /** Starts to hold writes back, because the server's connection has ended in a way that a write may have caused. */
   shut(fault: Fault): void {
     if (this.key !== undefined) this.fault = fault
   }
 
-  /** The server has a new connection. If the gate is shut, writes wait `patience` milliseconds for the probe. */
+  /**
+   * Called when the server has a new connection. If writes are held back, it starts a probe. They wait up to `patience`
+   * milliseconds for the probe to succeed, and then fail at once.
+   */
   check(patience: number): void {
     this.stop()
     this.isHopeless = false
@@ -73,7 +82,10 @@ export class WriteGate {
     this.cancelTimeout()
   }
 
-  /** Sends the probe: an `LREM` of a claim that nobody has. A paused server answers it as soon as the pause ends. */
+  /**
+   * Sends the probe, which is a write that changes nothing: an `LREM` of a value that no list has. A paused server
+   * answers it as soon as the pause ends.
+   */
   private probe(): void {
     let isOver = false
     const cancel = () => {
