@@ -33,14 +33,14 @@ export interface NodeParts {
   readonly dialect: Dialect
   readonly wire: ServerDialect
   readonly entries: Keyspace.Keyspace
-  /** Gives a request's value in the form in which the entries keep it. */
+  /** Converts a request's value to the form in which `entries` stores it, copying it if necessary. */
   readonly kept: (value: JsonText) => JsonText
   readonly membership: Membership
   readonly handoff: Handoff
   readonly writes: RecentWrites
   /**
-   * The ring that the node's clients use. It is undefined for a raft member, which holds all keys, and for an imitation
-   * of a published server.
+   * Tracks which hash ring the node's clients use. It is undefined for a raft member, which holds all keys, and for an
+   * imitation of a published server.
    */
   readonly ring: RingInUse | undefined
   readonly metrics: NodeMetrics
@@ -57,7 +57,7 @@ export type Commands = {
 
 /**
  * Handles a command on one key. `key` is the key under which this node stores the entry. `place` is present if the node
- * serves the request as a fallback node.
+ * serves the request as a fallback node, in the place of an unreachable owner.
  */
 type OnKey = (request: NodeRequest, now: number, key: string, place?: Place) => Answer
 
@@ -76,13 +76,17 @@ export const make = (parts: NodeParts): Commands => {
       if (invalid !== undefined) return invalid
       const { absent, fence, key, seen } = request
       if (isImitation) return run({ key, value: request.value, ttl: request.ttl, problem: request.problem }, now, key)
-      // Other SDKs send no fence. They cannot bring a node up to date, so they are served in every state.
+      // A request without a `Fence` member is from another SDK. Those cannot run the handoff that brings a returning
+      // node up to date, so they are served whatever the node's handoff state is.
       const admitted = fence === undefined ? undefined : handoff.admit(key, absent, seen, now)
       if (admitted === undefined) return run(request, now, key)
       return admitted._tag === "Place" ? run(request, now, admitted.key, admitted) : redirect(admitted)
     }
 
-  /** Records a write, as opposed to the storing of a loaded value: it breaks fences, and may leave a hint. */
+  /**
+   * Records a write of a key, as opposed to the storing of a loaded value. The key's earlier fences stop holding, so
+   * that loads in progress cannot store. If the key's owner is unreachable, a hint is kept for it.
+   */
   const recordWrite = (request: NodeRequest, key: string, now: number) => {
     fences.written(key)
     fences.tagLosses.written(request.key)
@@ -94,8 +98,9 @@ export const make = (parts: NodeParts): Commands => {
     fences.holds(key, fence) && (place === undefined || fences.holds(fallbackPrefix, fence))
 
   /**
-   * Makes the fence that is sent with a miss. For a tag version it includes the tag's epoch, which is a separate epoch
-   * on a fallback node or in quarantine.
+   * Makes the fence that is sent with a miss: the token with which the client may store the value that it loads. For a
+   * tag version the fence ends with the tag's epoch, a name that changes whenever the version may have been lost. A
+   * fallback node and a node in quarantine add a suffix, so that their epochs differ from the usual ones.
    */
   const fenceOf = (request: NodeRequest, key: string, place: Place | undefined): string => {
     const interim = place ?? handoff.quarantine
@@ -126,7 +131,7 @@ export const make = (parts: NodeParts): Commands => {
       const at = _tag === "Put" && !isImitation ? madeAt(request.key, value) : undefined
       const isOlder = at !== undefined && at < (madeAt(request.key, entries.use(key, now, true)?.value) ?? at)
       // COMPAT(0.1.0, requests): Clients of that release send no fence, and write old tag versions again, which must be
-      // ignored. A client with a fence means a new version, whatever its clock says.
+      // ignored. A client that sends a fence always intends a new version, even if its clock is behind.
       if (isOlder && request.fence === undefined) return reply(request)
       const isFill = fence !== "" && !isForWrite(fence)
       if (!isFill) recordWrite(request, key, now)
@@ -175,7 +180,8 @@ export const make = (parts: NodeParts): Commands => {
     flush: (body, now) => {
       const { absent, seen } = !isImitation && problemOf(body) === undefined ? ownMembers() : {}
       if (absent !== undefined) {
-        // The owners may have returned, and the client must then send the flush to the owners themselves.
+        // This flush is also meant for unreachable owners. If they have returned, the client is redirected, and must
+        // send the flush to those owners itself.
         const admitted = handoff.admit("", absent, seen, now)
         if (admitted !== undefined && admitted._tag !== "Place") return redirect(admitted)
         handoff.fallback.written(absent, undefined, now)
@@ -186,7 +192,8 @@ export const make = (parts: NodeParts): Commands => {
       metrics.record(done ? "flushed" : "notFlushed")
       return done ? wire.flushed : wire.notFlushed
     },
-    // This package's clients ask what the node can do, by members that others do not send.
+    // This package's clients use a ping to ask about the node's features and memory, by members that other SDKs do not
+    // send.
     ping: (body, now) => {
       if (isImitation || problemOf(body) !== undefined) return wire.pong
       if (document.member(0, names.memory) !== 0) return replyWith({ Memory: entries.usage?.() })

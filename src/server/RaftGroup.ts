@@ -53,18 +53,18 @@ export interface RaftGroup {
   readonly leader: Effect.Effect<Option.Option<string>>
   /** The leader becomes a follower, and after the election time another member leads. Does nothing without a leader. */
   readonly stepDown: Effect.Effect<void>
-  /** Messages of the first no longer reach the second; the other direction stays as it is. */
+  /** Drops all messages from the member `from` to the member `to`. The other direction stays as it is. */
   readonly cut: (from: string, to: string) => Effect.Effect<void>
   /** Cuts these members off from all others, in both directions. Clients still reach them. */
   readonly partition: (members: ReadonlyArray<string>) => Effect.Effect<void>
   /**
-   * The member loses its entries and leads its own cluster for this time, like a real server that was started with the
-   * arguments that once formed the group. It answers and accepts writes, which are lost when the time is over. Then it
-   * copies the entries of the others. Until they have elected a new leader, they still name it as their leader. Does
-   * nothing to a stopped member.
+   * Makes the member lose its entries and lead a cluster of its own for `duration`, like a real server that was started
+   * with the arguments that once formed the group. It answers and accepts writes, which are lost when the time is over.
+   * Then it copies the entries of the other members. Until those have elected a new leader, they still name it as their
+   * leader. Does nothing to a stopped member.
    */
   readonly bootstrap: (member: string, duration: DurationLike) => Effect.Effect<void>
-  /** From the next write on, the member applies writes later than the `replicationDelay`, by this time. */
+  /** From the next write on, the member applies each write `delay` later than the `replicationDelay` alone would. */
   readonly lag: (member: string, delay: DurationLike) => Effect.Effect<void>
   /**
    * All members reach each other again, none leads its own cluster, and none lags. With a member, this applies only to
@@ -83,11 +83,17 @@ export interface RaftGroup {
 export interface Membership {
   /** The member's raft address. */
   readonly address: string
-  /** The fences, which the whole group shares because any member may lead it next. */
+  /**
+   * The fences, which let a node refuse a loaded value after a write of its key. The whole group shares them, because
+   * any member may lead next.
+   */
   readonly fences: Fences
-  /** Updates the group to this time: elections that have ended, writes that are due. */
+  /** Advances the group to the time `now`: ends the elections and applies the writes that are due. */
   readonly settle: (now: number) => void
-  /** Whether the member accepts writes, as last settled: it leads and reaches a majority, or leads its own cluster. */
+  /**
+   * Whether the member accepts writes, as of the last `settle`: it leads and reaches a majority, or leads its own
+   * cluster.
+   */
   readonly isLeader: () => boolean
   /** The raft address of the leader that this member knows of; empty without one. */
   readonly leader: (now: number) => string

@@ -40,7 +40,7 @@ export interface StandaloneNodeOptions extends Credentials {
   readonly host: string
   /** 0 lets the system choose. */
   readonly port: number
-  /** The file of its snapshot; undefined keeps nothing. */
+  /** The path of the node's snapshot file. If it is undefined, nothing is kept over a restart. */
   readonly snapshot: string | undefined
   readonly snapshotInterval: Duration.Duration
   readonly metricsInterval: Duration.Duration
@@ -59,14 +59,14 @@ export interface StandaloneNode {
   /** The host and port, as a nodes file would hold them. */
   readonly address: string
   readonly port: number
-  /** Takes other credentials; fails if the certificates cannot be used, and changes nothing then. */
+  /** Replaces the certificates and tokens. If the certificates cannot be used, it fails and changes nothing. */
   readonly renew: (credentials: Credentials) => Effect.Effect<void, unknown>
 }
 
 /** How long a request may take to arrive. */
 const requestSeconds = 30
 
-/** How long clients have to read their last replies, in milliseconds. */
+/** How long clients have to read their last replies when the node shuts down, in milliseconds. */
 const drainTime = 5000
 
 /**
@@ -76,12 +76,12 @@ const drainTime = 5000
 const usualBytes = 72 * 1024 * 1024
 
 /**
- * A request and its reply count towards a forced garbage collection above this size. Shorter ones leave no lasting
- * garbage.
+ * A request and its reply count towards a forced garbage collection if together they have more bytes than this. Smaller
+ * ones leave no lasting garbage.
  */
 const longBytes = 64 * 1024
 
-/** Expired entries are swept once in this many seconds. */
+/** A sweep for expired entries is paced to cover the whole table in this many seconds. */
 const sweepSeconds = 60
 
 /**

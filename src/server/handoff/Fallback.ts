@@ -1,6 +1,7 @@
 /**
- * A node as the fallback node of owners that clients cannot reach. It stores their entries under prefixed keys, apart
- * from its own entries (`Terms`), and notes which of them are written (`HintStore`).
+ * A node's role as a fallback node: it serves the keys of other nodes, their owners, while clients cannot reach those.
+ * It stores these entries under prefixed keys, apart from its own (`Terms`), and notes which keys are written, as hints
+ * for their owners (`HintStore`).
  */
 import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/Fallback.js"
 import { busy, type Hints } from "../../core/model/HandoffMessages.js"
@@ -13,8 +14,8 @@ import type { Past } from "./StartState.js"
 import { fallbackPrefix, type Place, Terms } from "./Terms.js"
 
 /**
- * The maximum length of the list that tells near caches which owners have not yet got their hints. It is kept short,
- * because the node sends it repeatedly.
+ * The most nodes in the list that tells near caches which nodes have not yet learned of the writes made here in their
+ * place. The list is kept short, because it is sent repeatedly.
  */
 const maxAnnounced = 50
 
@@ -35,14 +36,15 @@ export class Fallback {
     return { hints: this.#hints.saved, hintsSince: this.#hintsSince }
   }
 
-  /** Some of the owners that have not got all their hints. */
+  /** The nodes that have not yet learned of all writes made here in their place; at most `maxAnnounced` of them. */
   get owed(): ReadonlyArray<string> {
     return this.#hints.owners(maxAnnounced)
   }
 
   /**
-   * Finds where this node stores an absent owner's key, given the request's members `Absent` and `Seen`. Returns a
-   * redirect if the client's term is out of date.
+   * Finds the prefixed key under which this node stores a key of an unreachable owner. `absent` and `seen` are the
+   * request's members `Absent` and `Seen`. Returns a redirect if the client has not noticed that the owner has
+   * returned.
    */
   placeOf(key: string, absent: string, seen: string | undefined, now: number): Place | Redirect {
     return this.#terms.placeOf(key, decodeAbsent(absent), decodeSeen(seen), now)
@@ -50,7 +52,7 @@ export class Fallback {
 
   /**
    * Turns the key under which this node stores an entry into the key that clients use. Returns undefined if the entry
-   * was given up.
+   * was held for another node and is out of use.
    */
   keyOf(place: string): string | undefined {
     return this.#terms.keyOf(place)
@@ -82,7 +84,11 @@ export class Fallback {
     }
   }
 
-  /** Leases an owner's hints to a client. If the owner is back, its term ends, so that no key is served in two places. */
+  /**
+   * Leases to a client the hints for `owner`, which are the keys written here in its place. Returns `busy` if another
+   * client holds the lease. With `isBack`, this node stops serving the owner's keys for this outage, so that no key is
+   * served in two places.
+   */
   collect(owner: string, isBack: boolean, now: number): Omit<Hints, "awaits"> | typeof busy {
     const lease = this.#hints.lease(owner, now)
     if (lease === undefined) return busy
@@ -111,15 +117,16 @@ export class Fallback {
     return owner === undefined ? undefined : { _tag: "HasHints", owner }
   }
 
-  /** Gives up the entries for all owners. Their hints stay. */
+  /** Stops using all entries that this node holds for other nodes. The hints for those nodes stay. */
   dropAll(now: number): void {
     this.#terms.endAll(now)
     this.#endedServing()
   }
 
   /**
-   * Notes a written key for its absent owners. The first owner gets the key as its hint. The others may have been its
-   * fallback nodes, so their hint tells them to drop all entries that they hold for other nodes.
+   * Adds the hints for a write of `key`, or of all keys if it is undefined. `owners` are the nodes that the client
+   * could not reach, the key's own node first. That node gets the key as its hint. The others may have served the key
+   * as its fallback nodes, so their hint tells them to drop all entries that they hold for other nodes.
    */
   #addHint(owners: ReadonlyArray<string>, key: string | undefined, now: number): void {
     this.node.fences.log?.hinted()
@@ -128,7 +135,10 @@ export class Fallback {
     }
   }
 
-  /** Ends the use of entries for other owners: loads that began on them are refused, and near caches drop them. */
+  /**
+   * Called when entries that are held for other nodes go out of use. Loads in progress for such keys can then not store
+   * their values, and near caches are told to drop their copies.
+   */
   #endedServing(): void {
     this.node.fences.written(fallbackPrefix)
     this.node.writes.allWritten()

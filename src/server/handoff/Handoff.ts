@@ -1,6 +1,7 @@
 /**
- * A node's part in the hinted handoff, which README.md explains. This file is the owner that returns: it answers the
- * messages of `/handover`, and carries out what `HandoffState` decides. `Fallback` is the node's other role.
+ * A node's part in the hinted handoff, which README.md explains. This file has the role of a node that returns from an
+ * outage and must learn which of its keys were written elsewhere. It answers the messages of `/handover`, and carries
+ * out what `HandoffState` decides. `Fallback` is the node's other role.
  */
 import type { Dialect } from "../../core/model/Dialect.js"
 import { maxAddressLength, type Redirect } from "../../core/model/Fallback.js"
@@ -36,14 +37,15 @@ export interface HandoffNode {
 const maxFilters = 32
 
 /**
- * When a quarantine is given up, the entries that were written during it are kept, up to this many bytes. They are
- * copied, since the node then drops all entries.
+ * The most bytes of new entries that survive when a node stops waiting for a peer's hints and drops its older, hidden
+ * entries. The entries written during the wait are copied and stored again, since the node drops all entries.
  */
 const maxRescuedBytes = 32 * 1024 * 1024
 
 /**
- * The lifetime in milliseconds of a tag version that replaces a hinted one. A hint does not say how long the version
- * was to live, so this is the longest lifetime that expiring a tag gives.
+ * The lifetime in milliseconds of the tag version that a node makes when a hint says that the tag's version was written
+ * elsewhere. A hint does not say how long that version was to live, so this is the longest lifetime that expiring a tag
+ * gives.
  */
 const versionLife = 30 * 86_400_000 + serverSlack
 
@@ -54,12 +56,12 @@ const reportsOf = (peers: ReadonlyArray<Messages.Peer>, now: number): ReadonlyAr
 
 export class Handoff {
   fallback: Fallback
-  /** Which keys are hidden. It is present as long as the state awaits a peer. */
+  /** Tells which entries are hidden because they may be outdated. It is set while the node awaits a peer's hints. */
   quarantine: Quarantine | undefined
   #state: HandoffState.HandoffState
   #filters = 0
 
-  /** A node with a past begins as `Returning`. */
+  /** `past` is the state saved by the node's last run. With it, the node begins as `Returning` and needs a handoff. */
   constructor(
     private readonly node: HandoffNode,
     past: StartState.Past | undefined,
@@ -79,7 +81,7 @@ export class Handoff {
     this.#enter(HandoffState.paused(this.#state, since, now))
   }
 
-  /** Notes that the node has started again. Without `keep`, it has lost all that it knew. */
+  /** Notes that the node has started again. Without `keep`, it has lost its entries and its hints. */
   started(keep: boolean, now: number): void {
     this.#enter(keep ? HandoffState.left(this.#state, undefined) : HandoffState.wiped(this.#state))
     if (keep) return
@@ -135,8 +137,9 @@ export class Handoff {
   // What the node's commands ask before they run.
 
   /**
-   * Decides whether a command of this package's clients may run. Returns undefined for a key that the node owns, the
-   * `Place` where it stores a key of `absent` owners, or a redirect if the command may not run yet.
+   * Decides whether a command of this package's clients may run. Returns undefined if it may run on the node's own key,
+   * a `Place` with the prefixed key if it is for the unreachable owners in `absent`, or a redirect if it may not run
+   * yet.
    */
   admit(key: string, absent: string | undefined, seen: string | undefined, now: number): Place | Redirect | undefined {
     if (this.#state._tag === "Returning") return { _tag: "Returning" }
@@ -156,8 +159,9 @@ export class Handoff {
   }
 
   /**
-   * Prepares the write of a key that the node owns. If a quarantine hides the key, its entry is deleted and the key
-   * counts as verified, since a hidden entry must not influence the write, or be served after it.
+   * Prepares the write of a key that the node owns. If the key's entry is hidden because it may be outdated (a
+   * quarantine), the entry is deleted and the key stops being hidden. A hidden entry must not influence the write, or
+   * be served after it.
    */
   beforeWrite(key: string, now: number): void {
     const { quarantine } = this
@@ -193,7 +197,7 @@ export class Handoff {
         break
       case "RevealEntries":
         this.quarantine = undefined
-        // Near caches may hold the misses of the quarantine.
+        // Near caches may have cached the misses that the node gave for hidden entries.
         writes.allWritten()
         break
       case "DropHiddenEntries":
@@ -209,8 +213,9 @@ export class Handoff {
   }
 
   /**
-   * Drops an entry, or replaces a tag version, whose key was written on a fallback node. Returns whether an entry was
-   * dropped.
+   * Applies the hint that `key` was written on a fallback node: drops its entry or, for a tag version, replaces it with
+   * a new version. `renewsVersions` says that the client renews tag versions, so the new version may expire. Returns
+   * whether an entry was dropped.
    */
   #invalidate(key: string, renewsVersions: boolean, now: number): boolean {
     const { dialect, entries, fences, writes } = this.node

@@ -1,10 +1,13 @@
 /**
- * Whether a node may serve its own keys, as an immutable record, and all its transitions. They are pure: `Handoff`
- * carries out their actions. README.md has the diagram. All times are milliseconds since the epoch, by this node's
- * clock.
+ * The state machine that decides whether a node may serve its own keys after an outage. The state is immutable and the
+ * transitions are pure: `Handoff` carries out their actions. README.md has the diagram. All times are milliseconds
+ * since the epoch, by this node's clock.
  */
 
-/** The peers whose hints are missing, each with the time from which they must be complete. */
+/**
+ * The other nodes whose hints (the keys that they wrote in this node's place) are still missing. Each maps to the time
+ * from which its hints must be complete.
+ */
 type Awaited = ReadonlyMap<string, number>
 
 export type HandoffState = {
@@ -26,15 +29,15 @@ export type HandoffState = {
 
 /** What a transition asks of the node's entries. */
 export type Action =
-  /** A quarantine begins, or begins anew. */
+  /** Hide all present entries, because a peer's hints are missing: a quarantine begins, or begins anew. */
   | "HideEntries"
-  /** The quarantine ends well: all hints have come. */
+  /** Serve the hidden entries again, because all hints have come. */
   | "RevealEntries"
-  /** The quarantine ends badly: some hints will never come. */
+  /** Drop the hidden entries, because some hints will never come. */
   | "DropHiddenEntries"
-  /** Any entry may have been replaced. */
+  /** Drop all entries, because any of them may have been replaced on another node. */
   | "DropAllEntries"
-  /** What the node holds for other owners may be old, since it has missed their returns while it was away. */
+  /** Drop the entries held for other nodes, which may have returned and taken writes while this node was away. */
   | "DropFallbackEntries"
 
 export interface Transition {
@@ -47,14 +50,17 @@ export interface PeerReport {
   readonly node: string
   /** Whether the client has passed the peer's hints on. */
   readonly isReached: boolean
-  /** Since when those hints are complete. If the peer was not reached: until when it may have taken writes. */
+  /**
+   * If the peer was reached, the time since which its hints are complete. Otherwise, the time until which it may have
+   * taken writes.
+   */
   readonly at: number
 }
 
 /** After a pause of so many milliseconds, clients with the default timeouts have found a node dead. */
 export const longPause = 1500
 
-/** The most peers that a node awaits. */
+/** The most peers whose hints a node waits for. If more are missing, it drops all its entries instead. */
 export const maxPeers = 10_000
 
 /**
@@ -78,7 +84,10 @@ export const behindSince = (self: HandoffState): number | undefined => {
   return since === Infinity ? undefined : since
 }
 
-/** Whether the node needs a handoff: it is returning, or has had none since the asking client lost it at `lostAt`. */
+/**
+ * Whether the node needs a handoff: it is `Returning`, or has had no handoff since `lostAt`, the time at which the
+ * asking client lost contact with it.
+ */
 export const isBehind = (self: HandoffState, lostAt: number | undefined): boolean =>
   self._tag === "Returning" || (lostAt !== undefined && !isAfter(self.settledAt, lostAt))
 
@@ -94,8 +103,8 @@ export const left = (self: HandoffState, at: number | undefined): HandoffState =
 })
 
 /**
- * The state after the node's process was paused. After a short pause, the node takes hints, but awaits no peer that is
- * out of reach.
+ * The state after the node's process was paused from `since` to `now`. After a pause shorter than `longPause`, the node
+ * still gets the hints of reachable peers, but does not wait for those of unreachable ones.
  */
 export const paused = (self: HandoffState, since: number, now: number): HandoffState =>
   left(self, now - since >= longPause ? Math.max(since, self.settledAt) : undefined)
@@ -109,10 +118,14 @@ const awaiting = (self: HandoffState, awaited: Awaited): HandoffState => {
   return awaited.size === 0 ? { _tag: "Serving", settledAt } : { _tag: "Quarantined", settledAt, awaited }
 }
 
-/** The node has dropped the entries that missing hints could concern, so it awaits nobody. */
+/** The state after the node has dropped every entry that may be outdated. It then waits for no peer's hints. */
 export const dropped = (self: HandoffState): HandoffState => awaiting(self, nobody)
 
-/** A client has tried some peers. The wait ends for those that have answered, or were down before this node left. */
+/**
+ * The transition when a client reports on peers whose hints the node awaits. The wait ends for those that have
+ * answered, or were down before this node left. If a peer's hints do not reach back far enough, the hidden entries are
+ * dropped.
+ */
 export const reported = (self: HandoffState, peers: ReadonlyArray<PeerReport>): Transition => {
   const awaited = new Map(awaitedOf(self))
   if (awaited.size === 0) return { state: self, actions: [] }
@@ -124,8 +137,8 @@ export const reported = (self: HandoffState, peers: ReadonlyArray<PeerReport>): 
 }
 
 /**
- * A client has tried all peers, and has passed on the hints of those that answered. `lostAt` is when it lost this node,
- * if it did. The node serves from now on.
+ * The transition at the end of a handoff, after which the node serves. A client has tried all peers, and has passed on
+ * the hints of those that answered. `lostAt` is when that client lost contact with this node, if it did.
  */
 export const settled = (
   self: HandoffState,
@@ -143,7 +156,7 @@ export const settled = (
 
   const leftAt = leftAtOf(self)
   const since = Math.min(lostAt ?? now, leftAt ?? now)
-  // A peer whose hints begin later may have served this node's keys, and forgotten what was written.
+  // If a peer's hints begin after this node left, the peer may have served its keys and forgotten what was written.
   if (reached.some(({ at }) => isAfter(at, since))) return serve(nobody, "DropAllEntries")
 
   const awaited = new Map(awaitedOf(earlier.state))

@@ -16,8 +16,9 @@ const maxOfAll = 1.5 * maxCharacters
 const checkedAfter = maxCharacters / 8
 
 /**
- * How many milliseconds a client has to pass hints on, before another one may. If it fails or ends, the owner is not
- * used for that long. If two clients pass them on, the owner only drops those keys again.
+ * How many milliseconds a client has to deliver hints of this size to their owner, before another client may lease
+ * them. If the first client fails or ends, the owner is not used for that long. If two clients deliver the same hints,
+ * the only harm is that the owner drops those keys again.
  */
 const leaseTime = (characters: number): number => 200 + (2000 * characters) / maxCharacters
 
@@ -88,7 +89,7 @@ export class HintStore {
     return owner
   }
 
-  /** The first owners with unconfirmed hints. */
+  /** Lists up to `most` owners that have unconfirmed hints. */
   owners(most: number): ReadonlyArray<string> {
     return Array.from(Iterable.take(this.#owed, most))
   }

@@ -1,25 +1,34 @@
 /**
- * Which entries a node hides while it awaits the hints of a peer. The peer may have replaced any of the older entries,
- * or none. So the node keeps those entries, but answers with misses. Keys that are written meanwhile are verified, and
- * are served.
+ * A quarantine hides a returned node's older entries while it waits to learn from a peer which keys were written there
+ * (the peer's hints). Any of those entries may be outdated, or none. So the node keeps them, but answers with misses. A
+ * key that is written meanwhile is called verified, and is served.
  */
 import { Lru } from "../../core/runtime/Lru.js"
 
-/** The limits of the verified keys. Beyond them, the least recently used ones are hidden again. */
+/**
+ * Limits on the keys that are remembered as written during the quarantine, and so are served. Beyond the limits, the
+ * least recently used keys are hidden again.
+ */
 const maxKeys = 100_000
 const maxCharacters = 4 * 1024 * 1024
 
 /**
- * How long a quarantine must have lasted, in milliseconds, before the node gives it up for lack of room for verified
- * keys.
+ * How long a quarantine must have lasted, in milliseconds, before the node ends it and drops the hidden entries because
+ * more keys were written than it can remember.
  */
 const longestShortage = 600_000
 
-/** How often a client is asked to try the awaited peers, in milliseconds: less often the longer they stay away. */
+/**
+ * How often the node asks a client to contact the peers whose hints are missing, in milliseconds. The interval grows
+ * the longer those peers stay away.
+ */
 const reminderInterval = { min: 250, max: 5000 }
 
 export class Quarantine {
-  /** A name for this quarantine. The fence of a missing tag version ends with it, and so differs from all others. */
+  /**
+   * A random name for this quarantine. It is appended to the fence sent with the miss of a tag version, so that clients
+   * do not take a hidden version for one that has been missing all along.
+   */
   readonly name = `.${crypto.randomUUID().slice(0, 8)}`
   readonly #verified: Lru<string, true>
   #isFull = false
@@ -41,7 +50,7 @@ export class Quarantine {
     )
   }
 
-  /** The verified keys, the most recently used first. */
+  /** The keys that were written during the quarantine and so are not hidden, the most recently used first. */
   get verified(): ReadonlyArray<string> {
     return Array.from(this.#verified, ([key]) => key).reverse()
   }

@@ -14,7 +14,10 @@ export interface Past {
   readonly hintsSince: number
   /** The time since which the node has lost no tag version. */
   readonly since: number
-  /** COMPAT(0.2.0, data): The name of the node's epochs, unless a tag version may have been lost. */
+  /**
+   * COMPAT(0.2.0, data): The random name with which the node's tag epochs begin (see `Epochs`). It is undefined if a
+   * tag version may have been lost.
+   */
   readonly epoch?: string | undefined
 }
 

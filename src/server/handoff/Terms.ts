@@ -2,11 +2,13 @@
  * Where a fallback node keeps the entries of absent owners, and for how long it trusts them.
  *
  * The time between two returns of an owner is a term. A request names the term that its client knows. After a return,
- * the node serves nobody for the old term, and redirects whoever has not noticed. So no key is served in two places.
+ * the node refuses requests for the old term, and redirects the clients that send them. So no key is served in two
+ * places.
  *
- * The entries of a term lie in a namespace, which is part of their keys. To give them up, the node takes another
- * namespace, and leaves them to eviction. It also does that within a term, if the owner may have served in between: a
- * term outlives its outage if the clients that saw the outage end before the owner is back.
+ * The entries of a term lie in a namespace, which is part of their keys. To discard them, the node switches to another
+ * namespace, and leaves the old entries to eviction. It also switches within a term, if the owner may have served in
+ * between. That can happen because a term outlasts its outage if all clients that saw the outage exit before the owner
+ * is back.
  */
 import {
   type Absent,
@@ -37,32 +39,38 @@ const maxPrefixCharacters = 1024 * 1024
 const sizeOf = (prefix: string): number => prefix.length + 32
 
 interface Owner {
-  /** About when the term began, in milliseconds since the epoch. */
+  /**
+   * The id of the owner's current term, which is the time between two of its returns. The id is about when the term
+   * began, in milliseconds since the epoch.
+   */
   term: number
   namespace: number
   /** When the first request in this namespace came; undefined without one. */
   since: number | undefined
   /** When the latest request came. */
   usedAt: number
-  /** Whether the client of the first request had no proof that the owner's process had ended. */
+  /**
+   * Whether the owner may still have been running at the first request: it had not refused that client's connection.
+   */
   mayRun: boolean
 }
 
-/** Where an entry of absent owners lies. */
+/** Where this node stores an entry that it holds for unreachable owners. */
 export interface Place {
   readonly _tag: "Place"
   /** The entry's key on this node. */
   readonly key: string
-  /** Since when the node serves all those owners, in milliseconds since the epoch. */
+  /** Since when the node has stood in for all of the key's unreachable owners, in milliseconds since the epoch. */
   readonly since: number
   /** The namespaces of the absent owners, joined into one word. The fence of a missing tag version ends with it. */
   readonly name: string
 }
 
 /**
- * Whether the owner may have taken writes since the entries in its namespace were stored. Unless the owner refused
- * connections both then and now, the entries are trusted only while the outage that each client reports overlaps with
- * that of the client before.
+ * Whether an absent owner may have taken writes since this node stored entries in its place, which would make them
+ * outdated. `seen` is what the requesting client has seen of the owner. Unless the owner refused connections both at
+ * the first request and at this one, the entries are trusted only while the outage that each client reports overlaps
+ * with that of the client before.
  */
 const mayHaveServed = ({ mayRun, since, usedAt }: Owner, seen: Sighting, now: number): boolean =>
   since !== undefined && (now - seen.sinceHeard > since || (seen.isDown ? mayRun : now - seen.sinceLost > usedAt))
@@ -72,11 +80,11 @@ export class Terms {
   /** The prefixes of the keys that are in use: `fallbackPrefix`, each owner with its namespace, and a bar. */
   readonly #prefixes = new Set<string>()
   #prefixCharacters = 0
-  /** The term of an owner that has not returned since this node did. */
+  /** The term of each owner that has not returned since `endAll` last ran, which it does when this node returns. */
   #firstTerm = 0
   #lastTerm = 0
 
-  /** `onGiveUp` is called when entries are given up within a term. */
+  /** `onGiveUp` is called when the entries held for an owner are discarded although no return has ended its term. */
   constructor(private readonly onGiveUp: () => void) {}
 
   /** Whether the node may hold entries for others. */
@@ -122,8 +130,8 @@ export class Terms {
   }
 
   /**
-   * Turns the key under which this node stores an entry into the key that clients use. Returns undefined if the entry's
-   * namespace was given up.
+   * Turns the key under which this node stores an entry into the key that clients use. Returns undefined if the entry
+   * was held for another node under a prefix that is out of use.
    */
   keyOf(place: string): string | undefined {
     if (!place.startsWith(fallbackPrefix)) return place
@@ -182,5 +190,8 @@ export class Terms {
   }
 }
 
-/** The owners that a prefix names. It is written like the member `Absent`, with namespaces for terms. */
+/**
+ * Decodes the owners in a key prefix. A prefix has the format of a request's member `Absent`, but each `term` in it is
+ * the number of the owner's namespace.
+ */
 const ownersIn = (prefix: string): ReadonlyArray<Absent> => decodeAbsent(prefix.slice(fallbackPrefix.length, -1))

@@ -1,6 +1,7 @@
 /**
- * The keys that a node has written for one absent owner, in bounded memory. They are listed while they are few. Beyond
- * that they go into a filter, by which the owner also drops some entries that were not written.
+ * The keys that a node has written in the place of one absent owner, in bounded memory. They are listed while they are
+ * few. Beyond that they go into a Bloom filter, whose false positives make the owner also drop some entries that were
+ * not written.
  */
 import { isTagVersion } from "../node/TagVersions.js"
 import { filterBytes, KeyFilter } from "./KeyFilter.js"
@@ -14,8 +15,9 @@ export const maxCharacters = 4 * 1024 * 1024
 export const sizeOf = (key: string): number => key.length + 32
 
 /**
- * Whether a key may go into a filter, by which the owner can only drop entries. That is not enough for a tag version,
- * which the owner must replace, nor for `fallbackPrefix`, at which it drops its entries for others.
+ * Whether a written key may go into a Bloom filter instead of being listed. With a filter the owner can only drop the
+ * matching entries. That is not enough for a tag version, which the owner must replace, nor for `fallbackPrefix`, which
+ * tells it to drop the entries that it holds for other nodes.
  */
 export const fitsFilter = (key: string): boolean => !isTagVersion(key) && !key.startsWith(fallbackPrefix)
 
@@ -26,7 +28,7 @@ export class WrittenKeys {
   filter: KeyFilter | undefined
   #characters = 0
 
-  /** The memory that it takes, in characters. */
+  /** The memory of the list and the filter together, in characters. */
   get size(): number {
     return this.#characters + (this.filter === undefined ? 0 : filterBytes)
   }

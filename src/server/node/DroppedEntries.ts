@@ -1,6 +1,6 @@
 /**
- * Entries that a node drops for another reason than memory, expiry or a command. Each of them is loaded again, so the
- * operator must be able to see where that load comes from.
+ * Counts and logs the entries that a node drops for a reason other than memory, expiry or a command. Each such entry
+ * has to be loaded again, so the operator must be able to see why the database gets more queries.
  */
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"

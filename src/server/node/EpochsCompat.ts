@@ -12,7 +12,7 @@ import type { KeyHash } from "./KeyHash.js"
 /** Losses are counted for this many groups of tags. */
 const groups = 65_536
 
-/** For how many missing tag versions a node keeps the epoch while others are lost. */
+/** The most missing tag versions whose epochs a node keeps unchanged when other tags' versions are lost (`#pinned`). */
 const maxPinned = 100_000
 
 const randomName = (): string => crypto.randomUUID().slice(0, 8)
@@ -20,7 +20,7 @@ const randomName = (): string => crypto.randomUUID().slice(0, 8)
 export class Epochs {
   /** What all epochs begin with. It changes when any tag version may have been lost, as in a flush or a crash. */
   #name: string
-  /** How many tag versions of each group were lost under this name. */
+  /** For each group of tags, how many versions were lost since `#name` was chosen. */
   #losses: Uint32Array | undefined
   /**
    * For each missing tag version that was read lately, by its hash: its group's count of losses when it was first read.
@@ -35,7 +35,7 @@ export class Epochs {
     this.#name = name
   }
 
-  /** The name that the node may keep after a restart. There is none if a tag version was lost. */
+  /** The prefix of all epochs, which the node may keep after a restart. It is undefined if a tag version was lost. */
   get saved(): string | undefined {
     return this.#losses === undefined ? this.#name : undefined
   }

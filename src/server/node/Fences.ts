@@ -1,6 +1,7 @@
 /**
- * Hands out fences, and tells whether a key was written since a fence was handed out. If it was, the value that a
- * program has loaded meanwhile may be old.
+ * Hands out fences, and tells whether a key was written since a fence was handed out. A fence is a token that comes
+ * with a miss, and that the client sends back with the value that it has loaded. If the key was written in between,
+ * that value may be outdated, and the fence is said to be broken.
  */
 import { KeyHash, utf8Of } from "./KeyHash.js"
 import { TagLosses } from "./TagLosses.js"
@@ -10,14 +11,17 @@ const random = (): number => crypto.getRandomValues(new Int32Array(1))[0] ?? 0
 
 const randomName = (): string => crypto.randomUUID().slice(0, 8)
 
-/** Records each write before it is answered. It throws if it cannot, and the write must not be carried out then. */
+/**
+ * Records each write before it is answered, for recovery after a crash. A method throws if it cannot record, and the
+ * write must not be carried out then.
+ */
 export interface WriteLog {
-  /** The key is the first `length` bytes. */
+  /** Records that a key was written. The key is the first `length` bytes of `key`. */
   readonly written: (key: Uint8Array, length: number) => void
   readonly allWritten: () => void
   /** A tag version was written or lost. */
   readonly tagVersionChanged: () => void
-  /** The node has a new hint for another one. */
+  /** Records that the node has taken a write in the place of another node, and so has a new hint for that node. */
   readonly hinted: () => void
   /** The node may have missed writes from this time on; undefined when it has caught up. */
   readonly behind: (since: number | undefined) => void
@@ -27,11 +31,14 @@ export class Fences {
   readonly tagLosses: TagLosses
   readonly #history = new WriteHistory()
   readonly #hash = new KeyHash(random(), random())
-  /** No fence from before the write with this number holds. */
+  /** Fences that were handed out before the write with this number are invalid for all keys. */
   #brokenAt = 0
   #run = randomName()
 
-  /** `since` and `epoch` are those of `TagLosses`. */
+  /**
+   * `since` is the time since which the node has lost no tag version, and `epoch` is the prefix of the tag epochs that
+   * its last run saved. Both are passed to `TagLosses`.
+   */
   constructor(
     since: number,
     readonly log?: WriteLog | undefined,
@@ -40,7 +47,10 @@ export class Fences {
     this.tagLosses = new TagLosses(this.#hash, { since, epoch }, () => log?.tagVersionChanged())
   }
 
-  /** A fence for a value that is loaded from now on: `<TagLosses.since>-<run>-<number of the last write>`. */
+  /**
+   * Makes a fence for a load that begins at this moment: `<TagLosses.since>-<run>-<number of the last write>`. `since`
+   * and `place`, the stored key of a tag version, are passed to `TagLosses.since`.
+   */
   next(since?: number, place?: string): string {
     return `${this.tagLosses.since(since, place)}-${this.#run}-${this.#history.count}`
   }

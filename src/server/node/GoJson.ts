@@ -1,6 +1,7 @@
 /**
  * JSON as Go's `encoding/json` writes it: `<`, `>`, `&`, U+2028 and U+2029 escaped, lone surrogates lost, and the
- * members of objects sorted by their names. Only the imitation of the published servers writes whole values so.
+ * members of objects sorted by their names. Only a node that imitates the published servers stores whole values in this
+ * form.
  */
 
 const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`

@@ -49,7 +49,7 @@ const valueStart = 2
 const valueEnd = 3
 const columns = 4
 
-/** No usual request has more members than this. */
+/** The initial number of rows in the table of members. No usual request has more members than this. */
 const usualRows = 64
 
 /** Is returned in place of a position if the text is not valid JSON. */
@@ -96,7 +96,7 @@ const spells = (text: Uint8Array, from: number, name: Uint8Array): boolean => {
 export const nameOf = (name: string): Uint8Array => encoder.encode(name)
 
 /**
- * The number of a member's row, which identifies a member of the document or of one of its members. 0 is the document
+ * Identifies a member of the document, or a member of such a member, by its row in the table `rows`. 0 is the document
  * itself.
  */
 export type Place = number
@@ -114,7 +114,7 @@ export class JsonDocument {
   private isBorrowed = false
   /** The closing bytes of the arrays and objects that have not ended, by their level. */
   private readonly closing = new Uint8Array(maxDepth + 1)
-  /** The member that is being read on each of the named levels. Level 0 is the document. */
+  /** For each of the two outer levels, the row of the member that is being read. Level 0 is the document. */
   private readonly current = new Int32Array(namedLevels + 1)
   private rows = new Int32Array(columns * usualRows)
   private rowCount = 0
@@ -132,7 +132,8 @@ export class JsonDocument {
       if (closing[depth] === closeBrace) at = this.afterName(text, at, depth)
       if (at === invalid || at === text.length) return "not JSON"
       const byte = text[at]!
-      // The fast path gets the outermost values that have no rows inside, so no byte is read more than twice.
+      // The fast path `afterPlain` is tried only on the outermost values inside which no members need to be recorded.
+      // So no byte is read more than twice, even if it gives up.
       const isWhole = depth === namedLevels || (depth < namedLevels && byte === quote)
       const end = isWhole ? afterPlain(view, at, this) : givenUp
       if (end !== givenUp) at = end
@@ -185,7 +186,7 @@ export class JsonDocument {
 
   private load(json: JsonText): Uint8Array {
     const { scratch } = this
-    // A view of a `Buffer` is taken so that V8 sees one class of bytes in the loops.
+    // A `Buffer` is wrapped in a plain `Uint8Array`, so that the parsing loops see only one class, which V8 optimizes.
     if (typeof json !== "string") this.text = new Uint8Array(json.buffer, json.byteOffset, json.length)
     else if (3 * json.length > scratch.length) this.text = encoder.encode(json)
     else this.text = scratch.subarray(0, encoder.encodeInto(json, scratch).written)
@@ -199,7 +200,10 @@ export class JsonDocument {
     return this.rows[columns * row + column]!
   }
 
-  /** Whether the value that is being read on that level has a row: it is the document, or a member of one that has. */
+  /**
+   * Whether the value being read at this depth is recorded in `rows`. That holds for the document, its members, and
+   * their members.
+   */
   private isNamed(depth: number): boolean {
     const { closing } = this
     return depth <= namedLevels && (depth === 0 || (closing[1] === closeBrace && closing[depth] === closeBrace))

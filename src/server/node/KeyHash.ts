@@ -9,7 +9,10 @@ const encoder = new TextEncoder()
 
 let scratch = new Uint8Array(1024)
 
-/** The UTF-8 of a key, which is valid until the next call: the first `length` of these bytes. */
+/**
+ * Encodes a key as UTF-8, into a reused buffer. The result is the first `length` of `bytes`, and is valid until the
+ * next call.
+ */
 export const utf8Of = (key: string): { readonly bytes: Uint8Array; readonly length: number } => {
   if (scratch.length < 3 * key.length) scratch = new Uint8Array(6 * key.length)
   return { bytes: scratch, length: encoder.encodeInto(key, scratch).written }

@@ -19,7 +19,7 @@ export interface NodeEntry {
 export interface Origin {
   /** Whether a program has made the entry after a miss, and so can make it again. */
   readonly isLoaded?: boolean
-  /** Whether the entry is the next version of a tag, which is worth no more than the one before. */
+  /** Whether the entry replaces a tag's version. It is then no more worth keeping than the version that it replaces. */
   readonly isSuccessor?: boolean
 }
 
@@ -42,7 +42,7 @@ export interface Keyspace {
    * a `Put` or `Add` of an entry that is larger than all the memory: the old entry of that key is dropped.
    */
   readonly apply: (write: Write, now: number) => boolean
-  /** Removes the entries whose keys match. Their number is reported when they are all found, which may take a minute. */
+  /** Removes the entries whose keys match. `onDone` gets their number once all are found, which may take a minute. */
   readonly removeWhere: (matches: (key: string) => boolean, onDone: (removed: number) => void) => void
   /** All entries that have not expired, the least recently used first. */
   readonly list: (now: number) => ReadonlyArray<readonly [key: string, entry: NodeEntry]>
@@ -62,10 +62,16 @@ export interface Limits {
   readonly maxMemory: number
 }
 
-/** The keys of the versions that clear stores, of generations, of locks and of the counts of rate limits. */
+/**
+ * Matches the internal keys that hold state: the versions by which stores and adapters are cleared, locks, and
+ * rate-limit counters.
+ */
 const stateKey = /^\u0001(?:prefix|lock|RateLimiter|\w+-generation):/
 
-/** Whether a key holds state of this package's own, which no loader can bring back, even if it came with a fence. */
+/**
+ * Whether a key holds this package's internal state, such as a lock. No loader can recreate such an entry, so it never
+ * counts as a loaded value, even if it was stored with a fence.
+ */
 export const isState = (key: string): boolean => key.charCodeAt(0) === 1 && stateKey.test(key)
 
 /** The size of the objects that hold an entry. */

@@ -1,4 +1,7 @@
-/** The metrics of a node: counts of its requests and their outcomes, and a row for each interval. */
+/**
+ * The metrics of a node: counts of its requests and their outcomes, and a history with one sample (a row) for each
+ * interval.
+ */
 
 import { type NodeCommand, nodeCommands } from "./ServerDialect.js"
 
@@ -159,7 +162,8 @@ export const make = ({ emulateQuirks, history, interval, now }: NodeMetricsOptio
       outcomes[outcome]++
     },
     recordDue: (now) => {
-      // Otherwise there would be no rows for as long as the clock was set back.
+      // The clock was set back, so the schedule restarts. Otherwise there would be no rows until the clock had caught
+      // up.
       if (now < nextRow - interval) nextRow = now + interval
       if (now < nextRow) return
       const due = Math.floor((now - nextRow) / interval) + 1

@@ -35,7 +35,7 @@ export const safeDigits = 308
 /** Is returned in place of a position when the fast path gives up. */
 export const givenUp = -1
 
-/** Has a 1 for each byte that makes an escape of two bytes after a backslash. */
+/** A table by byte value, with a 1 for each character that completes an escape after a backslash, as in `\n`. */
 export const isEscape: Uint8Array = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number('"\\/bfnrt'.includes(String.fromCharCode(byte)))
 )
@@ -55,9 +55,9 @@ const afterCodeUnit = (text: DataView, from: number, last: number): number => {
 
 const afterString = (text: DataView, from: number, last: number): number => {
   for (let at = from + 1; at <= last; ) {
-    // Four bytes are tested at once. A subtraction sets the highest bit of an ASCII byte that is below what it takes
-    // away. The first finds control characters and the quote, which the XOR has swapped with the space, and the second
-    // finds the backslash. A borrow may mark later bytes too, so only the lowest mark counts.
+    // Four bytes are tested at once. Subtracting a constant sets the highest bit of each ASCII byte that is less than
+    // the constant. The first subtraction finds control characters and the quote, which the XOR has swapped with the
+    // space, and the second finds the backslash. A borrow may mark later bytes too, so only the lowest mark counts.
     const word = text.getInt32(at, true)
     const marks = (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word & 0x80808080
     if (marks === 0) {

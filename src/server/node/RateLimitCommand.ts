@@ -19,8 +19,9 @@ const isReceipt = (u: unknown): u is Receipt =>
   Array.isArray(u) && u.map((member) => typeof member).join() === "string,number,number,string"
 
 /**
- * The number of receipts that a count keeps in its own entry. Further senders get an entry each, so that the count
- * stays small. Redis has a lower limit, because its scripts parse receipts more slowly.
+ * The most receipts (saved replies for repeated requests) that a rate-limit counter keeps in its own entry. Each
+ * further sender's receipt gets a separate entry, so that the counter stays small. Redis has a lower limit, because its
+ * scripts parse receipts more slowly.
  */
 const fewOnNodes = 16
 
@@ -48,8 +49,9 @@ export const countRequestOf = (dialect: Dialect, value: JsonText): CountRequest 
 export const malformedCount: NodeReply = { ...ok('{"Message":"\\"Value\\" is not a request to count"}\n'), status: 400 }
 
 /**
- * Whether a key holds a rate limit's count, including a count that is kept for another node or by the clients. All its
- * tokens are back `serverSlack` before the entry expires, so from then on it is of no use.
+ * Whether a key holds a rate-limit counter, including one that is held for another node or that clients update
+ * themselves. All tokens of a counter are back `serverSlack` before its entry expires, so from then on the entry is
+ * useless.
  */
 export const isCountKey = (key: string): boolean => key.includes("\u0001RateLimiter:") && /:head[01]$/.test(key)
 

@@ -1,9 +1,10 @@
 /**
- * The command `writes`, by which near caches hear which keys anybody has written. `near/NodeWrites.ts` is the client's
- * side. A request names the position up to which its client knows the list, and is held until there is more.
+ * The command `writes`, a long poll by which near caches learn which keys any client has written. `near/NodeWrites.ts`
+ * is the client's side. A request names the position up to which its client has read the list of written keys, and
+ * waits until the list grows.
  *
- * All clients share one list of a fixed size, which exists only while somebody asks. Whoever has fallen behind its
- * beginning is told that all keys were written.
+ * All clients share one list of a fixed size, which exists only while some client polls. A client whose position has
+ * already been dropped from the list is told that all keys were written.
  */
 import * as Effect from "effect/Effect"
 import { stringOf } from "../../core/model/JsonCodec.js"
@@ -11,13 +12,16 @@ import type { JsonText } from "../../core/model/Wire.js"
 import { nameOf } from "./JsonDocument.js"
 import { type NodeReply, ok, problemOf, textOf } from "./ServerDialect.js"
 
-/** How long a request is held, in milliseconds. A reply without keys shows that the node is still there. */
+/**
+ * How long a `writes` request waits for a write, in milliseconds. It then gets a reply without keys, which shows that
+ * the node is still there.
+ */
 export const holdTime = 300
 
 /** The list is dropped when nobody has asked for it for this many milliseconds. */
 const keptFor = 10_000
 
-/** The size of the list, in bytes. */
+/** The size in bytes of the list of written keys, and the most bytes of it that one reply carries. */
 const listSize = 1024 * 1024
 const replySize = 48 * 1024
 
@@ -123,7 +127,10 @@ export class RecentWrites {
   }
 }
 
-/** Where the keys begin that a request asks for; undefined if it names no line of this list. */
+/**
+ * The byte offset in the list of written keys at which a request's member `After` points. It is undefined if that is
+ * not the start of a line of this list.
+ */
 const offsetOf = ({ bytes, id, length, start }: List, body: JsonText): number | undefined => {
   const [named, place] = (problemOf(body) === undefined ? textOf(0, after) : undefined)?.split(" ", 2) ?? []
   const offset = Number(place) - start

@@ -17,7 +17,10 @@ export const membersOf = (body: JsonText): Readonly<Record<string, unknown>> => 
   return isRecord(request) ? request : {}
 }
 
-/** The message of a request to `/handover`, or the reply that refuses it. At a 413, clients send smaller portions. */
+/**
+ * Decodes the body of a request to `/handover`, or returns the reply that refuses it. After a status 413, clients split
+ * the message into smaller ones.
+ */
 export const messageOf = (body: JsonText): HandoffMessages.Message | NodeReply => {
   const problem = document.read(body)
   if (problem !== undefined) {

@@ -1,6 +1,7 @@
 /**
- * The ring that a node's clients use. The node names it to each of them, so that one with another ring can warn. The
- * first ring stays while its clients use it, so that a script with a mistake alarms nobody else.
+ * Tracks which hash ring a node's clients use. The node tells each client that ring's id, so that a client with a
+ * different ring can warn. The first ring stays while its clients use it, so that one misconfigured script causes no
+ * warnings in other clients.
  */
 import { isIdOrEmpty } from "../../core/model/RingId.js"
 import { nameOf } from "./JsonDocument.js"
@@ -11,7 +12,10 @@ import { textOf } from "./ServerDialect.js"
  */
 const contestTime = 5 * 60_000
 
-/** A ring that nobody claims is forgotten after this many milliseconds. It outlasts the night of an idle service. */
+/**
+ * The ring in use is forgotten when no client has named it for this many milliseconds. That is longer than a service is
+ * idle overnight.
+ */
 const idleTime = 24 * 3_600_000
 
 const names = { ring: nameOf("Ring"), was: nameOf("Was") }

@@ -1,7 +1,7 @@
 /**
- * The server side of the three dialects: how a node reads request bodies and writes its replies. They are those of the
- * Go servers byte for byte, except that values keep their spelling. `ServerDialectV1` and `ServerDialectGobj` implement
- * it.
+ * The server side of the three dialects: how a node reads request bodies and writes its replies. The replies equal
+ * those of GhostDB's Go servers byte for byte, except that a value's JSON is returned as the client wrote it.
+ * `ServerDialectV1` and `ServerDialectGobj` are the implementations.
  */
 
 import type { Dialect } from "../../core/model/Dialect.js"
@@ -24,7 +24,10 @@ export interface NodeReply {
   readonly server?: string | undefined
 }
 
-/** A reply with a value, in parts: a listener copies the value's bytes to the socket as they are stored. */
+/**
+ * A reply whose body is `before`, a stored `value` and `after`. It is kept in parts, so that a listener can copy the
+ * value's bytes straight to the socket.
+ */
 export class FoundReply {
   constructor(
     readonly before: string,
@@ -38,7 +41,10 @@ export class FoundReply {
 /** A node's answer, from which {@link replyOf} makes a reply. */
 export type Answer = NodeReply | FoundReply
 
-/** Adds the milliseconds that the entry has left to the reply of a `get`, if the client has asked and it expires. */
+/**
+ * Adds the entry's remaining lifetime `millis` to the reply of a `get`, if the client has asked for it and the entry
+ * has an expiry.
+ */
 export const withTimeLeft = (request: NodeRequest, reply: FoundReply, millis: number | undefined): FoundReply =>
   request.left === undefined || millis === undefined || !Number.isFinite(millis)
     ? reply
@@ -63,15 +69,15 @@ export interface NodeRequest {
   /** What is wrong with the request, in plain words. */
   readonly problem: string | undefined
   /**
-   * The fence of a loaded value. It is "" if the client supports fences but has none to send, and absent if the client
-   * does not support them.
+   * The fence that the client got with a miss, and sends back with the value that it has loaded. It is "" if the client
+   * supports fences but has none to send, and absent if the client does not support them.
    */
   readonly fence?: string | undefined
   /** The owners of the key that the client cannot reach, as `model/Fallback.ts` writes them. */
   readonly absent?: string | undefined
-  /** What the client has seen of those owners. */
+  /** When the client last heard from each node in `absent`, and since when it has been unable to reach that node. */
   readonly seen?: string | undefined
-  /** If this is present, the client asks how long the entry has left. */
+  /** If this is present, the client asks for the entry's remaining lifetime. */
   readonly left?: string | undefined
 }
 
@@ -87,7 +93,9 @@ export const nodeCommands = [...everywhere, "nodeSize", "systemMetrics", "applic
  */
 export type NodeCommand = (typeof nodeCommands)[number]
 
-/** The commands that each dialect has under the same name, and its others by their names on the wire. */
+/**
+ * Makes a dialect's table of commands by their names on the wire: the commands common to all dialects, plus `others`.
+ */
 export const commandsWith = (others: { readonly [name: string]: NodeCommand }): ReadonlyMap<string, NodeCommand> =>
   new Map([...everywhere.map((name) => [name, name] as const), ...Object.entries(others)])
 
@@ -104,9 +112,9 @@ export interface ServerDialect {
   readonly unknownCommand: (name: string) => NodeReply
   readonly hit: (request: NodeRequest, value: JsonText) => FoundReply
   readonly miss: (request: NodeRequest) => NodeReply
-  /** A miss that hands out a fence. */
+  /** The reply to a miss, with a fence: the token that the client sends back with the value that it loads. */
   readonly fenced: (request: NodeRequest, fence: string) => NodeReply
-  /** The answer to a `put` whose fence does not hold. */
+  /** The reply to a `put` of a loaded value that is refused, because the key may have been written since the miss. */
   readonly outdated: NodeReply
   readonly put: (request: NodeRequest) => Answer
   readonly stored: NodeReply
@@ -118,7 +126,8 @@ export interface ServerDialect {
   readonly pong: NodeReply
   /**
    * The answer to a ping that asks whether a `put` replaces the old entry, which it does on this node. The answer
-   * includes a fence and the ring in use if the ping asks for them.
+   * includes a fence and the id of the clients' hash ring if the ping asks for them. `hasNamesake` says that a client
+   * has found another node behind this node's host name.
    */
   readonly replacing: (fence: string | undefined, ring?: string, hasNamesake?: true) => NodeReply
   readonly notLeader: NodeReply
@@ -137,7 +146,7 @@ export const textType = "text/plain; charset=utf-8"
 /** A JSON reply with status 200. */
 export const ok = (body: string): NodeReply => ({ status: 200, contentType: jsonType, body })
 
-/** The members that {@link ServerDialect.replacing} has in all dialects. */
+/** The JSON members, without braces, that the reply {@link ServerDialect.replacing} has in all dialects. */
 export const greetingMembers = (Fence: string | undefined, Ring: string | undefined, Namesake?: true): string =>
   JSON.stringify({ Replaces: true, Ring, Namesake, Fence }).slice(1, -1)
 
@@ -176,14 +185,17 @@ export const textOf = (of: number, name: Uint8Array): string | undefined => {
   return typeof text === "string" ? text : undefined
 }
 
-/** A value as a node stores it: as it came, unless the node imitates the published servers, which write it anew. */
+/**
+ * Returns the value at `place` in `document`, as a node stores it: unchanged or, with `emulateQuirks`, re-encoded as
+ * the published Go servers do.
+ */
 export const valueAt = (place: number, emulateQuirks: boolean): JsonText =>
   emulateQuirks ? goJson(stringOf(document.json(place))) : document.json(place)
 
 /** The text that a node would store of this value. It is valid until the next request is read. */
 export const asStored = (json: string): JsonText => (document.read(json) === undefined ? document.json(0) : json)
 
-/** The members that only clients of this package send. */
+/** Reads from `document` the members of the current request that only this package's clients send. */
 export const ownMembers = (): Pick<NodeRequest, "absent" | "fence" | "left" | "seen"> => {
   const absent = textOf(0, names.absent)
   const seen = absent === undefined ? undefined : textOf(0, names.seen)

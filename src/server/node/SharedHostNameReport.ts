@@ -5,7 +5,10 @@
 import { nameOf } from "./JsonDocument.js"
 import { document } from "./ServerDialect.js"
 
-/** A report counts for this many milliseconds. A client with commands repeats it every five seconds. */
+/**
+ * How long a client's report of another node behind this host name stays valid, in milliseconds. A client that is
+ * sending commands repeats its report every five seconds.
+ */
 const keptFor = 15_000
 
 const member = nameOf("Namesake")

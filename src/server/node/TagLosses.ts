@@ -1,7 +1,8 @@
 /**
- * Remembers when a node may have lost the version of an expired tag, as by eviction or a crash. A load that learns its
- * tags from its value reads their versions afterwards. If one is missing, the node sends this time with the miss, and
- * the load can tell whether an expiry may have been lost while it ran.
+ * Remembers when a node may have lost the version of an expired tag, as by eviction or a crash. A load whose tags
+ * depend on its value can read their versions only after it has run. If a version is missing, the node sends the time
+ * of the last possible loss with the miss, so that the load can tell whether the tag may have been expired while it
+ * ran.
  */
 import { Epochs } from "./EpochsCompat.js"
 import type { KeyHash } from "./KeyHash.js"
@@ -13,13 +14,13 @@ const groups = 65_536
 /** Times are in milliseconds since 1970. A `place` is the key that a tag's version has on this node. */
 export class TagLosses {
   readonly epochs: Epochs
-  /** The node has lost no tag version since this time, but for the single ones in `#lostInGroup`. */
+  /** The node has lost no tag version since this time, except for the individual losses recorded in `#lostInGroup`. */
   #since: number
   /** The time up to which the node may have lost any tag's version. */
   #lostAt = -Infinity
-  /** The time of the latest single version that each group has lost. */
+  /** For each group of tags, the time of the latest invalidation that was lost with an individual version. */
   #lostInGroup: Float64Array | undefined
-  /** The latest of those times. */
+  /** The latest time in `#lostInGroup`. */
   #lostInAny = -Infinity
 
   /** `onChange` is called before a tag version is written or lost. */
@@ -32,7 +33,7 @@ export class TagLosses {
     this.epochs = new Epochs(hash, epoch)
   }
 
-  /** What the node may keep after a restart. */
+  /** The state to save for the node's next run: since when it has lost no tag version, and the prefix of its epochs. */
   get saved(): { readonly since: number; readonly epoch: string | undefined } {
     return { since: Math.max(this.#since, this.#lostInAny + 1), epoch: this.epochs.saved }
   }
@@ -52,8 +53,8 @@ export class TagLosses {
   }
 
   /**
-   * Notes that an entry was deleted or hidden, if it is a tag version. A new version follows, so the time that
-   * {@link since} gives does not change.
+   * If `key` is that of a tag version, notes that the version was deleted or hidden. A new version follows, so the time
+   * that {@link since} gives does not change.
    */
   removed(key: string, place = key): void {
     if (isTagVersion(key)) this.lost(place, -Infinity)

@@ -39,24 +39,27 @@ export const expiredAt = (key: string, json: JsonText): number | undefined => {
 }
 
 /**
- * Whether the key holds the version of a tag, and not that of a store or an adapter. There may be a tag for each
- * database row.
+ * Whether the key holds the version of a user's tag, and not the version by which a store or an adapter is cleared. The
+ * former can be numerous: there may be a tag for each database row.
  */
 export const isOfTag = (key: string): boolean => key.startsWith("\u0001tag:")
 
 /**
- * Whether a tag's first version was made for a value that is put or was read, and so must stay as long as that value
- * does.
+ * Whether a tag version has the flag `put`, by which a client asks that a full node not evict it early (on probation).
+ * The version was then made for a value that is put or that is already in use, and must stay as long as that value.
  */
 export const isForPut = (json: JsonText): boolean => membersOf(json).put === true
 
-/** Whether the key holds the generation of an adapter's entries, which never extend its life. */
+/**
+ * Whether the key holds an adapter's generation, the version by which all its entries are cleared. Unlike a tag's
+ * version, its lifetime is never extended when entries are stored.
+ */
 export const isGeneration = (key: string): boolean => isTagVersion(key) && !/^\u0001(?:tag|prefix):/.test(key)
 
 /**
  * Makes the write of a new tag version, for when two versions compete and their order is unknown. The new version
- * invalidates whatever either of them did. It records when it expires, so that a load whose entry would outlive it
- * renews it.
+ * invalidates whatever either of them did. It records its own expiry, so that a load whose entry would outlive the
+ * version can renew the version.
  */
 export const nextVersion = (
   dialect: Dialect,

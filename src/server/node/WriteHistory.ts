@@ -2,8 +2,8 @@
  * The latest writes of a node, by the hashes of their keys. It answers one question: has this key been written since
  * write number n? It may wrongly say yes, for about one key in 3,000 after a million writes, and never wrongly says no.
  *
- * Writes are numbered, and lie in a ring. The low half of a hash chooses a bucket, whose writes are linked from the
- * latest to the earliest; the high half is stored with each write. Pages of the ring are allocated at first use.
+ * Writes are numbered, and lie in a ring buffer. The low half of a hash chooses a bucket, whose writes are linked from
+ * the latest to the earliest; the high half is stored with each write. Pages of the buffer are allocated at first use.
  */
 
 const buckets = 65_536
@@ -13,7 +13,10 @@ const pageSize = 4096
 /** How many writes are remembered: a minute and a quarter at 20,000 writes a second, in 9 MB. */
 const capacity = 366 * pageSize
 
-/** Keys that are written all the time make long chains. A search gives up after so many steps, and says yes. */
+/**
+ * The most writes that a search looks at in one bucket's chain, which frequently written keys make long. Beyond that,
+ * the search gives up and reports the key as written.
+ */
 const maxSteps = 4096
 
 interface Page {
@@ -42,7 +45,8 @@ export class WriteHistory {
     const bucket = hash & (buckets - 1)
     const number = ++this.#count
     let before = this.#latest[bucket] ?? 0
-    // A write makes an earlier one of the same key needless, which keeps the chain of a hot key short.
+    // If the bucket's latest write was of the same key, the new write replaces it in the chain. That keeps the chain of
+    // a hot key short.
     if (this.#has(before) && this.#fingerprintOf(before) === hash >>> 16) before = this.#before(before)
     const page = this.#pageOf(number)
     page.fingerprints[number % pageSize] = hash >>> 16

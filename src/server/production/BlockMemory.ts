@@ -1,9 +1,10 @@
 /**
- * Memory for records of any size, outside the JavaScript heap. A record is one run of blocks, so that it is read
- * without a copy. Released runs are joined with their free neighbours, and a record takes about the shortest that fits.
+ * An allocator for records of any size, outside the JavaScript heap. A record takes one run of consecutive blocks, so
+ * that it can be read without a copy. A released run is merged with its free neighbours, and a new record takes about
+ * the shortest free run that fits.
  *
- * When the free blocks are enough but scattered, records are moved out of the way. So what a small record has left
- * serves a large one, and the owner need not release more than a record takes.
+ * When there are enough free blocks but they are scattered, records are moved to make one long run. So the space that
+ * small records have freed can hold a large one, and the caller need not release more memory than the new record takes.
  */
 
 import { Buffer } from "node:buffer"
@@ -12,18 +13,25 @@ import { FreeRuns } from "./FreeRuns.js"
 /** A segment has 2 to the power of this many bytes, 256 MiB. No run reaches from one segment into the next. */
 const segmentBytesBits = 28
 
-/** Blocks have 32 bytes, unless the memory has more of those than 31 bits can number. */
+/**
+ * The binary logarithm of the block size, for a memory of `bytes`. Blocks have 32 bytes, or more if the memory is so
+ * large that block numbers would not fit in 31 bits.
+ */
 const blockBitsFor = (bytes: number): number => Math.max(5, Math.ceil(Math.log2(bytes)) - 31)
 
 /**
- * The first word of each run is its tag: the following flags, and above them a record's size in bytes. The last word of
- * a free run is its length. The first block of a segment is not used, and the last has a tag without a size.
+ * The first word of each run of blocks is its tag. Its lowest bits are the two flags below, and the higher bits are the
+ * record's size in bytes. The last word of a free run is the run's length. The first block of a segment is not used,
+ * and the last has a tag without a size.
  */
 const isFree = 1
 const followsFree = 2
 const tagBits = 2
 
-/** Up to this share of the memory stays free while records find no run, so that they find one without many moves. */
+/**
+ * The share of the memory that is kept free when it is fragmented, so that a new record finds a free run without many
+ * other records being moved.
+ */
 const slack = 1 / 32
 
 // The cost of looking at a record, and of moving one, during a compaction. Work is counted in bytes that could be
@@ -32,21 +40,21 @@ const workOfLook = 256
 const workOfMove = 2048
 
 /**
- * A compaction abandons the gap that it is growing once the gap has cost this much work for each of its bytes, beyond a
- * first `allowance`.
+ * A compaction moves records to grow one free gap. It abandons that gap and starts another once the work spent on it
+ * exceeds `allowance` plus `workPerByte` for each byte of the gap.
  */
 const workPerByte = 2 / slack
 const allowance = 256 * 1024
 
 /**
- * The most work that a compaction does to make room for a record: about 5 ms, and 3 more for each MiB. After that, the
- * records that are still in the way are displaced.
+ * The most work that a compaction does to make room for a record of `bytes`: about 5 ms, and 3 more for each MiB. After
+ * that, the records that are still in the way are overwritten instead of moved (`Owner.displaced`).
  */
 const mostWorkFor = (bytes: number): number => 32 * 1024 * 1024 + 16 * bytes
 
 /** The code that holds references to the records, and so must be told when one moves or is overwritten. */
 export interface Owner {
-  /** The record at `to` was at `from`. */
+  /** Called after a record has been moved from the block `from` to the block `to`. */
   readonly moved: (from: number, to: number) => void
   /** The record is in the way, and is about to be overwritten. The owner forgets it, and does not release it. */
   readonly displaced: (record: number) => void
@@ -82,7 +90,10 @@ export class BlockMemory {
   private usedBlocks = 0
   /** The block after the highest that was ever used. */
   private highest = 0
-  /** The run at which the next compaction begins. It follows the releases, near which more is likely to be free. */
+  /**
+   * The run at which the next compaction begins. Each release moves it to the freed run, since more space is likely to
+   * be free nearby.
+   */
   private hand = 0
 
   constructor(
@@ -119,8 +130,9 @@ export class BlockMemory {
   }
 
   /**
-   * To how many blocks {@link used} should fall before a record of that many bytes is allocated, unless a run for it
-   * turns up earlier. That releases at most a quarter more than the record takes, so the slack builds up gradually.
+   * The number of blocks down to which the caller should reduce {@link used} before it allocates a record of `bytes`.
+   * It can stop earlier, once a free run fits the record. The target frees at most a quarter more than the record
+   * takes, so the free reserve (`slack`) builds up gradually.
    */
   mostUsedFor(bytes: number): number {
     const length = this.blocksFor(bytes)
@@ -128,7 +140,7 @@ export class BlockMemory {
     return Math.max(0, withSlack, this.usedBlocks - 1.25 * length)
   }
 
-  /** Makes a record, for which enough blocks must be free. Others may move. */
+  /** Allocates a record of `bytes`, and returns its first block. Enough blocks must be free. Other records may move. */
   allocate(bytes: number): number {
     const length = this.blocksFor(bytes)
     const run = this.runFor(length) || this.compact(length)
@@ -156,7 +168,7 @@ export class BlockMemory {
     this.hand = 0
   }
 
-  /** The bytes of a record. */
+  /** The size of a record in bytes. */
   sizeOf(record: number): number {
     return this.word(record, 0) >>> tagBits
   }
@@ -169,7 +181,7 @@ export class BlockMemory {
     return this.segment(record).bytes[this.startOf(record) + offset] ?? 0
   }
 
-  /** A number of 32 bits in a record. */
+  /** Reads the 32-bit integer at `index` of a record. The index counts in units of 4 bytes. */
   word(record: number, index: number): number {
     return this.segment(record).words[(this.startOf(record) >>> 2) + index] ?? 0
   }
@@ -178,7 +190,7 @@ export class BlockMemory {
     this.segment(record).words[(this.startOf(record) >>> 2) + index] = value
   }
 
-  /** A number of 64 bits in a record; its index counts in 8 bytes. */
+  /** Reads the 64-bit float at `index` of a record. The index counts in units of 8 bytes. */
   time(record: number, index: number): number {
     return this.segment(record).times[(this.startOf(record) >>> 3) + index] ?? 0
   }
@@ -187,7 +199,7 @@ export class BlockMemory {
     this.segment(record).times[(this.startOf(record) >>> 3) + index] = value
   }
 
-  /** Part of a record. It is the memory itself, and so valid until the next change. */
+  /** Returns a view of part of a record, without a copy. It is valid until the memory next changes. */
   read(record: number, offset: number, length: number): Buffer {
     const start = this.startOf(record) + offset
     return this.segment(record).bytes.subarray(start, start + length)
@@ -200,7 +212,7 @@ export class BlockMemory {
     for (let i = 0; i < length; i++) target[i] = bytes[start + i] ?? 0
   }
 
-  /** Whether part of a record is the first `length` of these bytes. */
+  /** Whether the `length` bytes at `offset` of a record equal the first `length` bytes of `other`. */
   equals(record: number, offset: number, other: Uint8Array, length: number): boolean {
     const { bytes } = this.segment(record)
     const start = this.startOf(record) + offset
@@ -214,9 +226,9 @@ export class BlockMemory {
   }
 
   /**
-   * Makes a free run of that many blocks or more. A gap opens at the block `hand` and moves through the memory. It
-   * takes in each free run that it meets, and the blocks of each record that fits into a run elsewhere. Other records
-   * slide across it.
+   * Makes a free run of at least `wanted` blocks, and returns its first block. A gap opens at the block `hand` and
+   * travels through the memory. It absorbs each free run that it meets, and the blocks of each record that can be moved
+   * to a free run elsewhere. Any other record is moved from the end of the gap to its start.
    */
   private compact(wanted: number): number {
     const mostWork = mostWorkFor(wanted << this.blockBits)

@@ -1,7 +1,7 @@
 /**
- * The removal of all entries whose keys match, from a table that is too large to go through at once. The table is
- * cleaned in groups: each before its first use, and the others in the background. So the entries are gone at once for
- * whoever asks, and entries that are stored later stay.
+ * A removal in progress of all entries whose keys match, from a hash table that is too large to scan at once. The table
+ * is cleaned in groups of buckets: a group is cleaned just before it is next used, or else in the background. So to a
+ * reader the entries are gone at once, and entries that are stored later stay.
  */
 export class Removal {
   /** How many entries have been removed so far. */

@@ -1,4 +1,7 @@
-/** Keeps a defect in the answer to one request from ending the process, and with it all entries. */
+/**
+ * Catches a defect (an unexpected exception) while a request is answered. Otherwise it would end the process, and all
+ * entries would be lost.
+ */
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import { refusal } from "../node/Requests.js"

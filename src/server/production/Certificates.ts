@@ -1,4 +1,4 @@
-/** The certificates of a server: whether they can be used, and when they end. */
+/** Checks a server's TLS certificates: whether they can be used, and when they expire. */
 
 import { Buffer } from "node:buffer"
 import { createPrivateKey, X509Certificate } from "node:crypto"
@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Pem from "../../core/model/Pem.js"
 
-/** Each text is in PEM. */
+/** A server's certificate chain, its private key, and the authority that signs its clients' certificates, in PEM. */
 export interface Certificates {
   readonly cert: string | Uint8Array
   readonly key: string | Uint8Array
@@ -30,7 +30,7 @@ const thrownBy = (run: () => unknown): string | undefined => {
   }
 }
 
-/** What is wrong with one text, in a sentence that begins with `name`. */
+/** Says what is wrong with a PEM certificate or key, in a sentence that begins with `name`; undefined if nothing is. */
 export const problemIn = (name: string, pem: string | Uint8Array, kind: Pem.Kind): string | undefined => {
   const text = textOf(pem)
   const problem = Pem.problemOf(text, kind)
@@ -46,7 +46,10 @@ const optionsOf = ({ ca, cert, key }: Certificates): TlsOptions => ({
   ...(ca === undefined ? {} : { ca: textOf(ca), requestCert: true })
 })
 
-/** Why a server cannot use these certificates. The sentence names an option, after `prefix`. */
+/**
+ * Says why a server cannot use these certificates; undefined if it can. `prefix` is put before the option's name in the
+ * message, as in `--cert` or `tls.cert`.
+ */
 export const problemOf = (certificates: Certificates, prefix: "--" | "tls."): string | undefined => {
   const { ca, cert, key } = certificates
   const problem =
@@ -72,12 +75,12 @@ const leastLeft = 14 * 24 * 60 * 60 * 1000
 
 const endOf = ({ validTo }: X509Certificate): number => Date.parse(validTo)
 
-/** When the server's own certificate ends, which is the first of its chain, in milliseconds since the epoch. */
+/** When the server's own certificate, the first of its chain, expires, in milliseconds since the epoch. */
 export const end = ({ cert }: Certificates): number | undefined => certificatesIn(cert).map(endOf)[0]
 
 const day = (time: number): string => new Date(time).toISOString().slice(0, 10)
 
-/** The certificates whose times matter, each with its name for the operator. */
+/** The certificates whose validity dates are checked, each with the name by which warnings refer to it. */
 const decisive = ({ ca = "", cert }: Certificates): ReadonlyArray<readonly [string, X509Certificate]> => {
   const [own] = certificatesIn(cert)
   // While one certificate authority replaces another, the file has both, so only the one that expires last counts.
@@ -95,7 +98,7 @@ const warningOf = (name: string, certificate: X509Certificate, now: number): Rea
   return end - now <= leastLeft ? [`${name} ends on ${day(end)}`] : []
 }
 
-/** A sentence about a certificate that has ended; undefined if none has. */
+/** Returns a warning about the first certificate that has expired; undefined if none has. */
 export const ended = (certificates: Certificates | undefined, now: number): string | undefined =>
   (certificates === undefined ? [] : decisive(certificates)).flatMap(([name, certificate]) =>
     endOf(certificate) <= now ? warningOf(name, certificate, now) : []

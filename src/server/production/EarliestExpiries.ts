@@ -10,7 +10,7 @@ export class EarliestExpiries {
     this.tree = new Float64Array(2 * groups).fill(Infinity)
   }
 
-  /** No entry expires before this time. The entry that had this expiry may be gone already. */
+  /** A lower bound of all expiry times. The entry that was to expire at this time may be gone already. */
   get time(): number {
     return this.at(1)
   }
@@ -27,7 +27,7 @@ export class EarliestExpiries {
     for (let node = this.groups + group; node > 0 && expiry < this.at(node); node >>= 1) this.tree[node] = expiry
   }
 
-  /** Notes the earliest expiry that a look at all entries of a group has found. */
+  /** Sets a group's time to the earliest expiry that a scan of all its entries has found. */
   set(group: number, expiry: number): void {
     this.tree[this.groups + group] = expiry
     for (let node = (this.groups + group) >> 1; node > 0; node >>= 1) {

@@ -1,4 +1,7 @@
-/** The first 32 bytes of an entry in a `BlockMemory`. An entry is named by its first block, and 0 is none. */
+/**
+ * The layout of the first 32 bytes of an entry in a `BlockMemory`. An entry is identified by the number of its first
+ * block, and 0 means no entry.
+ */
 
 import type { BlockMemory } from "./BlockMemory.js"
 
@@ -21,13 +24,13 @@ export const headerBytes = 32
 
 export const flagBits = 6
 
-/** The flag of a rate limit's count. */
+/** The flag that marks an entry as the counter of a rate limit. */
 export const isCount = 32
 
 export const keyLengthOf = (memory: BlockMemory, entry: number): number =>
   memory.word(entry, keyLengthAndFlags) >>> flagBits
 
-/** The first byte of the keys that this package adds to those of its users. */
+/** The first byte of this package's internal keys, such as those of tag versions, as opposed to its users' keys. */
 export const ownMark = 1
 
 export const hasOwnKey = (memory: BlockMemory, entry: number): boolean =>

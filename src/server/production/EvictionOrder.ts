@@ -1,16 +1,16 @@
 /**
  * Decides which entry a full node evicts. There are two lists, each with the least recently used entry first.
  *
- * - A value that a program has loaded after a miss is on probation until it is read. That list gives up its entries
- *   first while it has more than its share of the node, so that a scan does not flush the rest.
- * - So is a tag version that a load has made, or an expiry of a tag that nobody reads. Each hit reads the versions of
- *   its entry, so they leave probation with it.
- * - All other entries are in the main list. Each use there, up to three, is worth a second chance: when the entry's
- *   turn has come, it is spared and goes through the list again, as far as `SecondChances` allows.
+ * - A value that a program has loaded after a miss is in the probation list until it is read. Entries are evicted from
+ *   that list first while it takes more than its share of the node, so that a scan does not flush the rest.
+ * - A tag version also starts on probation if a load has created it, or if it comes from expiring a tag that nobody
+ *   reads. Each hit on an entry reads that entry's tag versions, so they leave probation together with the entry.
+ * - All other entries are in the main list. Each use there, up to three, earns a second chance: when the entry is next
+ *   to be evicted, it is spared and goes through the list again, as far as `SecondChances` allows.
  *
- * The share adapts as in ARC (Megiddo and Modha, FAST 2003). An evicted key leaves a ghost, a small record of its
- * eviction. A key that is stored again while it has a ghost needs no probation, and shows which list was too short. The
- * keys of a scan do not come back, so a scan does not raise the share.
+ * The share of the probation list adapts as in ARC (Megiddo and Modha, FAST 2003). An evicted key leaves a ghost, a
+ * small record of its eviction. A key that is stored again while it has a ghost skips probation, and shows which list
+ * was too short. The keys of a scan do not come back, so a scan does not raise the share.
  */
 
 import type { Origin } from "../node/Keyspace.js"
@@ -29,10 +29,10 @@ const useBits = 3 * oneUse
 const wasSpared = 16
 const allFlags = 31
 
-/** The flags of an entry of the main list after one more use. */
+/** Returns the flags of an entry of the main list with one more use counted, up to three, and `wasSpared` cleared. */
 const afterUse = (flags: number): number => ((flags & useBits) === useBits ? flags : flags + oneUse) & ~wasSpared
 
-// The number of an entry's list is its flag `onProbation`.
+// The indexes of the two lists. An entry's `onProbation` bit is the index of the list that it is in.
 const main = 0
 const probation = onProbation
 
@@ -45,17 +45,18 @@ const leastShare = 0.1
 const shareBesideUnread = 0.2
 
 /**
- * How far probation's share moves when a key returns right after its eviction, in entries of that key's size. A step of
- * one, as in ARC, would cost a miss for each entry by which the share has to change. The step shrinks with the ghost's
- * depth, because its list would have needed more room for that one hit.
+ * How far the probation list's share of the node moves when a key is stored again right after its eviction, measured in
+ * entries of that key's size. A step of one, as in ARC, would cost a miss for each entry by which the share has to
+ * change. The step shrinks the more has been evicted since (the ghost's depth), because the list would have needed that
+ * much more room for this one hit.
  */
 const step = 4
 
 /**
- * By how many entries a hit in the main list lowers the share. Otherwise a large share would outlast the traffic that
- * needed it, and the next scan would take it. If it is needed again, that costs at most as many misses for each hit.
- * These entries have the size of the one that was hit, but at most the mean size, so that a large hot value does not
- * outweigh many small second visits.
+ * How far each hit in the main list lowers the probation list's share of the node, measured in entries. Otherwise a
+ * large share would outlast the traffic that needed it, and the next scan would fill it. If the share is needed again,
+ * regrowing it costs at most this many misses for each such hit. The unit is the size of the entry that was hit, but at
+ * most the mean size, so that a large hot value does not outweigh many second reads of small values.
  */
 const decay = 1 / 32
 
@@ -72,7 +73,10 @@ export class EvictionOrder {
   private readonly ghosts: Ghosts
   private readonly chances = new SecondChances()
 
-  /** `mostEntries` is the node's limit. While it has that many, shares are those of its entries, not of its memory. */
+  /**
+   * `mostEntries` is the node's limit of entries. While the node is at that limit, shares are measured in entries and
+   * not in memory. `mostGhosts` is the size of the table that remembers evicted keys.
+   */
   constructor(
     private readonly memory: BlockMemory,
     private readonly mostEntries: number,
@@ -102,8 +106,8 @@ export class EvictionOrder {
     this.chances.beginWrite()
     const before = replaced === 0 ? 0 : this.flagsOf(replaced)
     if (isSuccessor) {
-      // Whoever renews or expires a version reads it first, so the one read that has ended its probation proves
-      // nothing.
+      // This write replaces a tag's version. A client that renews or expires a version reads it first, so the one read
+      // that took the old version off probation does not show that the tag is in use.
       const isUnproven = replaced === 0 || (before & ~onProbation) === wasLoaded
       return isUnproven ? wasLoaded | onProbation : afterUse(before)
     }
@@ -115,10 +119,10 @@ export class EvictionOrder {
     if (depth > 1) return isLoaded ? flags | onProbation : flags
     const reason = ghosts.reasonOf(ghost)
     const change = step * (1 - depth) * this.shareOf(this.memory.blocksFor(bytes))
-    // Probation could have kept such a key if it had the rest of the node too.
+    // The probation list grows only if it could have kept this key by also taking the rest of the node.
     if (reason === evictedFromProbation && depth <= Math.max(leastShare, 1 - this.takenByProbation)) this.adapt(change)
     if (reason === evictedFromMain) this.adapt(-change)
-    // The read that has led to this load would have been a use in a longer main list.
+    // The miss that caused this load counts as a use, since it would have been a hit if the main list were longer.
     return isLoaded && reason === evictedFromMain ? afterUse(flags) : flags
   }
 
@@ -148,7 +152,7 @@ export class EvictionOrder {
     this.count(entry, list, -1)
   }
 
-  /** Notes that an entry lies elsewhere in the memory. */
+  /** Repairs the links of the list after an entry has been moved in the memory. `entry` is its new position. */
   moved(entry: number): void {
     const { memory } = this
     const list = this.flagsOf(entry) & onProbation
@@ -190,14 +194,16 @@ export class EvictionOrder {
     if (isInMain) this.chances.evicted(share)
   }
 
-  /** Notes that an entry is being deleted or has expired. If it had passed probation, its next value need not. */
+  /**
+   * Notes that an entry is being deleted or has expired. If it was a loaded value that had left probation, a ghost is
+   * recorded, so that the key's next value skips probation.
+   */
   ended(entry: number, hash: number): void {
     if (this.has(entry, wasLoaded) && !this.has(entry, onProbation)) this.ghosts.leave(hash, deletedOrExpired, 0)
   }
 
   /**
-   * Puts all entries into the main list, in the order of their last use as far as seconds tell. Returns the time of the
-   * latest use.
+   * Puts all entries into the main list, sorted by the second of their last use. Returns the time of the latest use.
    */
   sortByUse(): number {
     const uses = new Float64Array(this.length)
@@ -207,8 +213,8 @@ export class EvictionOrder {
       latest = Math.max(latest, usedAtOf(this.memory, entry))
       uses[count++] = entry
     }
-    // The entry's number is in the lower 32 of 53 bits, and its time above: numbers are sorted many times as fast as
-    // objects.
+    // Each entry is packed into one 53-bit number, with its block number in the lower 32 bits and its time of use above
+    // them, because numbers are sorted many times as fast as objects.
     for (let i = 0; i < count; i++) {
       const entry = uses[i] ?? 0
       const age = Math.min(latest - usedAtOf(this.memory, entry), longestAge)
@@ -219,7 +225,10 @@ export class EvictionOrder {
     return latest
   }
 
-  /** Forgets the entries. The ghosts stay, since their keys are as likely to come back as before. */
+  /**
+   * Empties both lists. The records of evicted keys (`ghosts`) stay, since those keys are as likely to come back as
+   * before.
+   */
   clear(): void {
     this.oldest.fill(0)
     this.newest.fill(0)
@@ -238,8 +247,9 @@ export class EvictionOrder {
   }
 
   /**
-   * Whether an entry has earned a second chance by a use. What users `put` is evicted strictly in the order of its use,
-   * as sessions should. A tag version is spared whatever its origin, because its values are worthless without it.
+   * Whether an entry has earned a second chance by being used. Values that users `put` earn none: they are evicted in
+   * strict LRU order, which suits sessions. A tag version can earn one however it was stored, because the values with
+   * that tag are worthless without it.
    */
   private deservesChance(entry: number): boolean {
     return (this.flagsOf(entry) & useBits) !== 0 && (this.has(entry, wasLoaded) || hasOwnKey(this.memory, entry))

@@ -15,8 +15,9 @@ export class Turns {
   constructor(private readonly unfinished: Unfinished) {}
 
   /**
-   * Whether a request of that many bytes should wait. Requests that wait keep their memory, so none does while that
-   * could make the node refuse others.
+   * Whether a request of that many bytes should wait for a turn of the event loop of its own. A waiting request stays
+   * in memory, so none waits while unfinished requests take more than half of their limit: the node might have to
+   * refuse others.
    */
   shouldWait(bytes: number): boolean {
     return bytes >= longRequest && this.unfinished.bytes <= this.unfinished.limit / 2

@@ -1,5 +1,6 @@
 /**
- * Makes the names in a folder survive a loss of power. Syncing a file does not do that for its name.
+ * Syncs a folder to disk, so that the creation, renaming or removal of its files survives a loss of power. Syncing a
+ * file saves only its content.
  *
  * Windows and some file systems cannot sync a folder. They offer nothing better, so a failure is ignored.
  */

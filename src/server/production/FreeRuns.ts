@@ -3,7 +3,7 @@
  * the runs themselves, and a bitmap of the lists that are not empty, as in the allocator TLSF.
  */
 
-/** The words of the runs' first blocks. */
+/** Reads and writes the 32-bit words in a free run's first block, which hold its length and its links. */
 export interface Words {
   readonly word: (block: number, index: number) => number
   readonly setWord: (block: number, index: number, value: number) => void
@@ -14,7 +14,10 @@ const nextRun = 1
 const previousRun = 2
 const runLength = 3
 
-/** Runs of up to 63 blocks have a size class for each length. Beyond that, each doubling has 32 classes. */
+/**
+ * The size class for a run of `length` blocks. Up to 63 blocks, each length has a class of its own. Beyond that, each
+ * doubling of the length has 32 classes.
+ */
 const classOf = (length: number): number => {
   const shift = Math.max(0, 26 - Math.clz32(length))
   return 32 * shift + (length >>> shift)

@@ -1,7 +1,7 @@
 /**
- * Collects the garbage of long values. That garbage lies outside the JavaScript heap, where V8 lets hundreds of
- * megabytes pile up, because it knows of no limit. A node's heap is small, so a collection of all of it takes a few
- * milliseconds.
+ * Forces garbage collections after large values have passed through the node. Their buffers lie outside the JavaScript
+ * heap, where V8 lets hundreds of megabytes of garbage pile up, because it knows of no limit. A node's heap is small,
+ * so a full collection takes only a few milliseconds.
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
@@ -14,9 +14,10 @@ const step = 1024 * 1024
 const worthwhile = 16 * 1024 * 1024
 
 /**
- * After so many bytes of requests, the young objects are collected. Each read of a socket leaves a buffer, which takes
- * too little of the heap to make V8 do that. After a few megabytes of such buffers V8 marks the whole heap instead,
- * which costs more than the requests themselves. On Node.js 26, a step of 2 MiB is already too long to prevent that.
+ * A minor (young-generation) collection is forced after this many bytes of requests. Each read of a socket leaves a
+ * buffer, which takes too little of the heap to trigger a minor collection by itself. After a few megabytes of such
+ * buffers V8 marks the whole heap instead, which costs more than the requests themselves. On Node.js 26, a step of 2
+ * MiB is already too long to prevent that.
  */
 const youngStep = 1024 * 1024
 

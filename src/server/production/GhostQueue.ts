@@ -1,9 +1,10 @@
 /**
- * Remembers keys that have left a node, in four bytes each: why they went, and when. Such a record is a ghost. A later
- * ghost overwrites an earlier one in the same slot of the table.
+ * Remembers keys that have left a node, in four bytes each: why they left, and when. Such a record is called a ghost. A
+ * later ghost overwrites an earlier one in the same slot of the table.
  *
- * Time is told by evictions, for each list of `EvictionOrder`. A ghost's depth is the share of the node that its list
- * has evicted since, which is how much longer that list would have had to be to keep the key.
+ * Time is measured in evictions, separately for each of the two lists of `EvictionOrder`. A ghost's depth is the share
+ * of the node that its list has evicted since the key left. That is how much longer the list would have had to be to
+ * keep the key.
  */
 
 export const evictedFromMain = 1
@@ -13,15 +14,16 @@ export const deletedOrExpired = 3
 
 export type Reason = typeof evictedFromMain | typeof evictedFromProbation | typeof deletedOrExpired
 
-// A ghost has the upper half of its key's hash, then the time, then the reason.
+// A ghost is one 32-bit number. From the highest bit down: 16 bits of the key's hash, 14 for the time at which the key
+// left, and 2 for the reason.
 const reasonBits = 2
 const reasonMask = 2 ** reasonBits - 1
 const timeMask = 2 ** 14 - 1
 const hashMask = -1 << 16
 
 /**
- * The unit of a ghost's time: a list's clock advances by this many ticks while the list evicts as much as the node
- * holds.
+ * The resolution of the clocks that date evictions. The clock of an eviction list advances by this many ticks while
+ * that list evicts one whole node's worth of entries.
  */
 const ticksPerNode = 64
 

@@ -13,15 +13,15 @@ import { health } from "./OperatorPages.js"
 import * as TokenAuth from "./TokenAuth.js"
 
 export interface HttpServerOptions extends Pick<Listener.ListenerOptions, "host" | "port" | "tls"> {
-  /** The bearer tokens of which a request needs one; with an empty list, every request is accepted. */
+  /** A request must carry one of these bearer tokens. If the list is empty, every request is accepted. */
   readonly tokens: ReadonlyArray<string>
-  /** What `GET /health` says. Default: that the node answers. */
+  /** Decides whether `GET /health` reports success. Default: it always does. */
   readonly isHealthy?: (() => boolean) | undefined
   /** Answers a request, given the command's name and the body. */
   readonly answer: (command: string, body: string) => Promise<NodeReply>
 }
 
-/** Listens until the scope ends, and returns the port; fails with what the system says. */
+/** Listens until the scope ends, and returns the port. Fails with the system's error if it cannot listen. */
 export const listen = (server: http.Server, host: string, port: number): Effect.Effect<number, Error, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.async<number, Error>((resume) => {
@@ -38,7 +38,7 @@ export const listen = (server: http.Server, host: string, port: number): Effect.
       })
   )
 
-/** Answers commands until the scope ends; fails with what the system or a certificate says. */
+/** Answers commands until the scope ends. Fails if it cannot listen, or if a certificate cannot be used. */
 export const serve = ({
   answer,
   isHealthy,

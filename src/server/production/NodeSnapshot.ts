@@ -1,6 +1,6 @@
 /**
- * The snapshot of a node: read when it starts, written from time to time and when it ends, as long as the file is its
- * own.
+ * Manages a node's snapshot file. The file is read when the node starts, and written periodically and at shutdown,
+ * unless it belongs to another node.
  */
 
 import { randomUUID } from "node:crypto"
@@ -27,10 +27,10 @@ export interface NodeSnapshotOptions {
   readonly file: string
   readonly entries: OffHeapKeyspace
   readonly dialect: Dialect
-  /** The interface on which the node listens: with the machine's name, it tells nodes of one file apart. */
+  /** The interface on which the node listens. With the machine's name, it identifies the node as the file's owner. */
   readonly host: string
   readonly interval: Duration.Duration
-  /** The entries of the file that are left out are reported here. */
+  /** Is told how many of the file's entries were not restored, and why. */
   readonly onDrop: OnDrop
 }
 
@@ -52,30 +52,34 @@ export interface NodeSnapshot {
   readonly log: WriteLog
   /**
    * Starts to write snapshots, once the node serves: at each interval, and for the last time when the scope closes.
-   * `known` gives the handoff state to save with each. Fails if the node must not serve, because a later run would take
-   * an outdated file for current.
+   * `known` gives the handoff state to save with each. Fails if the existing snapshot can neither be kept up to date
+   * nor removed. The node must not serve then, because a later run would restore outdated values from it.
    */
   readonly begin: (known: (now: number) => Past) => Effect.Effect<void, Error, Scope.Scope>
 }
 
 /**
- * How long the last snapshot may take, so that the process ends before its supervisor kills it, as examples/deploy has
- * it. Gigabytes take half a minute and more: on a cloud's disk, or as entries of a few bytes.
+ * The time limit of the snapshot that is written at shutdown. It lets the process end before its supervisor kills it,
+ * with the timeouts in examples/deploy. Gigabytes take half a minute or more on a cloud disk, or if the entries have
+ * only a few bytes each.
  */
 const lastSnapshotTime = Duration.seconds(100)
 
 /**
- * The longest time that a restart takes, in milliseconds. A node that has been away from its file for longer counts as
- * replaced.
+ * The longest time that a node's restart is assumed to take, in milliseconds. If the node that owns a snapshot file has
+ * been down for longer, another node that is configured with the same file takes it over.
  */
 const longestRestart = 600_000
 
-/** How many other nodes a file remembers. */
+/**
+ * A snapshot lists the other nodes that were configured with the same file, so that none of them restores its entries.
+ * This is the most names in that list.
+ */
 const maxOthers = 100
 
 const messageOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause))
 
-/** Makes the folder, for its user alone, and fails if nothing can be written there. */
+/** Creates the folder, accessible only to the process's user, and fails if it is not writable. */
 const prepare = async (folder: string): Promise<void> => {
   await mkdir(folder, { recursive: true, mode: 0o700 })
   await access(folder, constants.W_OK)
@@ -89,8 +93,9 @@ const decodeOwed = Schema.decodeUnknownOption(
 )
 
 /**
- * Encodes a node's past as members of a snapshot's first block. If there are hints, `standsInSince` is the present
- * time, so that a reader which cannot decode `owed` does not claim to have those hints.
+ * Encodes a node's handoff state (`Past`) as members of a snapshot's first block. If there are hints, they are saved in
+ * `owed`, and `standsInSince`, the time from which the hints are complete, is set to `now`. So a reader that cannot
+ * decode `owed` does not claim to have those hints.
  */
 const aboutOf = ({ epoch, hints = [], hintsSince, leftAt, since }: Past, now: number): object => ({
   since,
@@ -100,7 +105,8 @@ const aboutOf = ({ epoch, hints = [], hintsSince, leftAt, since }: Past, now: nu
 })
 
 /**
- * What a node knows when it starts from a snapshot. `crash` is the record of a run that did not stop cleanly.
+ * Decodes a node's handoff state from `about`, the first block of its snapshot. `crash` is the record of the writes
+ * since that snapshot, which exists only if the last run did not stop cleanly.
  *
  * COMPAT(0.1.0, data): The first snapshots of that release have none of these members. Their nodes neither kept hints
  * nor got any, so an upgrade loses none: the node claims no gap in its hints, and has no absence that must be covered.
@@ -130,7 +136,7 @@ const staysBehind = (file: string, why: string): Error =>
       `(${why}). Make its folder writable, or remove it`
   )
 
-/** Reads the file if it is the node's own. */
+/** Claims the snapshot file and restores its entries, unless the file belongs to another node. */
 export const make = ({
   dialect,
   entries,
@@ -141,11 +147,11 @@ export const make = ({
 }: NodeSnapshotOptions): Effect.Effect<NodeSnapshot, never, Scope.Scope> =>
   Effect.gen(function* () {
     const node = `${hostname()} ${host}`
-    /** Other nodes that would keep their entries in the file. */
+    /** The names of other nodes that were configured with the same snapshot file. */
     const others = new Set<string>()
     /** The node that owns the file, if that is another node. */
     let owner: string | undefined
-    /** When `owner` was first found to be away. */
+    /** When `owner` was first found not to be running. */
     let awaySince: number | undefined
     let mark: SnapshotOwner.Mark | undefined
     let figures: SnapshotFigures = { at: undefined, time: undefined, bytes: undefined, failures: 0 }
@@ -153,7 +159,10 @@ export const make = ({
     const startedAt = yield* Clock.currentTimeMillis
     let past = none(startedAt)
     let known = (_: number): Past => past
-    /** From when on the node may have missed writes. Each record holds it, so that no number of crashes forgets it. */
+    /**
+     * The time from which the node may have missed writes. It is saved in each `WrittenSince` file, so that it survives
+     * any number of crashes.
+     */
     let behindSince: number | undefined
     /** The id of the snapshot that is on disk. */
     let id: string | undefined
@@ -163,7 +172,8 @@ export const make = ({
      */
     let obstacle: string | undefined
     /**
-     * The records of writes: one for the snapshot on disk, and one for each newer snapshot that may have replaced it.
+     * The open `WrittenSince` files, which record the keys written since a snapshot: one for the snapshot on disk, and
+     * one for each newer snapshot that may have replaced it.
      */
     const records = new Set<WrittenSince.WrittenSince>()
 
@@ -176,7 +186,7 @@ export const make = ({
       mark = undefined
     })
 
-    /** Marks the file as this node's, unless another one has it. */
+    /** Marks the snapshot file as this node's, unless another running node owns it. */
     const claim = Effect.tryPromise({
       try: async () => {
         owner = await SnapshotOwner.ownerOf(file, node)
@@ -185,11 +195,12 @@ export const make = ({
       },
       catch: messageOf
     }).pipe(
-      // Not every file system has sockets: there, the operator alone keeps nodes apart.
+      // The mark is a Unix socket, which not every file system supports. Without it, the operator must make sure that
+      // nodes do not share a file.
       Effect.catchAll((message) => Effect.logDebug(`cannot mark the snapshot: ${message}`))
     )
 
-    /** Takes over the file of a node that does not come back. */
+    /** Takes over the snapshot file once its owner has been down for `longestRestart`. */
     const takeOver = Effect.gen(function* () {
       const now = yield* Clock.currentTimeMillis
       const found = yield* Effect.promise(() => SnapshotOwner.ownerOf(file, node).catch(() => undefined))
@@ -197,7 +208,7 @@ export const make = ({
       if (awaySince !== undefined && now - awaySince >= longestRestart) yield* claim
     })
 
-    /** Counts and logs a failure; the old file stays. */
+    /** Counts and logs a failure to write a snapshot, and then succeeds. The previous snapshot stays. */
     const logged = (self: Effect.Effect<void, unknown>) =>
       Effect.catchAll(self, (cause) => {
         figures = { ...figures, failures: figures.failures + 1 }
@@ -227,17 +238,19 @@ export const make = ({
       Effect.gen(function* () {
         yield* ready
         if (owner === undefined && !(yield* Effect.promise(async () => mark?.holds()))) {
-          // The old mark is removed first, or its socket would go on answering wherever its folder has been moved.
+          // The old ownership socket is closed first, or it would go on answering wherever its folder has been moved.
           yield* unmark
           yield* claim
         }
         yield* checkOwner
         const [name, now] = [randomUUID(), yield* Clock.currentTimeMillis]
-        // The record begins first, so that no write for another node is missing from both it and the hints.
+        // The new snapshot's record of writes is opened before the hints are read. So a write for another node is
+        // either among the saved hints or noted in the record.
         if (!isLast) yield* Effect.try({ try: () => recordFor(name), catch: (error) => error })
         const about = { id: name, ...aboutOf(known(now), now) }
         const writing = Snapshot.write(file, entries, dialect, { about, limit, nodes: [node, ...others] })
-        // An interruption keeps both records, since it may come after the file was replaced.
+        // An interruption keeps the write records of both the old and the new snapshot, since it may come after the
+        // file was replaced.
         const [time, written] = yield* Effect.tapError(Effect.timed(writing), () =>
           removeRecords((id) => id === about.id, isLast)
         )
@@ -247,10 +260,13 @@ export const make = ({
         yield* Effect.logDebug("wrote the snapshot").pipe(Effect.annotateLogs({ file, entries: written.entries }))
       }).pipe(logged)
 
-    /** Gives the snapshot up if no writes are recorded for it: at the next start it would bring back old values. */
+    /**
+     * Removes the snapshot. This is needed if later writes cannot be recorded, because the next start would restore old
+     * values from it.
+     */
     const discard = Effect.try({ try: () => Snapshot.discard(file), catch: messageOf })
 
-    /** Keeps a file that was not read whole for the operator. */
+    /** Keeps a snapshot that could not be read completely as `<file>.unread`, for the operator, and logs a warning. */
     const setAside = Effect.fnUntraced(function* (problem: string, { origin, unread }: Snapshot.Restored) {
       const kept = yield* Snapshot.keep(file)
       if (id === undefined) {
@@ -276,7 +292,8 @@ export const make = ({
       const restored = yield* Snapshot.read(file, { choose, entries, dialect, node, now: startedAt })
       if (restored === undefined) return
       const { nodes, origin, problem } = restored
-      // A tag version may have been among what did not fit into less memory, or could not be read.
+      // The entries that did not fit in memory or could not be read may include a tag version, so the node must assume
+      // that it has lost one.
       if (entries.evictions > 0 || problem !== undefined) past = { ...past, since: startedAt, epoch: undefined }
       // The file is another node's only if its writer lists this node among the others. Otherwise this node wrote it,
       // under an earlier host or name.
@@ -302,7 +319,10 @@ export const make = ({
     if (owner === undefined) yield* restore
     yield* logged(checkOwner)
 
-    /** Begins to record the writes since the snapshot that is there. The node listens already, so this blocks. */
+    /**
+     * Begins to record the writes since the snapshot on disk, which has this `id`. It is synchronous, because the node
+     * is already listening and must not answer a write first.
+     */
     const record = (id: string) =>
       Effect.try({
         try: () => {

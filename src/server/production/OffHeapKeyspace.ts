@@ -1,7 +1,8 @@
 /**
- * The entries of a node with many of them: outside the JavaScript heap, where garbage collections do not see them, in a
- * fixed memory. Expiry is exact, as in `Keyspace`. When room is needed, expired entries and the spent counts of rate
- * limits go first, and then those that `EvictionOrder` chooses. No operation of a request looks at all entries.
+ * A store for a large number of entries. They lie in a fixed amount of memory outside the JavaScript heap, where the
+ * garbage collector does not scan them. Expiry is exact, as in `Keyspace`. When room is needed, expired entries and
+ * rate-limit counters whose tokens are all back are dropped first, and then the entries that `EvictionOrder` chooses.
+ * No operation of a request looks at all entries.
  *
  * An entry is a record of `BlockMemory`: an `EntryHeader`, then the key's UTF-8 and the value's. As on the Go servers,
  * keys that differ only in lone surrogates are one key.
@@ -39,19 +40,23 @@ const fewEntries = 10_000
 /** How many hash buckets form one group of {@link EarliestExpiries}. */
 const groupSize = 16
 
-/** There is a bucket for so many bytes of the memory, up to as many as a hash can tell apart. */
+/** The hash table has one bucket for each `bytesPerBucket` of memory, and at most `mostBuckets`. */
 const bytesPerBucket = 200
 const mostBuckets = 2 ** 30
 
-/** The memory of a bucket: 4 bytes for itself, 4 for a ghost, and 1 for its part of each `EarliestExpiries`. */
+/**
+ * The bytes that each hash bucket costs: 4 for itself, 4 for a slot in the table of evicted keys (`Ghosts`), and 1 for
+ * its part of each of the two `EarliestExpiries`.
+ */
 const bucketCost = 10
 
-/** So many buckets are swept in a millisecond or two. */
+/** How many hash buckets are swept for expired entries without a break. That takes a millisecond or two. */
 export const bucketsAtOnce = 1024
 
 /**
- * A write gives up its search for expired entries after this many groups. A group may have few, or none if its earliest
- * entry was replaced or deleted, and a search through all of them would stall a large node.
+ * A write that needs room searches at most this many groups of buckets for expired entries, and then evicts. A group
+ * may yield few expired entries, or none if its earliest entry was replaced or deleted, and a search through all groups
+ * would stall a large node.
  */
 const mostGroups = 256
 
@@ -62,7 +67,7 @@ export interface PackedEntry {
   readonly keyLength: number
   /** Milliseconds since the epoch; `Infinity` is never. */
   readonly expiresAt: number
-  /** Seconds since the epoch. */
+  /** The time of the last use, in seconds since the epoch. */
   readonly usedAt: number
 }
 
@@ -77,20 +82,20 @@ export class OffHeapKeyspace implements Keyspace {
   private readonly order: EvictionOrder
   private readonly expiries: EarliestExpiries
   /**
-   * Like `expiries`, but a rate limit's count is listed with the time at which all its tokens are back. Such a count
-   * stays until it expires, unless room is needed.
+   * Like `expiries`, but a rate-limit counter is listed with the earlier time at which all its tokens are back. From
+   * then on it is dropped if room is needed; otherwise it stays until it expires.
    */
   private readonly ends: EarliestExpiries
-  /** The removals that have not reached all groups yet, the oldest first. */
+  /** The `removeWhere` calls that have not yet scanned the whole table, the oldest first. */
   private readonly removals: Array<Removal> = []
   /** How many entries were evicted to make room for others. */
   evictions = 0
   onEvict: Keyspace["onEvict"]
-  /** The second of the last use, by {@link useOf}. */
+  /** The latest time that {@link useOf} has returned, in seconds. */
   private lastUse = 0
-  /** How many seconds are added to the clock for the time of a use, because the clock was set back. */
+  /** The seconds that are added to the clock when a use is recorded, to make up for the clock having been set back. */
   private ahead = 0
-  /** The key of the current operation in its first `keySize` bytes, and room for a short value. */
+  /** A reusable buffer whose first `keySize` bytes are the key of the current operation. */
   private scratch = Buffer.allocUnsafeSlow(1024)
   private keySize = 0
   /** The hash of the key in {@link scratch}. */
@@ -170,10 +175,13 @@ export class OffHeapKeyspace implements Keyspace {
     return entries
   }
 
-  /** Exact for few entries. With many, expired and removed ones count until {@link sweep} has passed. */
+  /**
+   * The number of entries. It is exact up to `fewEntries`. Beyond that, expired entries and those of an unfinished
+   * `removeWhere` count until {@link sweep} has dropped them.
+   */
   size(now: number): number {
     if (this.length <= fewEntries && this.sweep(now, bucketsAtOnce)) {
-      // In a large table, the entries are found sooner than the groups that a sweep has yet to look at.
+      // In a large, nearly empty table, visiting the few entries is quicker than sweeping the remaining buckets.
       for (const hash of Array.from(this.order, (entry) => this.hashOf(entry))) this.clean(this.bucketOf(hash))
       for (const entry of [...this.order]) {
         if (this.memory.time(entry, expiresAt) <= now) this.end(entry, this.hashOf(entry))
@@ -188,8 +196,8 @@ export class OffHeapKeyspace implements Keyspace {
   }
 
   /**
-   * Drops what has expired in up to that many buckets, the earliest first, and takes removals as many buckets further.
-   * Returns whether there may be more to do.
+   * Drops the expired entries of up to `buckets` hash buckets, the earliest expiries first, and advances the unfinished
+   * `removeWhere` calls by as many buckets. Returns whether there may be more to do.
    */
   sweep(now: number, buckets: number): boolean {
     this.continueRemovals(buckets)
@@ -240,7 +248,10 @@ export class OffHeapKeyspace implements Keyspace {
     return this.store(this.bytesOf(value), expiresAt, this.useOf(now), origin, now)
   }
 
-  /** Stores an entry whose key is in {@link scratch}. */
+  /**
+   * Stores an entry whose key is in {@link scratch}. `use` is the time of its last use, in seconds. Returns false if
+   * the entry is too large for the memory.
+   */
   private store(value: Uint8Array, expiry: number, use: number, origin: Origin, now: number): boolean {
     const { hash, keySize, memory, scratch } = this
     const old = this.find()
@@ -280,7 +291,7 @@ export class OffHeapKeyspace implements Keyspace {
     }
   }
 
-  /** The entry of a key, dropped if it has expired. The key becomes the current one. */
+  /** Finds the entry of a key; 0 if there is none. An expired entry is dropped. The key is left in `scratch`. */
   private lookup(key: string, now: number): number {
     this.selectKey(key)
     const entry = this.find()
@@ -358,7 +369,8 @@ export class OffHeapKeyspace implements Keyspace {
   }
 
   /**
-   * The time from which an entry is of no use: its expiry, or for a rate limit's count the return of its last token.
+   * The time from which an entry is useless: its expiry or, for a rate-limit counter, the time at which all its tokens
+   * are back.
    */
   private endOf(entry: number): number {
     const { memory } = this
@@ -381,7 +393,10 @@ export class OffHeapKeyspace implements Keyspace {
     return this.hasher.of(this.otherKey, length)
   }
 
-  /** Drops the entries of a group that have expired by `now`, and the counts that are spent by `spentBy`. */
+  /**
+   * Drops the entries of a group of buckets that have expired by `now`, and the rate-limit counters whose tokens are
+   * all back by `spentBy`.
+   */
   private sweepGroup(group: number, now: number, spentBy: number): void {
     let [earliestExpiry, earliestEnd] = [Infinity, Infinity]
     this.forGroup(group, (entry) => {
@@ -397,7 +412,10 @@ export class OffHeapKeyspace implements Keyspace {
     this.ends.set(group, earliestEnd)
   }
 
-  /** Carries out the open removals in the group of a bucket. This must precede each use of the bucket. */
+  /**
+   * Applies the unfinished `removeWhere` calls to the group that a bucket is in. This must precede each use of the
+   * bucket.
+   */
   private clean(bucket: number): void {
     if (this.removals.length === 0) return
     const group = Math.floor(bucket / groupSize)
@@ -425,7 +443,7 @@ export class OffHeapKeyspace implements Keyspace {
     for (const { onDone, removed } of this.removals.splice(0, count)) onDone(removed)
   }
 
-  /** Visits the entries of a group. The visit may drop its entry. */
+  /** Calls `visit` for each entry in a group of buckets. `visit` may drop the entry that it is given. */
   private forGroup(group: number, visit: (entry: number) => void): void {
     for (let bucket = group * groupSize; bucket < (group + 1) * groupSize; bucket++) {
       for (let entry = this.buckets[bucket] ?? 0; entry !== 0; ) {
@@ -452,7 +470,7 @@ export class OffHeapKeyspace implements Keyspace {
     this.order.remove(entry)
   }
 
-  /** Lets the link in a bucket that leads to `from` lead to `to`. */
+  /** In the chain of the bucket for `hash`, changes the link to the entry `from` so that it points to `to`. */
   private relink(hash: number, from: number, to: number): void {
     const { buckets, memory } = this
     const bucket = this.bucketOf(hash)

@@ -5,7 +5,8 @@ import { readFileSync } from "node:fs"
 const otherFiles = 64
 
 /**
- * How many connections the limit of open files allows. Only Linux tells that limit; elsewhere the number is unlimited.
+ * How many connections the limit of open files allows. The limit can be read only on Linux; elsewhere the number is
+ * unlimited.
  */
 export const possibleConnections = (): number => {
   try {

@@ -18,12 +18,12 @@ export interface Figures extends ListenerCounts {
   /** How many entries were evicted to make room for others. */
   readonly evictions: number
   readonly drops: ReturnType<Drops["counts"]>
-  /** The memory of the entries so far, and the most that it can be, in bytes. */
+  /** The bytes that the entries have taken from the system so far, and the most that they may take. */
   readonly entryBytes: number
   readonly maxEntryBytes: number
   /** The memory of the process in bytes; undefined if it cannot be read. */
   readonly processBytes: number | undefined
-  /** When the node's certificate ends, in milliseconds since the epoch; undefined without one. */
+  /** When the node's TLS certificate expires, in milliseconds since the epoch; undefined without one. */
   readonly certificateEnd: number | undefined
   /** Undefined if the node writes no snapshots. */
   readonly snapshot: SnapshotFigures | undefined
@@ -116,7 +116,7 @@ const healthy = status("OK")
 
 const storeAway = { ...status("The store behind this node does not answer"), status: 503 }
 
-/** Health needs no token, so that supervisors can ask for it; it tells nothing but that the node answers. */
+/** The page `/health`. It needs no token, so that supervisors can fetch it, and reveals only whether the node works. */
 export const health = (isHealthy: () => boolean = () => true): Pages =>
   new Map([["/health", { isOpen: true, reply: () => (isHealthy() ? healthy : storeAway) }]])
 

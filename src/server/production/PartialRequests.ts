@@ -2,20 +2,20 @@
 
 import { Buffer } from "node:buffer"
 
-/** What the unfinished requests of all connections take. */
+/** Counts the memory that the partly received requests of all connections take together. */
 export class Unfinished {
   /** The memory that they take, in bytes. */
   bytes = 0
   /** How many requests were refused for lack of memory. */
   refused = 0
 
-  /** `limit` is how much they may take. */
+  /** `limit` is the most bytes that partly received requests may take together. */
   constructor(readonly limit: number) {}
 }
 
 const leastCapacity = 1024
 
-/** The bytes of one connection, in one piece of memory that grows with them. */
+/** Collects the bytes of one connection's partly received request, in one buffer that grows as they arrive. */
 export class Gathered {
   private memory = Buffer.alloc(0)
   /** How many bytes there are. */
@@ -23,7 +23,7 @@ export class Gathered {
 
   constructor(readonly all: Unfinished) {}
 
-  /** Adds a copy of the bytes. `expected` is how many there will be in the end, as far as that is known. */
+  /** Appends a copy of `bytes`. `expected` is the total length once all bytes have arrived, as far as it is known. */
   add(bytes: Uint8Array, expected: number): void {
     const length = this.length + bytes.length
     if (length > this.memory.length) {
@@ -35,7 +35,7 @@ export class Gathered {
     }
     this.memory.set(bytes, this.length)
     this.length = length
-    // The system provides the rest of the memory when it is written to.
+    // Only the received bytes count, since the system provides the rest of the buffer only when it is written to.
     this.all.bytes += bytes.length
   }
 

@@ -5,10 +5,10 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 
-/** How often an idle process looks at its clocks, in milliseconds. */
+/** How often an idle process reads the clock to detect a pause, in milliseconds. */
 const interval = 200
 
-/** A gap of so many milliseconds between two looks is a pause. */
+/** A gap of at least this many milliseconds between two readings of the clock counts as a pause of the process. */
 export const shortestPause = 600
 
 /**

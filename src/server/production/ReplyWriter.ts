@@ -1,6 +1,6 @@
 /**
- * Puts the replies to many requests together, so that they are written at once. Texts are collected as one string,
- * which is cheap while they are short; beyond that, and for values that are bytes, they are copied into a page.
+ * Batches the replies to many requests into one write. Text is collected in one string, which is cheap while it is
+ * short. Longer text, and values that are bytes, are copied into a shared buffer, the page.
  */
 
 import { Buffer } from "node:buffer"
@@ -8,20 +8,27 @@ import type { Socket } from "node:net"
 import { type Answer, FoundReply } from "../node/ServerDialect.js"
 import type { Unread } from "./UnreadReplies.js"
 
-/** The size of a page, in bytes. It is also the most that a socket gets at once. */
+/** The size in bytes of the buffer in which replies are batched. It is also the most that a socket gets at once. */
 export const pageSize = 64 * 1024
 
-/** A longer text is written as bytes: the system's write of a long string costs several times as much. */
+/**
+ * Text longer than this is copied into a buffer first, because writing a long string to a socket costs several times as
+ * much.
+ */
 const longText = 8 * 1024
 
-/** From this length on, bytes are copied as such: as part of a text they would be copied twice. */
+/**
+ * A value of at least this many bytes is copied straight into the reply buffer. A shorter one is appended to the
+ * pending string, which copies it twice.
+ */
 const longValue = 256
 
 const maxSpare = 16
 
 /**
- * Memory for replies, which all connections share: the system usually takes a write at once, and the page is free
- * again. If it does not, the page belongs to the socket until it is written, and another one takes its place.
+ * The buffer in which replies are batched. All connections share it, because the system usually accepts a write at
+ * once, and the buffer is then free again. If not, the buffer stays with the socket until it is written, and another
+ * one takes its place.
  */
 let page: Buffer = Buffer.allocUnsafeSlow(pageSize)
 
@@ -49,7 +56,7 @@ export const bodyOf = (answer: Answer): Buffer => {
 
 /** The replies to one read of a connection; `flush` must follow before control returns to the event loop. */
 export class ReplyWriter {
-  /** What comes after the bytes in the page; only characters of one byte. */
+  /** The pending output that follows the bytes in the shared buffer `page`. Each character stands for one byte. */
   private text = ""
   /** How much of the page is used. */
   private used = 0
@@ -65,7 +72,7 @@ export class ReplyWriter {
     private readonly resume: () => void
   ) {}
 
-  /** Whether a long value is not written yet: nothing may be added. */
+  /** Whether part of a large value is still waiting to be written. No reply may be added meanwhile. */
   get hasRest(): boolean {
     return this.rest !== undefined
   }
@@ -123,14 +130,14 @@ export class ReplyWriter {
     }
   }
 
-  /** Forgets what will not be read. */
+  /** Discards the unwritten rest of a large value, and stops counting its memory, because the connection has ended. */
   close(): void {
     this.rest = undefined
     this.release(this.held)
   }
 
   private release(bytes: number): void {
-    // Nothing is left of a connection that was closed.
+    // After `close`, the bytes have been released already, and a late write callback must not release them again.
     if (bytes === 0 || this.held < bytes) return
     this.held -= bytes
     this.unread.remove(bytes)
@@ -155,7 +162,8 @@ export class ReplyWriter {
 
   private writeLater(rest: Buffer): void {
     this.rest = rest
-    // Called when what came before is written. The event `drain` comes after long writes only.
+    // The callback of an empty write runs once all earlier bytes are written. The event `drain` would not do, since it
+    // comes only after large writes.
     this.socket.write("", this.resume)
   }
 

@@ -1,6 +1,6 @@
 /**
- * The heads of the requests that GhostDB's clients send. Anything else, however valid, is left to `node:http`, which
- * knows all of HTTP: this reads only what has a single meaning.
+ * Parses HTTP request heads (the request line and the headers) of the simple form that GhostDB's clients send. It
+ * accepts only what is unambiguous. Anything else, even if valid, is left to `node:http`, which knows all of HTTP.
  */
 
 import { Buffer } from "node:buffer"
@@ -47,7 +47,7 @@ const meaningful = new Set([
 export const parse = (text: string, maxBodyBytes: number): RequestHead | undefined => {
   const [first = "", ...lines] = text.slice(0, -4).split("\r\n")
   const command = requestLine.exec(first)?.[1]
-  // Requests for `writes` are held, and a pipeline answers at once.
+  // A `writes` request is a long poll, so it is left to `node:http`: `Pipeline` answers every request at once.
   if (command === undefined || command === "writes" || lines.length > maxLines) return undefined
   let length: number | undefined
   let authorization: string | undefined

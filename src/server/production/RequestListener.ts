@@ -1,4 +1,7 @@
-/** A node behind `node:http`: reads bodies, and rejects requests of strangers and of web pages. */
+/**
+ * The request handler for `node:http`. It reads request bodies, and rejects requests without a valid token and those
+ * from web pages of other origins.
+ */
 
 import type { Buffer } from "node:buffer"
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http"
@@ -12,13 +15,13 @@ import { maxHeadLength } from "./RequestHead.js"
 import type { Access } from "./TokenAuth.js"
 import { Unread } from "./UnreadReplies.js"
 
-/** A request with a larger body resets the connection without being read, as on real servers. */
+/** A request with a larger body resets the connection without being read, as on GhostDB's own servers. */
 export const maxBodyBytes = 4 * 1024 * 1024
 
 /** What `node:http` keeps of a request until its reply is written, in bytes. */
 const requestBytes = 4096
 
-/** So many requests of a connection may always be open. */
+/** A connection may always have this many unanswered requests, even when all connections together are at the limit. */
 const fewRequests = 4
 
 /** How requests are answered. */
@@ -31,19 +34,19 @@ export interface RequestListenerOptions extends Omit<HttpContext, "turns" | "unr
   readonly access?: Access | undefined
   /** Called with each request that has no access. */
   readonly onNoAccess?: (() => void) | undefined
-  /** The pages that a GET finds, by their path; `isOpen` ones need no access. */
+  /** The pages that a GET can fetch, by their path. Those with `isOpen` need no token. */
   readonly pages?: Pages | undefined
-  /** Told of each request that may be answered, except for pages that need no access. */
+  /** Called for each request that passes the access check, except for pages that need no token. */
   readonly onAccess?: ((socket: Socket) => void) | undefined
-  /** Default: without a limit. */
+  /** Counts and limits the memory of partly received requests. Default: without a limit. */
   readonly unfinished?: Unfinished | undefined
-  /** Default: without a limit. */
+  /** Counts and limits the memory of replies that clients have not read. Default: without a limit. */
   readonly unread?: Unread | undefined
   /** Schedules long requests. Default: a scheduler for this listener alone. */
   readonly turns?: Turns | undefined
 }
 
-/** What a node tells those who operate it. */
+/** The pages for operators, such as `/health` and `/metrics`, by their path. A page with `isOpen` needs no token. */
 export type Pages = ReadonlyMap<string, { readonly isOpen: boolean; readonly reply: () => NodeReply }>
 
 /** The command in the path of a request's URL. */
@@ -58,7 +61,10 @@ const commandOf = (url: string): string => {
   }
 }
 
-/** Counts requests until their replies are written, and says whether there is room for one. */
+/**
+ * Makes a function that says whether a request is admitted, and counts it until its reply is written. Once `most`
+ * requests are open, only connections with fewer than `fewRequests` of them get another one.
+ */
 const admission = (most: number): ((socket: Socket, response: ServerResponse) => boolean) => {
   const open = new WeakMap<Socket, number>()
   let all = 0
@@ -103,7 +109,7 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
     if (isClient) options.onAccess?.(socket)
     const body = new Gathered(unfinished)
     receive(request, body, { expected: headers.contentLength, known: refusal ?? page?.reply(), reset }, (reply) => {
-      // Refusals and pages do not wait until others have read.
+      // A refusal or an operator's page is sent at once, without waiting for clients to read earlier replies.
       if (reply !== undefined) connection.send(response, reply)
       else connection.answer(response, commandOf(url), body)
     })
@@ -111,9 +117,12 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
 }
 
 interface Receiving {
-  /** How many bytes there will be; 0 if that is unknown. */
+  /** The length of the request's body in bytes, from `Content-Length`; 0 if it is unknown. */
   readonly expected: number
-  /** The reply, if the body does not matter. */
+  /**
+   * The reply, if the request line and headers already decide it: a refusal, or a page such as `/health`. The request's
+   * body is then discarded.
+   */
   readonly known: NodeReply | undefined
   readonly reset: (socket: Socket) => void
 }
@@ -134,7 +143,7 @@ const receive = (
   request.on("data", (chunk: Buffer) => {
     bytes += chunk.length
     if (bytes > maxBodyBytes) return reset(request.socket)
-    // A body that does not matter is read but not kept, so that the connection can be reused.
+    // Once the reply is decided, the request's body is still read but not kept, so that the connection can be reused.
     if (problem !== undefined) return
     body.add(chunk, expected)
     if (all.bytes <= all.limit || body.length <= maxHeadLength) return
@@ -159,8 +168,8 @@ interface RequestFields {
 }
 
 /**
- * Reads only the headers that matter. `request.headers` would create an object of all, a thirtieth of a small request's
- * cost.
+ * Reads only the headers that the node needs. `request.headers` would build an object of all headers, which is a
+ * thirtieth of the cost of a small request.
  */
 const readHeaders = (rawHeaders: ReadonlyArray<string>): RequestFields => {
   let authorization: string | undefined
@@ -201,15 +210,16 @@ const foreign = refusal(403, "GhostDB refuses requests of web pages from another
 
 const noAccess = refusal(401, "This node needs its token: Authorization: Bearer TOKEN")
 
-/** The answer where another request would take more memory than there is for it; the client can send it again. */
+/** The reply to a request that would exceed the memory for partly received requests. The client can send it again. */
 export const noRoom = refusal(429, "This node has no memory left for unfinished requests")
 
 const pageOf = ({ method, url = "/" }: IncomingMessage, { pages }: RequestListenerOptions) =>
   method === "GET" || method === "HEAD" ? pages?.get(url.replace(/\?.*$/, "")) : undefined
 
 /**
- * The answer to a request without access, and to one that no GhostDB client sends and a web page can: browsers let any
- * page send a GET, and a POST of plain text, to a node on the user's machine.
+ * Returns the reply that refuses a request, or undefined if it may be answered. It refuses requests without a valid
+ * token, and those that a web page could send but no GhostDB client does: browsers let any page send a GET, and a POST
+ * of plain text, to a node on the user's machine.
  */
 const refusalOf = (
   request: IncomingMessage,

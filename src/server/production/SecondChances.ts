@@ -1,5 +1,6 @@
 /**
- * The budget from which `EvictionOrder` spares entries that were used often. Hits on spared entries refill it.
+ * The budget from which `EvictionOrder` grants second chances: an entry that was used often is spared from eviction
+ * once more. Hits on spared entries refill the budget.
  *
  * Second chances help where popular keys stay popular. Where a key is read a few times and then never again, they would
  * keep dead entries in the place of live ones, and there the budget runs out. All amounts are shares of the node.
@@ -9,8 +10,8 @@
 const earnedByHit = 8
 
 /**
- * How many chances an eviction earns, by which a node finds out that they help again. Where they do not, dead entries
- * take this share of the main list.
+ * How many second chances each eviction earns. This trickle lets a node with an empty budget find out when second
+ * chances help again. Where they do not help, entries that are never read again take this share of the main list.
  */
 const earnedByEviction = 1 / 64
 

@@ -1,6 +1,7 @@
 /**
- * The entries of a node in a file, from which it starts again. It is written in slices between the requests, beside the
- * old one, which it then replaces. protocol/README.md describes the format.
+ * Writes a node's entries to a snapshot file, and restores them from it. A new snapshot is written to a temporary file,
+ * in slices between which requests are answered, and then replaces the old one. protocol/README.md describes the
+ * format.
  */
 
 import { Buffer } from "node:buffer"
@@ -30,44 +31,44 @@ const kinds = { about: 1, entries: 2, end: 3 } as const
 /** A block ends once it has this many bytes. */
 const fullBlock = 1024 * 1024
 
-/** How long the entries are read at a time, in milliseconds. */
+/** For how many milliseconds entries are copied into a snapshot before the event loop gets a turn. */
 const slice = 2
 
 /** How many buckets are read between two looks at the clock. */
 const bucketsAtOnce = 64
 
-/** What a file held. */
+/** The result of reading a snapshot. */
 export interface Restored {
   /** How many entries were restored. Expired entries, and entries for which there is no room, do not count. */
   readonly entries: number
   /** How many entries {@link Reading.choose} has left out. */
   readonly outdated: number
-  /** How many entries the {@link problem} has cost; undefined if what is left of the file does not tell. */
+  /** How many entries were lost because of the {@link problem}; undefined if the readable part does not tell. */
   readonly unread: number | undefined
   /** Why some or all of the file could not be used, in plain words. */
   readonly problem: string | undefined
-  /** The nodes that keep their entries there, or wanted to; the first one wrote the file. */
+  /** The names of the nodes that were configured with this snapshot file. The first one wrote it. */
   readonly nodes: ReadonlyArray<string>
-  /** Whether the file is a copy. No entry of a `restored` one is used. */
+  /** Whether the file is a copy of the original. If a copy has replaced the original (`restored`), no entry is used. */
   readonly origin: SnapshotOrigin.Verdict
 }
 
-/** What was written. */
+/** The number of entries in a snapshot that was written, and its size in bytes. */
 export interface Written {
   readonly entries: number
   readonly bytes: number
 }
 
 export interface WriteOptions {
-  /** Default: none. */
+  /** The time limit for writing the snapshot. Default: none. */
   readonly limit?: Duration.Duration
-  /** {@link Restored.nodes} */
+  /** The node names to save in the file, the writer's first: see {@link Restored.nodes}. */
   readonly nodes?: ReadonlyArray<string>
-  /** What else the file says of itself. */
+  /** Further metadata to save in the file's first block. */
   readonly about?: object
 }
 
-/** A dialect's values are stored alike in `v2` and `raft`; in `v1` they are documents inside strings. */
+/** Names the format in which a dialect stores values: JSON in `v2` and `raft`, and JSON inside a string in `v1`. */
 const valuesOf = (dialect: Dialect): string => (dialect === "v1" ? "v1" : "json")
 
 /** A buffer in which one block of the file is built. It grows as needed. */
@@ -160,7 +161,8 @@ const writeAll = async (
 }
 
 const replace = async (path: string, writing: Writing): Promise<Written> => {
-  // A new file that only its owner may read: nobody else can know its name, and put something there.
+  // The temporary file is readable only by its owner. Its name is random, so that nobody else can put something at that
+  // path first.
   const unfinished = `${path}.${randomUUID()}.tmp`
   const file = await fs.open(unfinished, "wx", 0o600)
   try {
@@ -168,8 +170,9 @@ const replace = async (path: string, writing: Writing): Promise<Written> => {
       const origin = SnapshotOrigin.of(path, await file.stat())
       const written = await writeAll(file, { ...writing, about: { ...writing.about, origin } })
       await file.close()
-      // A snapshot without its record of writes counts as that of a clean stop. So the new one's record must be on the
-      // disk before the rename, and the rename before the caller removes the old one's record.
+      // A snapshot without a `WrittenSince` file, its record of later writes, counts as that of a clean stop. So the
+      // new snapshot's record must be on disk before the rename, and the rename must be on disk before the caller
+      // removes the old snapshot's record.
       await FolderSync.sync(dirname(path))
       await fs.rename(unfinished, path)
       await FolderSync.sync(dirname(path))
@@ -184,8 +187,8 @@ const replace = async (path: string, writing: Writing): Promise<Written> => {
 }
 
 /**
- * Writes the entries. The file is complete or the old one: an error or the end of the time limit leaves the old one in
- * place, and an interruption either of them.
+ * Writes a snapshot of the entries, and replaces the file at `path` atomically. After an error, or if the time limit is
+ * exceeded, the old snapshot stays. After an interruption, the file is either the old snapshot or the new one.
  */
 export const write = (
   path: string,
@@ -227,7 +230,7 @@ const restoreBlock = (content: Buffer, { entries, now }: Reading, isOutdated: Ou
   }
 }
 
-/** Where the entries of a file go. */
+/** The options for reading a snapshot. `entries` is the store into which it is restored. */
 export interface Reading {
   readonly entries: OffHeapKeyspace
   readonly dialect: Dialect
@@ -237,11 +240,11 @@ export interface Reading {
    * nodes.
    */
   readonly node?: string
-  /** Gets what the file says of itself. Returns which of its keys to leave out. */
+  /** Is called with the metadata of the file's first block. Returns a test for the keys that are not to be restored. */
   readonly choose?: (about: Readonly<Record<string, unknown>>) => Outdated | undefined
 }
 
-/** Whether an entry is outdated, by the first `length` bytes of its key. */
+/** Whether an entry is outdated. Its key is the first `length` bytes of `key`. */
 type Outdated = (key: Uint8Array, length: number) => boolean
 
 const readAll = async (path: string, file: fs.FileHandle, reading: Reading): Promise<Restored> => {
@@ -250,7 +253,10 @@ const readAll = async (path: string, file: fs.FileHandle, reading: Reading): Pro
   let nodes: ReadonlyArray<string> = []
   let origin: SnapshotOrigin.Verdict = "unsuspected"
   const counts: Counts = { read: 0, outdated: 0 }
-  /** The last block says how many entries the file has. The first one says about how many, in case the end is lost. */
+  /**
+   * The number of entries in the file. The last block has the exact number, and the first has an estimate in case the
+   * end is lost.
+   */
   let total: unknown
   const result = (problem?: string): Restored => {
     const unread = typeof total === "number" ? Math.max(0, total - counts.read) : undefined
@@ -258,7 +264,10 @@ const readAll = async (path: string, file: fs.FileHandle, reading: Reading): Pro
   }
   if (!stat.isFile()) return result("it is not a file")
   let memory = Buffer.alloc(0)
-  /** The next bytes, valid until the next call. New memory for each block would cost more than reading it. */
+  /**
+   * Reads the next `length` bytes into a reused buffer, so the result is valid until the next call. Allocating a buffer
+   * for each block would cost more than reading it.
+   */
   const read = async (length: number): Promise<Buffer> => {
     if (memory.length < length) memory = Buffer.allocUnsafeSlow(length + 64 * 1024)
     let done = 0
@@ -276,7 +285,10 @@ const readAll = async (path: string, file: fs.FileHandle, reading: Reading): Pro
   }
   if (found !== version) return result(`it has format ${found}, and this release reads ${version}`)
   let damaged = 0
-  /** No entry is used until the first block has said whose it is, and which record of writes applies to it. */
+  /**
+   * Tells which entries to leave out. It stays undefined, and no entry is restored, until the first block has said
+   * which node wrote the file and which record of later writes applies to it.
+   */
   let isOutdated: Outdated | undefined
   let isOtherDialect = false
   for (let at = start.length; ; ) {
@@ -306,7 +318,7 @@ const readAll = async (path: string, file: fs.FileHandle, reading: Reading): Pro
   }
 }
 
-/** Stores what is whole in a file, and has not expired. Undefined if there is no file. */
+/** Restores the unexpired entries from the undamaged blocks of a snapshot. Returns undefined if there is no file. */
 export const read = (path: string, reading: Reading): Effect.Effect<Restored | undefined> =>
   Effect.promise(async () => {
     const { entries } = reading

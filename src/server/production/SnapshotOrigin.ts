@@ -21,12 +21,13 @@ export const of = (path: string, { birthtimeMs, dev }: Stats): Origin => ({
 })
 
 /**
- * `restored`: a copy has taken the place of the original. `moved`: a copy lies elsewhere, which is right if no node has
- * run on the original since. `unsuspected`: it is the original, or nothing tells.
+ * What is known of a snapshot file. `restored`: it is a copy that has replaced the original. `moved`: it is a copy in
+ * another place, which is up to date if no node has run on the original since. `unsuspected`: it is the original, or
+ * there is no way to tell.
  */
 export type Verdict = "restored" | "moved" | "unsuspected"
 
-/** Whether the folder's file system keeps times of birth. If not, Node.js gives 0 or the time of the last change. */
+/** Whether the folder's file system keeps creation times. If not, Node.js gives 0 or the time of the last change. */
 const hasBirthTimes = (folder: string): boolean => {
   const { birthtimeMs, ctimeMs } = statSync(folder)
   return birthtimeMs > 0 && birthtimeMs !== ctimeMs

@@ -1,7 +1,7 @@
 /**
- * Whose snapshot a file is. The node that keeps its entries there listens on a socket beside it, `7991.snapshot.owner`,
- * which only answers while that node lives: in another container, too, and nothing has to be cleared away after a
- * crash.
+ * Tells which running node owns a snapshot file. The owner listens on a Unix socket beside the file, such as
+ * `7991.snapshot.owner`, which answers only while that node is alive. This works across containers, and nothing has to
+ * be cleaned up after a crash.
  */
 
 import { randomUUID } from "node:crypto"
@@ -36,7 +36,10 @@ const withShortPath = async <A>(file: string, use: (path: string) => Promise<A>)
   }
 }
 
-/** The name of the node that keeps its entries in the file, if one does. Waits for a node that is ending. */
+/**
+ * Returns the name of the running node that owns the snapshot file; undefined if there is none. `self` is the asking
+ * node's name. If the owner is shutting down, this waits until it has finished.
+ */
 export const ownerOf = (file: string, self: string): Promise<string | undefined> =>
   withShortPath(
     markOf(file),
@@ -69,7 +72,10 @@ export interface Mark {
   readonly remove: () => Promise<void>
 }
 
-/** Marks a file that has no owner. `onAsked` gets the names of other nodes that would keep their entries there. */
+/**
+ * Claims a snapshot file that has no owner, by listening on its ownership socket. `self` is this node's name. `onAsked`
+ * is called with the name of each other node that asks who owns the file.
+ */
 export const mark = async (file: string, self: string, onAsked: (node: string) => void): Promise<Mark> => {
   const sockets = new Set<net.Socket>()
   let isEnding = false

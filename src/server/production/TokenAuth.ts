@@ -11,8 +11,8 @@ export const open: Access = () => true
 const digest = (text: string): Buffer => createHash("sha256").update(text).digest()
 
 /**
- * Returns what follows `Bearer` in the header. Anyone can send the header, and a single pattern for all of it would
- * take quadratic time on many blanks.
+ * Returns the token that follows `Bearer` in an `Authorization` header. Anyone can send that header, and one regular
+ * expression for the whole header would take quadratic time on many blanks.
  */
 const credentialsOf = (authorization: string): string =>
   authorization.slice(/^bearer +/i.exec(authorization)?.[0].length ?? authorization.length).trimEnd()

@@ -1,11 +1,11 @@
 /**
- * Which keys were written since a snapshot, in a file beside it: a node that was killed leaves out their entries, which
- * may be old.
+ * Records which keys were written since a snapshot, in a file beside it. A node that restarts after it was killed does
+ * not restore the entries of those keys, since they may be outdated.
  *
- * The file has a bit for each of eight million groups of keys. Only the first write to a group since the snapshot is a
- * write to the file, which the system keeps when the process is killed. If the machine stopped as well, nobody knows
- * how much of the file reached the disk: then all keys count as written. The same holds on a system that does not name
- * its boots.
+ * Keys are hashed into eight million groups, and the file has a bit for each. Only the first write to a group since the
+ * snapshot causes a write to the file, which the system keeps when the process is killed. If the machine stopped as
+ * well, nobody knows how much of the file reached the disk, so all keys count as written. The same holds on a system
+ * that has no boot id, by which a reboot is detected.
  */
 import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
@@ -33,18 +33,24 @@ const size = headerBytes + bits / 8
 const why = { flushed: 1, incomplete: 2 } as const
 
 /**
- * What the node knew of its handoff.
+ * The part of the node's hinted-handoff state that is saved in this file, so that it survives a crash.
  *
  * COMPAT(0.1.0, data): The records of that release have zeros here, which must claim nothing.
  */
 interface HandoffMarks {
-  /** From when on it may have missed writes, in milliseconds since the epoch; undefined if it has missed none. */
+  /**
+   * The time from which the node may have missed writes, in milliseconds since the epoch; undefined if it has missed
+   * none.
+   */
   readonly behindSince: number | undefined
-  /** Whether it has written nothing for other nodes since the snapshot, whose hints are then complete. */
+  /** Whether the snapshot has all the node's hints, because the node has taken no write for another node since. */
   readonly hasAllHints: boolean
 }
 
-/** The marks are one number: its lowest bit is `hasAllHints`, and the others are `behindSince + 1`. */
+/**
+ * The size of `HandoffMarks` in the file. They are stored as one number, whose lowest bit is `hasAllHints` and whose
+ * other bits are `behindSince + 1`.
+ */
 const marksBytes = header.low - header.marks
 
 const marksOf = (bytes: Buffer): HandoffMarks => {
@@ -60,8 +66,8 @@ const putMarks = (bytes: Buffer, { behindSince, hasAllHints }: HandoffMarks): vo
 const bootIdBytes = headerBytes - header.boot
 
 /**
- * Names the current boot of the machine. Where the system does not tell, as on macOS and Windows, each call gives
- * another name, so that no reader of any release takes an unknown boot for its own.
+ * Returns the id of the machine's current boot. Where the system has none, as on macOS and Windows, each call returns a
+ * new random id, so that no reader of any release takes an unknown boot for the current one.
  */
 const bootId = (): Buffer => {
   try {
@@ -83,7 +89,10 @@ const placeOf = (hash: KeyHash, key: Uint8Array, length: number) => {
 
 const hashOf = (bytes: Buffer): KeyHash => new KeyHash(bytes.readInt32LE(header.low), bytes.readInt32LE(header.high))
 
-/** The bytes of a file; one that is damaged, or from another boot of the machine, says that all keys were written. */
+/**
+ * Reads the file that records the writes; undefined if there is none. If it is damaged, or from another boot of the
+ * machine, the result says that all keys were written.
+ */
 const contentOf = (path: string): Buffer | undefined => {
   let bytes: Buffer
   try {
@@ -99,7 +108,7 @@ const contentOf = (path: string): Buffer | undefined => {
   return all
 }
 
-/** Records the writes since a snapshot. Each is in the file before it is answered. */
+/** Records the keys that are written after a snapshot. Each write is in the file before its request is answered. */
 export class WrittenSince implements WriteLog {
   private readonly path: string
   private readonly bytes: Buffer
@@ -154,7 +163,10 @@ export class WrittenSince implements WriteLog {
     if (behindSince !== this.marks.behindSince) this.mark({ ...this.marks, behindSince })
   }
 
-  /** Makes the file survive a loss of power. Without it, its snapshot would count as that of a clean stop. */
+  /**
+   * Syncs the file to disk, so that it survives a loss of power. If the file were lost, its snapshot would count as
+   * that of a clean stop.
+   */
   sync(): void {
     fs.fsyncSync(this.file)
     FolderSync.syncBlocking(dirname(this.path))
@@ -167,8 +179,8 @@ export class WrittenSince implements WriteLog {
   remove(isLast = true): void {
     try {
       fs.rmSync(this.path, { force: true })
-      // In a folder that was renamed, the file stays beside its snapshot and misses all further writes. An empty file
-      // says that all keys were written.
+      // If the folder was renamed, the file could not be removed by its path. It stays beside its snapshot and misses
+      // all further writes, so it is emptied: an empty file says that all keys were written.
       if (!isLast && fs.fstatSync(this.file).nlink > 0) fs.ftruncateSync(this.file)
     } finally {
       fs.closeSync(this.file)
@@ -189,8 +201,8 @@ export class WrittenSince implements WriteLog {
   }
 
   /**
-   * Writes a change to the file. Throws if the snapshot stays without this change. Nothing is noted then, so that the
-   * next write tries again.
+   * Writes `changed` to the file at the offset `at`. If that fails, the snapshot is removed. If that fails too, this
+   * throws and leaves the copy in memory unchanged, so that the next write tries again.
    */
   private save(at: number, changed: Buffer): void {
     try {
@@ -205,9 +217,9 @@ export class WrittenSince implements WriteLog {
 
 /** What a node that was killed had written since its last snapshot. */
 export interface Found {
-  /** At least until then the node knew of all writes to its keys, in milliseconds since the epoch. */
+  /** The node knew of all writes to its keys at least until this time, in milliseconds since the epoch. */
   readonly until: number
-  /** Whether the snapshot lists all that the node has written for others. */
+  /** Whether the snapshot has a hint for every write that the node has taken in the place of another node. */
   readonly hasAllHints: boolean
   /** Whether a tag version was written, which may be lost. */
   readonly lostTagVersion: boolean
@@ -238,7 +250,7 @@ export const read = (snapshot: string, id: string): Found | undefined => {
   }
 }
 
-/** Removes the files of other snapshots, which were replaced. */
+/** Removes the `.written` files of all snapshots but the one with this `id`, since those snapshots were replaced. */
 export const removeOthers = (snapshot: string, id: string): void => {
   const folder = dirname(snapshot)
   for (const name of fs.readdirSync(folder)) {

@@ -106,7 +106,8 @@ export const make = (): FaultInjection => {
         const { fault } = injected
         if (typeof fault === "object" && "latency" in fault) latency += durationMillis("latency", fault.latency)
         else if (decisive === undefined) decisive = fault
-        // A fault that a later one hides has no effect, and is not used up.
+        // This fault is overridden by one that was injected later, so it has no effect, and its `times` do not count
+        // down.
         else continue
         injected.left--
         if (injected.left <= 0) remove(node, injected)

@@ -36,7 +36,7 @@ export interface GroupState {
   readonly cuts: ReadonlySet<string>
   /** The leader, which reaches a majority; undefined while there is none. */
   readonly leader: string | undefined
-  /** The last leader, which is the last candidate in the next election. */
+  /** The most recent leader. The next election considers it last. */
   readonly lastLeader: string | undefined
   /** The time of the next election; `Infinity` if there is a leader, or none can be elected. */
   readonly electionAt: number
@@ -49,7 +49,7 @@ export interface Timing {
   readonly leaseTime: number
 }
 
-/** A member copies the entries of another one. */
+/** An instruction that the member `to` copy the entries of the member `from`. */
 export interface Transfer {
   readonly from: string
   readonly to: string
@@ -152,7 +152,7 @@ export const lead = (state: GroupState, address: string): GroupState => {
     members: leading.members.map((member) => {
       const isFollower = following.includes(member.address)
       if (member.address !== address && !isFollower) return member
-      // Members that hold the same as the new leader stay in step with it; the others catch up.
+      // Members whose log equals the new leader's move to the new term with it. The others have to catch up.
       const inStep = member.held.term === held.term && member.held.index === held.index
       return { ...member, believesUntil: 0, held: inStep ? { term, index: held.index } : member.held }
     })
@@ -160,8 +160,8 @@ export const lead = (state: GroupState, address: string): GroupState => {
 }
 
 /**
- * Elects the first member that can win: it reaches a majority, none of which holds more than it does. The last leader
- * comes last.
+ * Elects the first member that can win: it reaches a majority of members whose logs are not ahead of its own. The
+ * previous leader is considered last.
  */
 export const elect = (state: GroupState): GroupState => {
   const after = state.members.findIndex(({ address }) => address === state.lastLeader) + 1

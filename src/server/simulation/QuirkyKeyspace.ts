@@ -1,12 +1,13 @@
 /**
- * The contents of a node as published servers keep them, with their mistakes: `emulateQuirks`. A `put` on a key that
- * exists leaves the old entry in the list of all entries for ever. A crawler looks for entries whose time is over, and
- * removes what their keys hold now; a full node evicts in the same way. The count of entries goes wrong with it.
+ * The contents of a node as GhostDB's published servers keep them, with their bugs, for `emulateQuirks`. A `put` on an
+ * existing key leaves the old entry in the LRU list for ever. A crawler periodically looks for expired entries in that
+ * list, and removes whatever their keys hold by then, even a newer value. A full node evicts in the same way. This also
+ * makes the count of entries wrong.
  */
 import type { Dialect } from "../../core/model/Dialect.js"
 import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
 
-/** How the entries are kept. */
+/** The settings of the imitated server. */
 export interface PublishedLimits extends Pick<Limits, "keyspaceSize"> {
   readonly dialect: Dialect
   /** Milliseconds between two runs of the crawler. */
@@ -15,7 +16,7 @@ export interface PublishedLimits extends Pick<Limits, "keyspaceSize"> {
   readonly now: number
 }
 
-/** An item of the list. */
+/** An item of the LRU list of all entries. */
 interface Item {
   readonly key: string
   entry: NodeEntry
@@ -35,7 +36,7 @@ export class QuirkyKeyspace implements Keyspace {
   #now: number
   #crawlAt: number
   /**
-   * Whether the server's process would have ended: a v1 server does at a `put` if it is empty and believes that it is
+   * Whether the imitated server would have crashed. A v1 server crashes at a `put` if it is empty but considers itself
    * full.
    */
   hasEnded = false
@@ -95,7 +96,10 @@ export class QuirkyKeyspace implements Keyspace {
     for (const [key, entry] of entries) this.#put(key, entry)
   }
 
-  /** Runs the crawler if that is due. Several runs without a request between them do what the last one does. */
+  /**
+   * Runs the crawler, which removes expired entries, if it is due. If several runs are due, only the last is carried
+   * out, which has the same result.
+   */
   #settle(now: number): void {
     this.#now = now
     const { crawlerInterval } = this.limits

@@ -2,7 +2,10 @@
 
 import type { Keyspace, NodeEntry, Write } from "../node/Keyspace.js"
 
-/** A write that is applied at `dueAt`, as of the time `at`; both in milliseconds since the epoch. */
+/**
+ * A write that was committed at `at`, and that this member applies at `dueAt`. Both are in milliseconds since the
+ * epoch.
+ */
 interface Pending {
   readonly write: Write
   readonly at: number
@@ -61,7 +64,7 @@ export const make = (entries: Keyspace): Replica => {
       for (let next = pending[first]; next !== undefined && next.dueAt <= now; next = pending[++first]) {
         entries.apply(next.write, next.at)
       }
-      // Remove at least half of the list at a time, because the rest must be moved.
+      // Applied writes are removed only once they make up half of the list, because each removal copies the rest.
       if (first > 0 && first * 2 >= pending.length) {
         pending = pending.slice(first)
         first = 0

@@ -26,8 +26,8 @@ export interface PersistenceOptions {
  *   succeeds, so that a loaded value reaches its caller.
  * - An outage is a `PersistenceError`. If the client fails open, it counts as a miss instead, and a `set` is dropped.
  *   `getMany` and `setMany` fail as a whole; values that a failed `setMany` has already stored remain.
- * - What a fiber sets after it found no value may have been loaded, or be new. If another process has
- *   written something else since, either may be the older one, and the key is left without a value.
+ * - A value that a fiber sets after a miss may be a loaded value or a new one. If another process has written a
+ *   different value since the miss, either of the two may be the older, so the key is left without a value.
  */
 export const make = ({
   prefix = ""

@@ -1,7 +1,7 @@
 /**
  * Wraps the shared rate limits as Effect's `RateLimiterStore`. Replaced because the store of Effect 4 has other errors,
- * tells the time since a bucket's refill, and learns limits from the replies of an `HttpClient`, which each process
- * does by itself here.
+ * reports the time since a bucket's refill, and learns limits from the replies of an `HttpClient`. Those learned limits
+ * are not shared: each process keeps its own in memory.
  */
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"

@@ -1,6 +1,6 @@
 /**
- * The callers of a resolver. Only Effect 4 needs this: it runs a batch with the context of the first caller, and shows the
- * other callers only in the entries of their requests.
+ * Finds out who made each request in a resolver's batch. Only Effect 4 needs this: it runs a batch with the context of
+ * the first caller, and the other callers' contexts are available only in the entries of their requests.
  */
 import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
@@ -20,7 +20,10 @@ import * as ResolverBatch from "./ResolverBatch.js"
 /** What stores know of the caller that has made a request. */
 export interface Requester extends Pick<Caller.Caller, "loads" | "namespace" | "transaction"> {
   readonly frame: Frames.Frame | undefined
-  /** The caller's namespace and its part in an audit, from `ResolverBatch.roleOf`. */
+  /**
+   * Requests may share a batch only if this text is equal. It names the caller's namespace and the audit that it runs
+   * in, if any (`ResolverBatch.roleOf`).
+   */
   readonly role: string
 }
 
@@ -32,12 +35,16 @@ const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
 
 const known = /* @__PURE__ */ new WeakMap<object, Requester>()
 
-/** The caller of a request. The first answer is kept, so a resolver should ask while the caller's fiber still runs. */
+/**
+ * Describes the caller that made a request. The result of the first call is cached, so a resolver should call this
+ * while the caller's fiber still runs.
+ */
 export const of = <Req extends Request.Any>(entry: Request.Entry<Req>): Requester => {
   const requester = known.get(entry)
   if (requester !== undefined) return requester
   const read = Effect.withFiber((fiber) => Effect.succeed(ofFiber(fiber)))
-  // `runSync` would replace the context's scheduler, by which an unwrapped resolver is recognized.
+  // `runSync` is not used, because it would replace the context's scheduler, which is how a resolver without
+  // `forCallers` is recognized.
   const exit = Effect.runForkWith(entry.context)(read).pollUnsafe()
   if (exit?._tag !== "Success") throw new Error("the fork has not ended")
   known.set(entry, exit.value)
@@ -74,22 +81,28 @@ export const splitting = <Req extends Request.Any>(
     }
   })
 
-/** Whether the caller may work for several tenants, as an unwrapped resolver does. */
+/** Whether the request's caller may work for several tenants, as a resolver without `Resolver.forCallers` does. */
 export const isAmbiguous = <Req extends Request.Any>(entry: Request.Entry<Req>): boolean =>
   of(entry).namespace.owner === Owners.everybody
 
-/** What the requests of one group have in common. Callers whose tenant is unknown are also grouped by their services. */
+/**
+ * The key by which a batch is split: the caller's namespace, audit and transaction. Callers whose tenant is unknown are
+ * also grouped by their services.
+ */
 const groupOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string => {
   const services = isAmbiguous(entry) ? Callers.ofContext(entry.context) : ""
   return `${of(entry).role} ${Callers.nameOf(of(entry).transaction?.id)} ${services}`
 }
 
-/** The entry that a wrapped resolver gets in place of the caller's own. */
+/**
+ * Copies a request's entry for the resolver inside `splitting`. Completing the copy calls `onComplete`, and then
+ * completes the original.
+ */
 const copyOf = <Req extends Request.Any>(entry: Request.Entry<Req>, onComplete: () => void): Request.Entry<Req> => {
   const copy = Request.makeEntry<Req>({
     ...entry,
-    // A resolver's body may provide this context to itself, and must not then be taken for a resolver without
-    // `forCallers`.
+    // The mark that identifies a resolver's fiber is removed. The resolver's code may provide this context to itself,
+    // and must not then be taken for a resolver without `forCallers`.
     context: EffectInternals.withoutResolverMark(entry.context),
     completeUnsafe: (exit) => {
       onComplete()

@@ -87,7 +87,8 @@ export const cached: {
     if (options.ttl !== undefined && options.ttl !== 0) Ttl.toMillis(options.ttl)
     const { store } = options
     const [usual, ofLoads] = [batched(self, options, false), batched(self, options, true)]
-    // One resolver for all requests of a traversal, so that they form a batch.
+    // The resolver is cached for each context, so that all requests of an `Effect.forEach` use the same one and form a
+    // batch.
     const resolvers = new WeakMap<Context.Context<GhostDB | R>, RequestResolver.RequestResolver<Req>>()
     const transactionOf = (context: Context.Context<never>) => ResolverBatch.transactionOf(context, store)
 
@@ -95,7 +96,8 @@ export const cached: {
       const db = Context.get(context, GhostDB)
       const groupOf = (services: Context.Context<never>) =>
         ResolverBatch.groupOf(db, store, () => Callers.ofContext(services))
-      // Each transaction and each namespace has a group of its own, and so have the callers of a wrapper.
+      // Requests are grouped by namespace and by transaction. If the user has wrapped the client in a service of their
+      // own, they are also grouped by their callers' services.
       const keyOf = (entry: Request.Entry<Req>) =>
         `${roleOf(entry)} ${Callers.nameOf(transactionOf(entry.context))} ${groupOf(entry.context)}`
       const resolveGroup = (entries: Arr.NonEmptyArray<Request.Entry<Req>>) => {
@@ -135,9 +137,9 @@ export const cached: {
 const wrapped = /* @__PURE__ */ new WeakMap<object, unknown>()
 
 /**
- * Makes a resolver safe to share between tenants, transactions and loads. Effect runs a batch with the context of its first
- * caller. This resolver runs once for each namespace and transaction in the batch, and all loads that have asked it get
- * the tags that it reads or names with `dependsOn`.
+ * Makes a resolver safe to share between tenants, transactions and loads. Effect runs a batch with the context of its
+ * first caller. This resolver runs once for each namespace and transaction in the batch, and all loads that have asked
+ * it get the tags that it reads or names with `dependsOn`.
  *
  * @example
  * import { Effect, Request, RequestResolver } from "effect"
@@ -171,8 +173,8 @@ export const forCallers = <Req extends Request.Any>(
 }
 
 /**
- * Names the requests that may share a batch with this one. A request whose tenant is unknown shares with none, since an
- * equal key may then stand for another row.
+ * Returns a key that is equal for requests that may share a batch. A request whose tenant is unknown gets a unique key,
+ * since the same cache key may stand for different rows for different tenants.
  */
 const roleOf = <Req extends Request.Any>(entry: Request.Entry<Req>): string =>
   Requesters.isAmbiguous(entry) ? Callers.nameOf(entry) : Requesters.of(entry).role
@@ -202,7 +204,10 @@ const complete = <Req extends Request.Any>(
     { concurrency: "unbounded", discard: true }
   )
 
-/** Answers the requests of one moment together, from the store or the resolver behind it. */
+/**
+ * Makes the batch that answers requests made at the same moment, from the store or else from the resolver `self`.
+ * `isInLoad` says whether the requests come from inside a store's load.
+ */
 const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X extends Expiry, G, K>(
   self: RequestResolver.RequestResolver<Req>,
   { store, ttl }: CachedOptions<Req, E, R, X, G, K>,
@@ -211,7 +216,8 @@ const batched = <Req extends Request.Any, E extends Schema.SchemaError, R, X ext
   SharedBatch.make<Request.Entry<Req>, Resolved<Req>, never, GhostDB | R, K>(
     Effect.fnUntraced(function* (entries, answer) {
       const { wrapper } = Service.backendOf(Internals.of(store)?.client ?? (yield* GhostDB))
-      // Only a wrapper knows the tenant of its callers, so their misses join no other batch.
+      // If the user has wrapped the client in a service of their own, only that wrapper knows its callers' tenants. So
+      // their misses get a new resolver, and join no other batch.
       const source = wrapper === undefined ? forCallers(self) : Requesters.splitting(self)
       yield* ResolverBatch.resolve<Request.Success<Req>, Request.Error<Req>, E, R, X, G, K>(store, {
         ttl: Ttl.known(ttl),

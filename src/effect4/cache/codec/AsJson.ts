@@ -3,8 +3,8 @@
  * bigints and the like as they are, and `Schema.toCodecJson` derives their JSON.
  *
  * `Schema.toCodecJson` is applied only to the parts that JSON cannot hold. On a whole schema it would write `null` for
- * an optional member that is undefined, and a string for `NaN`: other entries and keys than those that the edition for
- * Effect 3 writes and reads.
+ * an optional member that is undefined, and a string for `NaN`. Entries and keys would then differ from those that the
+ * edition for Effect 3 writes and reads.
  *
  * COMPAT(0.3.0, data): stored entries and keys have that form too.
  */
@@ -119,7 +119,7 @@ const by =
     schema: S
   ): Schema.Codec<S["Type"], S["Encoded"], S["DecodingServices"], S["EncodingServices"]> => {
     const ast = convert(schema.ast)
-    // Callers take the encoded side for unknown, and check it.
+    // Claiming the original encoded type is safe, because callers treat the encoded value as unknown and check it.
     return ast === schema.ast ? schema : Schema.make<S>(ast)
   }
 
@@ -134,8 +134,9 @@ export const encodedParts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =
   ast.encoding === undefined ? SchemaParts.childrenOf(ast) : ast.encoding.slice(-1).map(({ to }) => to)
 
 /**
- * Whether a node is a declared type whose values are stored as they are, although its guard may refuse their JSON. Inside
- * a type that JSON lacks, `Schema.toCodecJson` has linked such a node to the declaration of JSON.
+ * Whether a schema node is a declared type (`Schema.declare`) without a JSON codec. Its values are stored as they are,
+ * and its guard may reject them when they are read back from JSON. Such a node also counts if it lies inside a type
+ * that JSON lacks, where `Schema.toCodecJson` has given it an encoding to the declaration of JSON.
  */
 export const isGuarded = (ast: SchemaAST.AST): boolean =>
   ast._tag === "Declaration" && !hasCodec(ast) && (ast.encoding?.at(-1)?.to ?? ast)._tag === "Declaration"

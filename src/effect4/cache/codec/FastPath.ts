@@ -7,7 +7,7 @@
 import type * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
 
-/** The function that `byEffect` makes of the schema. */
+/** Returns Effect's own parser for the schema, which `byEffect` makes. */
 export const make = <A, I, R, In, With, Out, E>(
   schema: Schema.Codec<A, I, R, R>,
   _mode: "read" | "write",

@@ -1,7 +1,8 @@
 /**
- * Follows the fibers that are forked inside a namespace. Only Effect 4 needs this: a resolver inherits its first
- * caller's namespace there, as a fork does, and their contexts may look the same. But Effect reports the start of each
- * fiber to the service `FiberRuntimeMetrics`, and at that moment a fork can be told from a resolver.
+ * Tracks the fibers that are forked inside a tenant's namespace, to tell them from the fibers of resolvers. Only Effect
+ * 4 needs this: there a resolver inherits its first caller's namespace, as a fork does, and their contexts may look the
+ * same. But Effect reports the start of each fiber to the service `FiberRuntimeMetrics`, and at that moment a fork can
+ * be told from a resolver.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -12,7 +13,9 @@ import * as Scope from "effect/Scope"
 import * as EffectInternals from "../../core/runtime/EffectInternals.js"
 import { Lru } from "../../core/runtime/Lru.js"
 
-/** A family remembers this many forks, since a worker may stay in its namespace for good. */
+/**
+ * How many forks a `Family` remembers. There is a limit, since a worker may stay in its namespace and fork for ever.
+ */
 const keptForks = 10_000
 
 /** The number of fibers in this process that work for a tenant. */
@@ -39,9 +42,9 @@ class Family implements Metric.FiberRuntimeMetricsService {
   }
 
   /**
-   * Whether a fiber that starts with this context is a fork. It is if it has its parent's very context object, or a new
-   * scope, as the handler of an RPC has. A batch starts with a copy of its first caller's context, and again with such a
-   * copy if another caller fills it.
+   * Whether a fiber that starts with this context is a fork, and not a resolver's batch. A fork has the same context
+   * object as its parent, or else a new scope, as the handler of an RPC does. A batch starts with a copy of its first
+   * caller's context, even if it is started by another caller whose request fills it.
    */
   #isFork(context: Context.Context<never>, ofParent: Context.Context<never> | undefined): boolean {
     if (context === ofParent) return true
@@ -67,7 +70,10 @@ class Family implements Metric.FiberRuntimeMetricsService {
   }
 }
 
-/** Runs an effect, and follows its forks. */
+/**
+ * Runs an effect, and records the fibers that it forks, for `isInFamily`. With `isOfTenant`, the effect and its fibers
+ * count for `areTenantsRunning`.
+ */
 export const follow = <A, E, R>(effect: Effect.Effect<A, E, R>, isOfTenant: boolean): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
     const outer = Context.get(fiber.context, Metric.FiberRuntimeMetrics)

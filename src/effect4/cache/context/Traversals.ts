@@ -35,14 +35,18 @@ export const asPartOf = <A, E, R>(_requester: Requester, effect: Effect.Effect<A
       : effect
   )
 
-/** True in a resolver inside a load, where {@link apart} has removed the mark by which a resolver is recognized. */
+/**
+ * True in a resolver that was called from a load, after {@link apart} has removed the scheduler service by which a
+ * resolver's fiber is otherwise recognized.
+ */
 const InResolver = /* @__PURE__ */ Context.Reference<boolean>("effect-ghostdb/InResolver", {
   defaultValue: () => false
 })
 
 /**
- * Runs an effect in the namespace that `enter` sets. Effect 4 cannot keep its requests out of other callers' batches.
- * So the mark by which a resolver is recognized is removed, and if it appears again, a resolver has begun.
+ * Runs an effect in the namespace of `owner`, which `enter` sets. Effect 4 cannot keep the effect's requests out of
+ * other callers' batches, so a resolver must at least be recognized. For that, the resolver mark (see
+ * `EffectInternals.hasResolverMark`) is removed from the context: a fiber that has it again is a resolver's.
  */
 export const apart = <A, E, R>(
   owner: Owners.Owner,
@@ -67,21 +71,23 @@ export const mayServeOthers = (fiber: Fiber.Fiber<unknown, unknown>): boolean =>
   return !isOutside || EffectInternals.endsWithResolverMark(fiber.context)
 }
 
-/** Whether a fiber in a load may run a batch for other loads that it does not know. */
+/** Whether a fiber inside a load may be running a resolver's batch that other, unknown loads also wait for. */
 export const mayServeOtherLoads = ({ context }: Fiber.Fiber<unknown, unknown>): boolean =>
   EffectInternals.hasResolverMark(context) && EffectInternals.endsWithResolverMark(context)
 
 export const awaitBatch: Effect.Effect<void> = Effect.void
 
 /**
- * A resolver waits for a load for this many milliseconds of real time. A load of its caller's own store has probably
- * asked it too, while one of another store is probably just slow.
+ * How long a resolver waits for a running load before it gives up, in milliseconds of real time. A load of the same
+ * store as the resolver's caller is probably itself waiting for this resolver, which is a deadlock. A load of another
+ * store is probably just slow.
  */
 const patience = { sameStore: 100, otherStore: 2000 }
 
 /**
- * Waits for loads that have begun, and answers true. A resolver inside a load gives up after a while and answers false,
- * since those loads may be waiting for its own batch.
+ * Runs `wait`, which waits for running loads, and returns true. A resolver that was called from a load gives up after a
+ * while and returns false, since those loads may be waiting for its own batch. `isRecursive` says that one of them is
+ * of the same store as the resolver's caller, which shortens the wait.
  */
 export const waitUnlessAsked = (wait: Effect.Effect<void>, isRecursive: boolean): Effect.Effect<boolean> =>
   Effect.withFiber((fiber) => {

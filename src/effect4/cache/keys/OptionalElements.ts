@@ -10,7 +10,10 @@ import * as SchemaAST from "effect/SchemaAST"
 export const isOptional = (ast: SchemaAST.AST, at: number): boolean =>
   SchemaAST.isArrays(ast) && ast.elements[at]?.context?.isOptional === true
 
-/** The schema, whose optional elements also take `undefined`, as the optional parameters of a function do. */
+/**
+ * Changes a tuple schema so that its optional elements also accept `undefined`, as the optional parameters of a
+ * function do. Any other schema is returned unchanged.
+ */
 export const orUndefined = <K, I>(schema: Schema.Codec<K, I>): Schema.Codec<K, I> => {
   const { ast } = schema
   if (!SchemaAST.isArrays(ast)) return schema

@@ -15,7 +15,8 @@ import * as Callers from "../../core/runtime/Callers.js"
 
 interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly _tag: "effect-ghostdb/Get"
-  // Requests are equal if their members are, and one cache may hold requests of all stores and clients.
+  // `owner` and `group` keep the requests of different stores and clients apart. Requests are equal if their members
+  // are, and one request cache may hold those of all stores and clients.
   readonly owner: object
   readonly group: string
   readonly key: K

@@ -1,6 +1,6 @@
 /**
- * All that this package relies on in Effect beyond its documents, each with a probe, and a safe answer for when that
- * fails. Replaced because Effect 4 has other private members.
+ * Every undocumented behaviour of Effect that this package relies on. Each has a probe that tests it at run time, and a
+ * safe fallback for when the probe fails. Replaced because Effect 4 has other private members.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -27,8 +27,9 @@ export const hasResolverMark = (context: Context.Context<never>): boolean =>
   Context.getOrUndefined(context, Scheduler.Scheduler) === Context.get(Context.empty(), Scheduler.Scheduler)
 
 /**
- * Whether no service has entered a context after the mark. That is usual in a resolver, and unusual for the mark of a
- * `ManagedRuntime`, which comes before the scope and the services of its layers.
+ * Whether no service was added to a context after the `Scheduler` service that marks a resolver (`hasResolverMark`).
+ * That is usual in a resolver. It is unusual for a `ManagedRuntime`, which adds the same service before the scope and
+ * the services of its layers.
  */
 export const endsWithResolverMark = (context: Context.Context<never>): boolean => {
   const keys = [...context.mapUnsafe.keys()]
@@ -83,7 +84,9 @@ const showsForks = /* @__PURE__ */ Probes.once(() => {
   return exit?._tag === "Success" && forks.filter((id) => id !== undefined).join() === `${exit.value.id}`
 })
 
-/** The id of the fiber whose start Effect is reporting. It is undefined if this Effect cannot tell a fork from a batch. */
+/**
+ * The id of the fiber whose start Effect is reporting. It is undefined if this Effect cannot tell a fork from a batch.
+ */
 export const startingId = (): number | undefined => {
   // The id is read before the probe runs, since the probe starts fibers too.
   const id = newestId()
@@ -143,7 +146,10 @@ export const transactionKey = (context: Context.Context<never>): Context.Key<nev
 
 let isKeyProven = false
 
-/** Whether a context without a {@link transactionKey} has no transaction. It is false until {@link check} has shown it. */
+/**
+ * Whether Effect is known to put a {@link transactionKey} into the context of every transaction, so that a context
+ * without that key has no transaction. It is false until {@link check} has verified this.
+ */
 export const namesTransactions = (): boolean => isKeyProven
 
 /**
@@ -171,7 +177,7 @@ const probeTransaction = async (): Promise<boolean> => {
   }
 }
 
-/** Reports each member that is missing. */
+/** Runs all probes of Effect's undocumented behaviour, and calls `report` for each that fails. */
 export const check = async (report: (missing: Probes.Missing) => void): Promise<void> => {
   const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
   if (!marksResolvers()) {

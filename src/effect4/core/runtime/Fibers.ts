@@ -1,10 +1,12 @@
 /**
- * Helpers for fibers, their services and their waits. Replaced because a fiber of Effect 4 has references, and a tracer
- * only if one was provided; does not show whether it is interrupted, while a canceller costs almost nothing; and keeps
- * its own `AsyncLocalStorage` context, whoever resumes or interrupts it. A fork still starts in the context of its
- * caller. References have no rule for forks, so that forked fibers would inherit values. An `Exit`, not an `Either`, is
- * an effect, and is what schemas return. The time in nanoseconds is the wall clock's there, while the sources measure
- * by the monotonic clock.
+ * Helpers for fibers, their services and their waits. Replaced because Effect 4 differs in these ways:
+ * - A fiber has references, and has a tracer only if one was provided.
+ * - A fiber does not show whether it is interrupted, but a callback's canceller costs almost nothing.
+ * - A fiber keeps its own `AsyncLocalStorage` context, whoever resumes or interrupts it. A fork still starts in the
+ *   context of its caller.
+ * - References have no rule for forks, so forked fibers inherit their values.
+ * - An `Exit`, not an `Either`, is an effect, and is what schemas return.
+ * - The time in nanoseconds is the wall clock's, while this package measures by the monotonic clock.
  */
 import type * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -46,7 +48,10 @@ export const servicesOf = (context: Context.Context<never>): Iterable<unknown> =
 /** The names of this package's own references. */
 const ownNames = /* @__PURE__ */ new Set<string>()
 
-/** The services and references that may say who a caller is, by their keys. */
+/**
+ * Lists the services and references of a context that may identify a caller, each with its key. Those that say nothing
+ * about the caller, such as spans, the scope and this package's own references, are left out.
+ */
 export const callerServices = (context: Context.Context<never>): Iterable<readonly [unknown, unknown]> => {
   const incidental = [
     Tracer.ParentSpan,
@@ -80,7 +85,7 @@ export const sleepUntil = (clock: Clock.Clock, at: number): Effect.Effect<void> 
 /** The time of an event of a span, in nanoseconds since 1970. */
 export const unixNanos = (clock: Clock.Clock): bigint => clock.currentTimeNanosUnsafe()
 
-/** `Effect.flatMap` of a service, with the fiber. */
+/** Like `Effect.flatMap` on a service's tag, but `f` also gets the current fiber. */
 export const withService = <Self, S, A, E, R>(
   tag: Context.Key<Self, S>,
   f: (service: S, fiber: Fiber.Fiber<unknown, unknown>) => Effect.Effect<A, E, R>
@@ -94,7 +99,10 @@ export const succeed: <A>(value: A) => Effect.Effect<A> = Exit.succeed
 /** A failure. */
 export const fail: <E>(error: E) => Effect.Effect<never, E> = Exit.fail
 
-/** The result of an effect that already is one; undefined for any other effect, and for a defect. */
+/**
+ * Returns the result of an effect that is already an `Exit`, without running it. It is undefined for any other effect,
+ * and for a defect.
+ */
 export const resultOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Result.Result<A, E> | undefined => {
   if (!Exit.isExit(effect)) return undefined
   // As an effect, an Exit has the same type parameters.
@@ -120,9 +128,9 @@ export interface Local<A> {
 }
 
 /**
- * Makes a fiber-local value that forks inherit. It is a reference in the context, so a context that was kept and is
- * provided again would replace a fiber's own value. With `merge`, each value is also stored under a key of its own, so
- * both are still there, and `merge` combines them.
+ * Makes a fiber-local value that forks inherit. It is a reference in the context, so providing a context that was
+ * captured earlier would overwrite the fiber's own value. With `merge`, each value is also stored under a unique key.
+ * The captured value and the fiber's own then both survive, and `merge` combines them.
  */
 export const inherited = <A>(
   name: string,
@@ -165,7 +173,7 @@ export const inherited = <A>(
 
 // Callers
 
-/** Whether the caller still waits. */
+/** Tracks whether a fiber still waits in `wait`. `isWaiting` becomes false when that wait is interrupted. */
 export interface Caller {
   isWaiting: boolean
 }
@@ -193,7 +201,10 @@ export const wait = <A, E>(
 /** Whether the caller still waits. */
 export const isWaiting = (caller: Caller): boolean => caller.isWaiting
 
-/** Interrupts the current fiber, which goes on while it is uninterruptible. A stream ends with it, so no defect is needed. */
+/**
+ * Interrupts the current fiber, which keeps running for as long as it is uninterruptible. `_defect` is needed only on
+ * Effect 3, where a stream would wait for ever for a fiber that interrupts itself. On Effect 4 the stream ends.
+ */
 export const stop = (_defect: unknown): Effect.Effect<void> =>
   Effect.withFiber((fiber) => {
     queueMicrotask(() => fiber.interruptUnsafe())
@@ -247,8 +258,8 @@ export const forkIn =
     outside(work, Effect.forkIn(scope))
 
 /**
- * Forks interruptible work that starts in this turn of the event loop, so that its request leaves with its caller's. The
- * fiber is no child, and the caller has to end it.
+ * Forks interruptible work that starts in this turn of the event loop, so that its request is sent together with the
+ * caller's. The new fiber is not a child of the caller's, so the caller has to end it.
  */
 export const forkNow = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<Fiber.Fiber<A, E>, never, R> =>
   Effect.forkDetach(Effect.interruptible(work), { startImmediately: true })

@@ -1,4 +1,4 @@
-/** Combinators of Effect 3 that Effect 4 lacks. The rewritten sources use them. */
+/** Combinators of Effect 3 that Effect 4 lacks. The sources use them once they are rewritten for Effect 4. */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
@@ -11,7 +11,10 @@ import * as Scheduler from "effect/Scheduler"
 import * as Stream from "effect/Stream"
 import * as EffectInternals from "./EffectInternals.js"
 
-/** Makes an effect interruptible at once: it then ends in the background. */
+/**
+ * Runs an effect in a fiber of its own, so that an interruption returns at once while that fiber ends in the
+ * background.
+ */
 export const disconnect = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.uninterruptibleMask((restore) =>
     Effect.flatMap(Effect.forkDetach(restore(self)), (fiber) =>
@@ -56,7 +59,7 @@ export const interruptFork = (fiber: Fiber.Fiber<unknown, unknown>): Effect.Effe
 export const exitOf = <A, E>(result: Result.Result<A, E>): Exit.Exit<A, E> =>
   Result.match(result, { onFailure: Exit.fail, onSuccess: Exit.succeed })
 
-/** Maps a stream with a state, one value for each. */
+/** Maps a stream with a state, like Effect 3's `Stream.mapAccumEffect`: each input gives exactly one output. */
 export const mapAccumEffect =
   <S, A, B, E2, R2>(initial: S, f: (state: S, value: A) => Effect.Effect<readonly [S, B], E2, R2>) =>
   <E, R>(self: Stream.Stream<A, E, R>): Stream.Stream<B, E | E2, R | R2> =>

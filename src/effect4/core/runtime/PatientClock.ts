@@ -23,8 +23,8 @@ const waiting = new WeakSet<Clock.Clock>()
 const isTestClock = (clock: Clock.Clock): clock is TestClock => "adjust" in clock && "setTime" in clock
 
 /**
- * Makes a test clock wait for the client's fibers before it moves. The test's own clock is changed, because another
- * clock that the layer provided would not reach a test that hides the layer behind its own, by `Layer.provide`.
+ * Makes a test clock wait for the client's fibers before it moves. It patches the test's own clock. Providing another
+ * clock from the client's layer would not do, since a test that hides that layer with `Layer.provide` would not get it.
  */
 export const awaitFibers: Effect.Effect<void> = /* @__PURE__ */ Clock.clockWith((clock) =>
   Effect.sync(() => {
@@ -34,7 +34,8 @@ export const awaitFibers: Effect.Effect<void> = /* @__PURE__ */ Clock.clockWith(
     const patient: Pick<TestClock, "adjust" | "setTime" | "sleep"> = {
       adjust: (duration) => Effect.andThen(turns(patience.beforeMoving), adjust(duration)),
       setTime: (time) => Effect.andThen(turns(patience.beforeMoving), setTime(time)),
-      // The clock waits for a fiber that a sleeper forks when it wakes.
+      // The fork keeps the test clock from moving on for `afterSleep` turns, because the clock waits for a fiber that a
+      // sleeper forks when it wakes.
       sleep: (duration) => Effect.tap(sleep(duration), Effect.forkDetach(turns(patience.afterSleep)))
     }
     // A method that cannot be replaced stays as it is, where an assignment would throw.

@@ -12,7 +12,10 @@ export type Registry = Context.Context<never>
 /** The registry of a service that was made outside of any fiber: the default one of the process. */
 export const global: Registry = Context.empty()
 
-/** The registry of the fiber. A client keeps the one that it was made with: counts at a socket belong to no fiber. */
+/**
+ * The current fiber's metric registry. A client keeps the registry that it was made with, because the metrics that it
+ * records in socket callbacks belong to no fiber.
+ */
 export const current: Effect.Effect<Registry> = Effect.map(
   // Keeps only the part of the context that metrics read.
   Effect.context<never>(),

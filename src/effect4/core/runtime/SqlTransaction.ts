@@ -1,7 +1,7 @@
 /**
- * Finds the SQL transaction that a context is in. Replaced because each SQL client of Effect 4 has a key of its own for
- * its transactions. A reference has the key of the innermost one. A client also runs callbacks after a commit, and
- * Reactivity's invalidations are among them.
+ * Finds the SQL transaction that a context is in. Replaced because in Effect 4 each SQL client keeps its transaction
+ * under a context key of its own, and a reference holds the key of the innermost transaction. A client also runs
+ * callbacks after a commit, and Reactivity's invalidations are among them.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -9,8 +9,9 @@ import * as EffectInternals from "./EffectInternals.js"
 import * as SqlServices from "./SqlServices.js"
 
 /**
- * An object that stands for the innermost transaction, or undefined if the context has none. A callback after a commit
- * still has the key of the transaction that ended, and may be in that of another client.
+ * Returns an object that identifies the innermost transaction, or undefined if the context has none. A callback that
+ * runs after a commit still has the context key of the ended transaction, and may be inside another client's
+ * transaction, so all services are searched if the key finds nothing.
  */
 export const of = (context: Context.Context<never>): object | undefined => {
   const key = EffectInternals.transactionKey(context)
@@ -18,7 +19,10 @@ export const of = (context: Context.Context<never>): object | undefined => {
   return (key && Context.getOrUndefined(context, key)) ?? SqlServices.transactionIn(context)
 }
 
-/** Anything with a `withTransaction` can be tracked, and may lack these members of an `SqlClient`. */
+/**
+ * The optional members of an `SqlClient` that are used here. Any object with a `withTransaction` can be tracked, so
+ * they may be missing.
+ */
 interface Client {
   readonly afterCommit?: (effect: Effect.Effect<void>) => Effect.Effect<void>
   readonly transactionService?: Context.Key<never, object>

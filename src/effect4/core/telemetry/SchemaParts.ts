@@ -1,6 +1,6 @@
 /**
- * Describes a value's mismatch with its schema in words from the schema alone. Replaced because the schemas of Effect
- * 4, and their issues, have other nodes.
+ * Describes how a value fails its schema, using only text from the schema and never the value. Replaced because the
+ * schemas of Effect 4, and their issues, have other nodes.
  */
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaIssue from "effect/SchemaIssue"

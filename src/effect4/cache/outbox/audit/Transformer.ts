@@ -1,6 +1,7 @@
 /**
- * Sees the statements of an effect, by the hook that Effect's SQL clients have for changing them. Replaced because in
- * Effect 4 the hook is a reference in the context, which a batch takes from its first request.
+ * Observes the SQL statements that an effect sends, through the hook that Effect's SQL clients have for transforming
+ * statements. Replaced because in Effect 4 the hook is a reference in the context, which a batch takes from its first
+ * request.
  */
 import * as Effect from "effect/Effect"
 import * as Statement from "effect/sql/Statement"

@@ -1,6 +1,6 @@
 /**
- * Gets rid of a connection that has fallen silent. Replaced because the driver for Effect 4 closes one by itself when an
- * interrupted query gets no answer, so no private member is needed.
+ * Gets rid of a database connection that has stopped answering. Replaced because the driver for Effect 4 closes such a
+ * connection by itself when an interrupted query gets no answer, so no private member of the driver is needed.
  */
 import * as Effect from "effect/Effect"
 import type * as SqlClient from "effect/sql/SqlClient"
