@@ -1,10 +1,16 @@
-/** Chooses the declarations that are published, and prepares them for projects that have other packages than this one. */
+/**
+ * Chooses the declaration files to publish, and adapts them to users' projects, which may lack the optional peer
+ * dependencies or have the other major version of Effect.
+ */
 import { join, relative } from "node:path"
 import ts from "typescript"
 import { guarded } from "./editionGuard.js"
 import { type Edition, entryPoints } from "./editions.js"
 
-/** The declarations in a folder that some modules reach. Those of other packages are not read. */
+/**
+ * A TypeScript program of the declaration files of `modules`, and of those in `folder` that they import directly or
+ * indirectly. The declarations of other packages are not read.
+ */
 const programOf = (folder: string, modules: ReadonlyArray<string>): ts.Program => {
   const options = { module: ts.ModuleKind.Preserve, noLib: true, types: [] }
   const host = ts.createCompilerHost(options, true)
@@ -13,7 +19,10 @@ const programOf = (folder: string, modules: ReadonlyArray<string>): ts.Program =
   return ts.createProgram(files, options, { ...host, fileExists })
 }
 
-/** The declaration of each exported value, with the subpaths that export it, also as a member of a namespace. */
+/**
+ * Maps the declaration of each exported value to the subpaths of the package, such as `/Redis`, that export it, either
+ * directly or as a member of a namespace.
+ */
 const exportedValues = (folder: string, program: ts.Program): ReadonlyMap<ts.Node, ReadonlySet<string>> => {
   const checker = program.getTypeChecker()
   const values = new Map<ts.Node, Set<string>>()
@@ -33,7 +42,10 @@ const exportedValues = (folder: string, program: ts.Program): ReadonlyMap<ts.Nod
 const withOptionalPeers = (text: string): string =>
   text.replace(/^import .* from "@effect\/.*$/gm, "// @ts-ignore This package is optional.\n$&")
 
-/** The declarations in a compiled folder that an entry point reaches. */
+/**
+ * The declaration files to publish, each with its final text: the files in the compiler's output `folder` that an entry
+ * point reaches.
+ */
 export const declarationsIn = (
   folder: string,
   edition: Edition
@@ -43,7 +55,8 @@ export const declarationsIn = (
     entryPoints.map(({ module }) => module)
   )
   const values = exportedValues(folder, program)
-  // The main entry point runs without the optional peers. The subpaths that it leaves out do need theirs.
+  // Only the files that the main entry point reaches get `withOptionalPeers`, since it runs without the optional peer
+  // dependencies. The other subpaths do need their peers.
   const main = programOf(folder, ["index"])
   return program.getSourceFiles().map((source) => {
     const [file, text] = [source.fileName, guarded(source, values, edition)]

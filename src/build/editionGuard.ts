@@ -1,16 +1,20 @@
 /**
- * Makes the compiler refuse an edition beside the other version of Effect, and name the right import.
+ * Causes a compile error that names the right import if a program uses the package's edition for Effect 3 with Effect
+ * 4, or the reverse.
  *
- * `skipLibCheck` hides all errors in declarations, so the error must arise in the program. Each exported value gets a
- * conditional type. Beside the right Effect, that resolves to the value's own type and leaves no trace. Beside the
- * other, it resolves to a type that fits nothing, and whose name in the error is the remedy.
+ * `skipLibCheck` hides all errors in declaration files, so the error must arise in the user's own code. Each exported
+ * value therefore gets a guard, which is a conditional type. With the right Effect, the guard resolves to the value's
+ * own type and leaves no trace. With the wrong Effect, it resolves to a type that fits nothing. The error prints that
+ * type, which contains the remedy: a sentence that says what to import.
  */
 import ts from "typescript"
 import type { Edition } from "./editions.js"
 
 /**
- * The conditional types. Each file has a private copy, because the compiler would write an exported name into the
- * declarations of a user's library. Only Effect 3 has `getFiberRefs`. Without any Effect, there is no remedy to name.
+ * The source text of `Checked<A, Remedy>`, the conditional type that detects the wrong version of Effect. Each
+ * declaration file gets a private copy, because the compiler would write an exported name into the declarations of a
+ * user's library. Effect 3 is recognized by its `getFiberRefs`. If no Effect is installed, the check passes, since no
+ * other import would help.
  */
 const guardTypes = ({ effect }: Edition) => `
 // Beside Effect ${effect}, Checked<A, Remedy> is A. Beside another version, the compiler reports the remedy.
@@ -22,8 +26,9 @@ export {};
 `
 
 /**
- * The base of a class must remain a class. This one refuses `new`, `instanceof` and `yield*`. It has the members of a
- * service's tag and of a schema, because the error for a missing member would not show the remedy.
+ * The source text of `CheckedClass`, the variant of `Checked` for a base class, which must remain a class. With the
+ * wrong version of Effect, it is a class that refuses `new`, `instanceof` and `yield*`. It has the members of a
+ * service's tag and of a schema, because the error for a missing member would not show the `Remedy` text.
  */
 const classGuardTypes = ({ effect }: Edition) => `type CheckedClass<A, Remedy> = EffectVersion extends ${effect} ? A : {
     new (fields: WrongEdition<Remedy>): WrongEdition<Remedy>;
@@ -33,7 +38,10 @@ const classGuardTypes = ({ effect }: Edition) => `type CheckedClass<A, Remedy> =
 type TagAndSchema = typeof import("effect/Scope").Scope & typeof import("effect/Schema").String;
 `
 
-/** The types of a declaration that get a guard. A required first argument is preferred, because every call checks it. */
+/**
+ * The type annotations of a declaration that are to be wrapped in `Checked`. For a function, this is the type of its
+ * first parameter if that is required, because every call checks it, and otherwise the return type.
+ */
 const typesOf = (node: ts.Node): ReadonlyArray<ts.TypeNode | undefined> => {
   if (ts.isClassDeclaration(node)) {
     return node.members.filter((one) => ts.getCombinedModifierFlags(one) & ts.ModifierFlags.Static).flatMap(typesOf)
@@ -47,7 +55,10 @@ const typesOf = (node: ts.Node): ReadonlyArray<ts.TypeNode | undefined> => {
   return hasType && node.type?.getText() !== "unique symbol" ? [node.type] : []
 }
 
-/** The text of a declaration file, with a guard on each of the exported values. These come with their subpaths. */
+/**
+ * The text of a declaration file, with the type of each exported value wrapped in a check of the Effect version.
+ * `values` maps the declarations of the exported values to the package's subpaths that export them.
+ */
 export const guarded = (
   source: ts.SourceFile,
   values: ReadonlyMap<ts.Node, ReadonlySet<string>>,
@@ -75,6 +86,9 @@ export const guarded = (
   return `${text}${guardTypes(edition)}${hasClass ? classGuardTypes(edition) : ""}`
 }
 
-/** A declaration file of the main package without its guards, for tools that read how its types are written. */
+/**
+ * Removes the `Checked` and `CheckedClass` wrappers from a declaration file of the main package, for tools that read
+ * how its types are written.
+ */
 export const unguarded = (text: string): string =>
   text.replace(/(?<=: )Checked(?:Class)?<(.*?), "With Effect [^"]*">/gs, "$1")

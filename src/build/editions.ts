@@ -1,4 +1,7 @@
-/** Where the build writes each edition, and which entry points an edition has. */
+/**
+ * The editions of the library, which are its builds for Effect 3 and for Effect 4: where each is written, and which
+ * entry points it has.
+ */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { root, target } from "./effect4/paths.js"
@@ -10,9 +13,15 @@ export interface Edition {
   readonly folder: string
   /** The folder of the compiled modules and their declarations. */
   readonly modules: string
-  /** The file of a subpath such as `/Redis`, without its extension. Its path is a message: `entries.ts` says why. */
+  /**
+   * The entry file of a subpath such as `/Redis`, without its extension. The path reads as advice, because the runtime
+   * prints it in its error if the wrong version of Effect is installed. `entries.ts` has the details.
+   */
   readonly fileOf: (subpath: string) => string
-  /** The same in the folder `node`. This path has blanks, so that the error of Node.js ends with a sentence. */
+  /**
+   * Like `fileOf`, for the bundled entry file in the folder `node`. This path contains spaces, so that the error of
+   * Node.js ends with a sentence.
+   */
   readonly nodeFileOf: (subpath: string) => string
   /** What the compiler says to a program that imports one of these subpaths beside the other version of Effect. */
   readonly remedy: (subpaths: ReadonlyArray<string>) => string
@@ -21,7 +30,10 @@ export interface Edition {
 const importing = (effect: number, name: string) => (subpaths: ReadonlyArray<string>) =>
   `With Effect ${effect}, import ${subpaths.map((subpath) => `'${name}${subpath}'`).join(" or ")}`
 
-/** `alone` is the package of `npm run build:effect4`, for programs that import the Effect 4 edition without `/v4`. */
+/**
+ * The builds of the library. `root` is for Effect 3, and `v4` is `effect-ghostdb/v4` in the same package. `alone` is
+ * the separate package of `npm run build:effect4`, for programs that import the Effect 4 edition without `/v4`.
+ */
 export const editions: Readonly<Record<"root" | "v4" | "alone", Edition>> = {
   root: {
     effect: 3,
@@ -53,7 +65,10 @@ const { exports }: { readonly exports: Readonly<Record<string, string | { readon
   readFileSync(join(root, "package.json"), "utf8")
 )
 
-/** The entry points, the main one first. Its subpath is empty. `module` is a path in `modules`, without its extension. */
+/**
+ * The entry points that package.json exports, except those under `/v4`. The main one comes first, and has an empty
+ * `subpath`. `module` is a path in an edition's `modules` folder, without its extension.
+ */
 export const entryPoints = Object.entries(exports).flatMap(([name, files]) =>
   typeof files === "string" || name.startsWith("./v4")
     ? []

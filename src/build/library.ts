@@ -10,12 +10,14 @@ import { filesIn, write } from "./files.js"
 import { compile } from "./run.js"
 
 /**
- * A module without its comments, which editors take from the declarations. The compiler's own option would also remove
- * the annotations by which bundlers drop unused calls.
+ * Strips the comments from a compiled module, since editors take them from the declarations. The compiler's
+ * `removeComments` is not used, because it would also remove the annotations by which bundlers drop unused calls.
  */
 const withoutComments = async (code: string): Promise<string> => (await transform(code)).code
 
-/** `project` is the path of the edition's tsconfig. */
+/**
+ * Compiles an edition, and writes its modules, declarations and entry points. `project` is the path of its tsconfig.
+ */
 export const buildLibrary = async (project: string, edition: Edition): Promise<void> => {
   const compiled = mkdtempSync(join(tmpdir(), "ghostdb-build-"))
   const publish = (file: string, text: string) => write(join(edition.modules, relative(compiled, file)), text)

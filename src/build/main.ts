@@ -1,7 +1,7 @@
 /**
- * Builds the package into `dist`: the edition for Effect 3 with the command, and beside it that for Effect 4;
- * `npm run build`. It checks no types, because npm runs it for everybody who installs the git URL: `npm run check` and
- * `npm run build:effect4` do that.
+ * `npm run build`: builds the library for Effect 3, the `ghostdb` command and the library for Effect 4 into `dist`. It
+ * checks no types, because npm runs it for everybody who installs from the git URL. `npm run check` and
+ * `npm run build:effect4` check them.
  */
 import { rmSync } from "node:fs"
 import { join } from "node:path"

@@ -10,6 +10,9 @@ export const node = async (...args: ReadonlyArray<string>): Promise<void> => {
   if (status !== 0) throw new Error(`node ${args.join(" ")} ended with ${status}`)
 }
 
-/** Writes the JavaScript and the declarations of a project, without checking its types. The native compiler is the faster. */
+/**
+ * Writes the JavaScript and the declarations of the tsconfig `project` to `folder`, without checking types. It uses the
+ * native compiler, which is faster than `tsc`.
+ */
 export const compile = (project: string, folder: string): Promise<void> =>
   node("node_modules/@typescript/native-preview/bin/tsgo", "--project", project, "--outDir", folder, "--noCheck")

@@ -1,6 +1,10 @@
-/** What the second package leaves out, and which tests do not run on it. All the rest does. */
+/**
+ * The files that are not translated to Effect 4, and the tests that do not run on it. Everything else is translated and
+ * runs. In the reasons, "the second package" is the translated project in `dist-effect4`, and "the main line" is the
+ * original project on Effect 3.
+ */
 
-/** Files, or folders, each with the reason. */
+/** The files and folders that are not translated to Effect 4, each with the reason. */
 export const files: Readonly<Record<string, string>> = {
   "src/cli/": "the command is bundled with an Effect of its own: both packages have the same bundle",
   "src/build/effect4/": "this program",

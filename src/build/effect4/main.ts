@@ -1,7 +1,7 @@
 /**
- * Translates the whole project into `dist-effect4`, where the suite runs on Effect 4; `npm run build:effect4`. Unless
- * `--sources` is given, it checks the types there, and builds a package of this edition alone. Exits with 1 if the
- * sources use something that has no rule, or do not compile.
+ * `npm run build:effect4`: translates the whole project into `dist-effect4`, where the test suite runs on Effect 4.
+ * Unless `--sources` is given, it also checks the types there, and builds a package for Effect 4 only. Exits with 1 if
+ * the sources use something that the codemod has no rule for, or do not compile.
  */
 import { spawnSync } from "node:child_process"
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -31,7 +31,7 @@ const install = () => {
   const installed = join(target, "node_modules", ".installed.json")
   const wanted = JSON.stringify([manifest.devDependencies, manifest.overrides])
   if (existsSync(installed) && readFileSync(installed, "utf8") === wanted) return
-  // Packages of Effect 4 declare a newer Node.js than they need.
+  // `--loglevel=error` hides npm's warnings, since the packages of Effect 4 declare a newer Node.js than they need.
   run("npm", "install", "--no-audit", "--no-fund", "--no-package-lock", "--loglevel=error")
   writeFileSync(installed, wanted)
 }
@@ -40,8 +40,8 @@ const install = () => {
 const escaped = (text: string) => text.replace(/[/\\^$.*+?()[\]{}|]/g, "\\$&")
 
 const build = async () => {
-  // The native compiler also checks the examples, in a quarter of the time.
-  // Its threads would each work out the same types.
+  // This checks the types of the sources and the examples with the native compiler, which takes a quarter of the time
+  // of `tsc`. It runs on one thread, because several threads would each work out the same types.
   run(join(root, "node_modules", ".bin", "tsgo"), "--project", "tsconfig.json", "--singleThreaded")
   await buildLibrary(join(target, "tsconfig.build.json"), editions.alone)
   await node("src/build/command.mjs", join(target, "dist/cli"))
@@ -80,7 +80,8 @@ write(
   readFileSync(join(root, "vitest.config.ts"), "utf8")
     .replace("resolve: { alias }", `resolve: { alias: [...alias, ${aliases.join(", ")}] }`)
     .replace("test: {", `test: { testNamePattern: /^(?!.*(?:${Object.keys(excluded.tests).map(escaped).join("|")}))/s,`)
-    // `layer` does not change the tests' own `it`, so that there is nothing to restore.
+    // `test/setup.ts` is dropped. It restores what `layer` of @effect/vitest changes in `it`, and the tests' own
+    // version of `layer` changes nothing.
     .replace('setupFiles: ["./test/setup.ts"],', "")
 )
 if (!process.argv.includes("--sources")) await build()

@@ -1,4 +1,4 @@
-/** The package.json of the second package. */
+/** The package.json of the package for Effect 4 only, which `npm run build:effect4` writes to `dist-effect4`. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { editions } from "../editions.js"
@@ -6,14 +6,17 @@ import { root } from "./paths.js"
 
 const main = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 
-/** The version that is installed in this project. */
+/** The version of a package in this project's `node_modules`. */
 const installed = (name: string): string =>
   JSON.parse(readFileSync(join(root, "node_modules", name, "package.json"), "utf8")).version
 
 /** The version of Effect that the sources are compiled against and tested with. */
 const effect: string = main.devDependencies.effect4.replace("npm:effect@", "")
 
-/** The packages for the build and the tests. Those that do not depend on Effect have the main line's versions. */
+/**
+ * The packages for the build and the tests. Those that do not depend on Effect have the versions that are installed in
+ * this project.
+ */
 const dependencies: Readonly<Record<string, string>> = {
   effect,
   "@effect/platform-node": effect,
@@ -28,15 +31,18 @@ const dependencies: Readonly<Record<string, string>> = {
   ioredis: installed("ioredis6")
 }
 
-/** The main line's version. */
+/** The version in this project's own package.json. */
 const mainVersion: string = main.version
 
-/** The major version is one above the main line's; the rest is the same, because both are built from the same sources. */
+/**
+ * The parts of the version. The package for Effect 4 gets a major version that is one higher, and keeps the other
+ * parts, because both packages are built from the same sources.
+ */
 const [major = 0, ...rest] = mainVersion.split(".")
 
 /**
- * The edition has the main line's subpaths, and the files that `entries.ts` writes for it. Each is also exported under
- * `/v4`, so that the guide holds for this package too.
+ * The `exports` of the package for Effect 4: the subpaths of this project's package.json, which point to the files that
+ * `entries.ts` writes. Each is also exported under `/v4`, so that the guide's imports work with this package too.
  */
 const exports = Object.entries<string | { readonly types: string }>(main.exports)
   .filter(([name]) => !name.startsWith("./v4"))
@@ -52,13 +58,13 @@ const exports = Object.entries<string | { readonly types: string }>(main.exports
     return [name, `./v4${name.slice(1)}`].map((subpath) => [subpath, files])
   })
 
-/** The main line's package.json with the peers of Effect 4. */
+/** This project's package.json, adapted to a package that has Effect 4 as its peer dependency. */
 export const manifest = {
   ...main,
   version: [Number(major) + 1, ...rest].join("."),
   bin: { ghostdb: "./dist/cli/main.js" },
   exports: Object.fromEntries(exports),
-  // No repository has the translated sources, so this package does.
+  // The package includes `src`, because the translated sources are in no repository.
   files: ["dist", "src", "!src/build", "examples", "CHANGELOG.md"],
   typedocOptions: undefined,
   scripts: { test: "vitest run" },
@@ -68,6 +74,7 @@ export const manifest = {
   },
   peerDependenciesMeta: { ioredis: { optional: true } },
   devDependencies: dependencies,
-  // The undici of @effect/platform-node 4 needs Node.js 22. This affects only the tests, not those who install the package.
+  // This project's undici replaces that of @effect/platform-node 4, which needs Node.js 22. The override affects only
+  // the tests, not those who install the package.
   overrides: { undici: installed("undici") }
 }

@@ -1,11 +1,11 @@
-/** The paths from which the second package is built, and where it is written. */
+/** The folders that the builds for Effect 4 read from and write to. */
 import { fileURLToPath } from "node:url"
 
 /** The project's folder, with a slash at its end. */
 export const root = fileURLToPath(new URL("../../../", import.meta.url))
 
-/** The folder of the second package. */
+/** The folder of the project translated to Effect 4, which `npm run build:effect4` writes. */
 export const target = fileURLToPath(new URL("../../../dist-effect4", import.meta.url))
 
-/** The oldest Effect 4 that is supported, which package.json installs under an alias. */
+/** The folder of the oldest supported Effect 4, which package.json installs under the alias `effect4`. */
 export const effect4 = fileURLToPath(new URL("../../../node_modules/effect4", import.meta.url))

@@ -1,4 +1,4 @@
-/** Says which files of a project the edition for Effect 4 has, and reads each as that edition has it. */
+/** Lists the files of the project's edition for Effect 4, and gives the text that each has in that edition. */
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { join, relative, sep } from "node:path"
 import { type Rewritten, rewrite } from "./codemod/Rewrite.js"
@@ -8,7 +8,10 @@ import * as excluded from "./excluded.js"
 /** Where a file's version for Effect 4 is, if it is written by hand: `src/effect4/A.ts` takes the place of `src/A.ts`. */
 export const replacementOf = (file: string): string => file.replace("/", "/effect4/")
 
-/** The files that the edition has below a folder such as `src`, by their paths in the edition. */
+/**
+ * The files of the Effect 4 edition below the folder `top`, such as `src`. A replacement such as `src/effect4/A.ts` is
+ * listed as `src/A.ts`.
+ */
 export const filesOf = (project: string, top: string): ReadonlyArray<string> => {
   const files = readdirSync(join(project, top), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
@@ -21,7 +24,10 @@ export const filesOf = (project: string, top: string): ReadonlyArray<string> => 
 export const modulesOf = (project: string): ReadonlyArray<string> =>
   filesOf(project, "src").filter((file) => file.endsWith(".ts") && !file.startsWith("src/build/"))
 
-/** A module of the edition: the one that is written for it, or else the codemod's translation. */
+/**
+ * The text of a module for Effect 4: its replacement in the `effect4` folder if it has one, or else the codemod's
+ * translation.
+ */
 export const read = (project: string, file: string, surface: Surface): Rewritten => {
   const replacement = join(project, replacementOf(file))
   return existsSync(replacement)
@@ -29,7 +35,9 @@ export const read = (project: string, file: string, surface: Surface): Rewritten
     : rewrite(file, readFileSync(join(project, file), "utf8"), surface)
 }
 
-/** The text of each module, by its path. Throws with all the code that has no rule. */
+/**
+ * The Effect 4 text of each module, by its path. Throws an error that lists all code for which the codemod has no rule.
+ */
 export const readAll = (
   project: string,
   files: ReadonlyArray<string>,

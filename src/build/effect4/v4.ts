@@ -16,7 +16,8 @@ const { folder } = editions.v4
 
 const config = {
   extends: "../../tsconfig.build.json",
-  // If the compiler followed the link to Effect 4, declarations would import it by its alias.
+  // Without `preserveSymlinks`, the compiler would follow the link `node_modules/effect`, and the declarations would
+  // import Effect by its alias `effect4`.
   compilerOptions: { rootDir: "src", preserveSymlinks: true },
   include: ["src"],
   exclude: []
@@ -27,7 +28,7 @@ export const buildV4 = async (): Promise<void> => {
   const examples = sources.filesOf(root, "examples").filter((file) => file.endsWith(".ts"))
   const files = [...sources.modulesOf(root), ...examples]
   for (const [file, code] of sources.readAll(root, files, Surface.ofEffect(effect4))) {
-    // The example programs, and the examples in comments, import this edition.
+    // The imports of `effect-ghostdb` in example programs and in comments are changed to `effect-ghostdb/v4`.
     write(join(folder, file), importingV4(code))
   }
   const [modules, project] = [join(folder, "node_modules"), join(folder, "tsconfig.json")]

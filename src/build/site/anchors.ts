@@ -1,4 +1,4 @@
-/** Gives headings the anchors that they have on GitHub, so that one link serves in both places. */
+/** Gives the site's headings the anchors that they have on GitHub, so that a link works on the site and on GitHub. */
 
 /** The parts of markdown-it that are used here. TypeDoc does not bring its types. */
 interface Token {
@@ -14,7 +14,10 @@ interface MarkdownIt {
   readonly core: { readonly ruler: { push(name: string, rule: (state: State) => void): void } }
 }
 
-/** TypeDoc makes an anchor of a heading's plain text alone. So the code in a heading becomes text between tags. */
+/**
+ * A markdown-it plugin that turns inline code in a heading into plain text between `<code>` tags. TypeDoc builds a
+ * heading's anchor from its plain text alone, and would otherwise leave the code out.
+ */
 export const keepCodeInAnchors = (parser: MarkdownIt): void =>
   parser.core.ruler.push("code in anchors", ({ Token, tokens }) => {
     const token = (type: string, content: string) => Object.assign(new Token(type, "", 0), { content })

@@ -1,9 +1,14 @@
-/** The site's menu. The README's tables say how the guide's pages are grouped and ordered, so they are listed once. */
+/**
+ * The site's menu. It takes the groups and the order of the guide's pages from the README's tables, so that there is no
+ * second list.
+ */
 import { readFileSync } from "node:fs"
 import { DefaultTheme, type NavigationElement, type ProjectReflection, ReflectionKind } from "typedoc"
 import { fileOf } from "./pages.js"
 
-/** The pages besides the guide that the menu has. Links lead to the others. */
+/**
+ * The menu's entries other than the guide and the API, each with its file. All other pages are reached only by links.
+ */
 const more = {
   "Programs to run": "examples/README.md",
   Changelog: "CHANGELOG.md",

@@ -1,12 +1,12 @@
 /**
- * Gives a page to each document, program and folder that the manual links, so that the site needs no address of the
- * repository. TypeDoc itself would offer such a file as a download, and refuses a folder.
+ * Adds a page to the site for each document, program and folder that the documentation links to, so that no link needs
+ * the repository's URL. TypeDoc itself would offer such a file as a download, and refuses a folder.
  */
 import { readdirSync, readFileSync, statSync } from "node:fs"
 import { basename, extname, relative } from "node:path"
 import { type Converter, DocumentReflection, MinimalSourceFile, normalizePath, type ProjectReflection } from "typedoc"
 
-/** A page's file, by its path in the repository. */
+/** The path, within the repository, of the file that a page is made from. */
 export const fileOf = (page: DocumentReflection): string =>
   normalizePath(relative(".", page.project.files.getReflectionPath(page) ?? page.name))
 
@@ -17,7 +17,10 @@ export const markdownOf = (page: DocumentReflection): string => page.content.map
 /** The languages of code blocks, by a file's extension. Other files are shown as plain text. */
 const languages: Readonly<Record<string, string>> = { ".ts": "ts", ".json": "json", ".yaml": "yaml", ".sql": "sql" }
 
-/** A document as it is, a folder as a list of links, and any other file as one code block. */
+/**
+ * The Markdown of the page for a path. A Markdown file stays as it is, a folder becomes a list of links, and any other
+ * file becomes one code block.
+ */
 const asMarkdown = (path: string): string => {
   const title = `# ${normalizePath(relative(".", path))}\n\n`
   if (statSync(path).isDirectory()) {
@@ -28,10 +31,10 @@ const asMarkdown = (path: string): string => {
   return extname(path) === ".md" ? text : `${title}\`\`\`\`${languages[extname(path)] ?? "text"}\n${text}\`\`\`\`\n`
 }
 
-/** Adds the pages, and names every page by its first heading. */
+/** Adds a page for each linked file or folder that has none, and names every page after its first heading. */
 export const addLinkedPages = (converter: Converter, project: ProjectReflection): void => {
   const { files } = project
-  // These are the linked files that have no page yet. Parsing a page adds those that it links.
+  // `next` finds a linked file that has no page yet. Parsing a new page registers the files that it links in turn.
   const next = () => [...files.getMediaPaths()].find((path) => extname(path) !== ".png")
   for (let path = next(); path !== undefined; path = next()) {
     const { content } = converter.parseRawComment(new MinimalSourceFile(asMarkdown(path), path), files)

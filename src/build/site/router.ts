@@ -23,7 +23,10 @@ export class SiteRouter extends KindRouter {
     return pages
   }
 
-  /** The search lists whatever has an address. So with these, a result leads to a section, and not to a long page. */
+  /**
+   * Gives each section of a page its own URL. The search lists everything that has a URL, so a result then leads to the
+   * section, and not to the top of a long page.
+   */
   private addSections(page: DocumentReflection): void {
     const slugger = new Slugger(this.sluggerConfiguration)
     const [, ...sections] = markdownOf(page).split(/^#{2,} /m)

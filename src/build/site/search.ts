@@ -2,7 +2,10 @@
 import { type DocumentReflection, IndexEvent, JSX, type Reflection, type Renderer } from "typedoc"
 import { fileOf, isInGuide, markdownOf } from "./pages.js"
 
-/** How much a match counts. Programs and the maintainers' pages are left out, since they would crowd the results. */
+/**
+ * The weight of a search result: 4 for a page of the guide, 3 for a section of one, and 1 for the API and the
+ * changelog. A weight of 0 removes the result, since programs and the maintainers' pages would crowd the list.
+ */
 const weightOf = (result: Reflection): number => {
   if (!result.isDocument()) return 1
   if (result.parent?.isDocument()) return 3
@@ -10,20 +13,24 @@ const weightOf = (result: Reflection): number => {
 }
 
 /**
- * The search ranks a match in a long name lower, and most names are one word, so a heading would hardly count.
- * Padding makes all names equally long. The dots are no word, so no query matches them.
+ * Pads a result's name with dots to ten words. The search ranks a match in a long name lower, and most API names are
+ * one word, so without padding a heading would hardly count. No query matches the dots.
  */
 const padded = (name: string): string => name + " .".repeat(Math.max(10 - name.split(" ").length, 0))
 
-/** A page of the guide stands only for its introduction, since its sections are results of their own. */
+/**
+ * The text of a page or section to index, without the targets of links. For a page of the guide this is only its
+ * introduction, since its sections are separate results.
+ */
 const textOf = (result: DocumentReflection): string => {
   const [text = ""] = isInGuide(result) ? markdownOf(result).split(/^## /m) : [markdownOf(result)]
   return text.replace(/\]\(.*?\)/g, "")
 }
 
 /**
- * A script that cleans a query as TypeDoc reads it. The search takes some characters of an error's text for operators,
- * and then finds nothing. It also looks for each word inside other words, so that an "a" would match almost anything.
+ * A script for the browser that removes punctuation and short words from a query when TypeDoc reads the search field.
+ * The search takes some characters of a pasted error message for operators, and then finds nothing. It also looks for
+ * each word inside other words, so that an "a" would match almost anything.
  */
 const cleanQuery = `{
   const { get, set } = Object.getOwnPropertyDescriptor(HTMLInputElement.prototype, "value")

@@ -23,7 +23,7 @@ import { faultText } from "../terminal/faults.js"
 import { count, escapeControls, hasColour, print, printTable, toJson, write } from "../terminal/output.js"
 import { Standard } from "../terminal/Standard.js"
 
-/** Asks on standard error, so that the question is visible even if standard output is redirected. */
+/** Asks a yes-or-no question on standard error, so that it is visible even if standard output is redirected. */
 const confirm = (message: string) =>
   Effect.flatMap(Standard, ({ error }) =>
     Effect.updateService(Prompt.run(Prompt.confirm({ message })), Terminal.Terminal, (terminal) => ({

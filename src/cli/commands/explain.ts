@@ -1,4 +1,4 @@
-/** `ghostdb get --explain`: where an entry is, how old, how long it lasts, and what has ended it. */
+/** `ghostdb get --explain`: where an entry is, how old it is, how long it lasts, and what has invalidated it. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -30,7 +30,10 @@ const placeOf = (key: string, replicas: number) =>
 const block = (lines: ReadonlyArray<View.Line>): string =>
   lines.flatMap(([name, text]) => (text === "" ? [] : `${name.padEnd(11)}${escapeControls(text)}`)).join("\n")
 
-/** Where a key is. On Redis, it has a server and no node. */
+/**
+ * Where a key is stored. On Redis, `server` says where, and `node` is null. `standsInFor` is the dead owner of the key
+ * if `node` is a fallback node.
+ */
 interface Place extends Located {
   readonly node: string | null
   readonly replicated: boolean

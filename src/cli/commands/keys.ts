@@ -75,7 +75,7 @@ const printValue = Effect.fnUntraced(function* (options: GetOptions) {
   if (json) yield* print(toJson({ key, found: true, value }))
   else if (!string || typeof value !== "string") yield* print(toJson(value, terminal ? 2 : undefined))
   else yield* terminal ? print(escapeControlsInLines(value)) : write(output, value)
-  // Scripts read the stored JSON from standard output, so the advice is a note.
+  // The advice to use `--explain` goes to standard error, because scripts read the stored JSON from standard output.
   if (isEnvelope(value)) {
     yield* printNote(
       "ghostdb: this is a store's entry as it is stored; --explain shows its value, and whether it is valid"

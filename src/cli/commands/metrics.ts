@@ -1,4 +1,4 @@
-/** `ghostdb metrics`: the rows of metrics that the nodes keep. */
+/** `ghostdb metrics`: shows the metrics that each node records at intervals. One such sample is called a row. */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -73,10 +73,15 @@ const period = (rows: ReadonlyArray<Row>): string => {
   return `${rows.length} rows, to ${last.Timestamp}${Number.isNaN(length) ? "" : `, over ${span(length)}`}`
 }
 
-/** The last rows: more than enough for a trend, since a server may write several within the same second. */
+/**
+ * The latest samples of a node's metrics, from which a sparkline is drawn. It takes far more of them than the sparkline
+ * has characters, since a server may record several within the same second.
+ */
 const recent = <R>(rows: ReadonlyArray<R>): ReadonlyArray<R> => rows.slice(-32 * sparkWidth)
 
-/** A line for each field that is not 0 in all rows. */
+/**
+ * The table rows for a node's request counters, its Watchdog metrics. A counter that is 0 in every sample is left out.
+ */
 const watchdogRows = (rows: ReadonlyArray<WatchdogMetrics>): ReadonlyArray<ReadonlyArray<Cell>> =>
   watchdogFields
     .filter((field) => rows.some((row) => row[field] !== 0))
@@ -174,14 +179,17 @@ const rowsOf = (probe: Probe.Probe, node: string) =>
 export interface MetricsOptions {
   readonly connection: ConnectionOptions
   readonly json: boolean
-  /** The last row only, a line for each node. */
+  /** Whether to show only the latest sample of metrics, in one line for each node. */
   readonly last: boolean
-  /** Addresses, separated by commas or line feeds. */
+  /** The addresses of the nodes to show, separated by commas or line feeds. Without it, all nodes are shown. */
   readonly node: Option.Option<string>
   readonly prometheus: boolean
 }
 
-/** Names a node that gave no usable rows. The reason is added if the node did answer. */
+/**
+ * Names a node whose metrics could not be read, for an error message. The reason is added if its reply was malformed or
+ * too large.
+ */
 const silence = (node: string, fault: Fault): string =>
   fault.reason === "BadReply" || fault.reason === "ReplyTooLarge" ? `${node} (${faultText(fault)})` : node
 

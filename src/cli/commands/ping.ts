@@ -32,7 +32,7 @@ import { Standard } from "../terminal/Standard.js"
 interface PingAnswer {
   readonly node: string
   readonly answer: Either.Either<Probe.Pong, Fault>
-  /** What is wrong with the node's host name, which may lead to several nodes; undefined if nothing is. */
+  /** A warning that the node's host name leads to several nodes; undefined if there is no sign of that. */
   readonly mistake: string | undefined
 }
 
@@ -92,7 +92,8 @@ const once = ({ connection, json }: { readonly connection: ConnectionOptions; re
         (node) => Effect.map(Effect.either(probe.ping(node)), (answer) => ({ node, answer })),
         { concurrency: "unbounded" }
       )
-      // The names are checked afterwards, so that the times are those of the pings alone.
+      // The check whether a host name leads to several nodes comes after the pings, so that it does not affect their
+      // times.
       const answers = yield* Effect.forEach(
         pinged,
         ({ answer, node }): Effect.Effect<PingAnswer> =>
@@ -145,7 +146,7 @@ const summaryRow = (view: Monitor.NodeView, mistake: string | undefined): Readon
 
 const known = (millis: number) => (Number.isNaN(millis) ? null : Math.round(millis * 1000) / 1000)
 
-/** What is wrong with the name of each node. */
+/** For each node's address, the warning that its host name leads to several nodes, or undefined. */
 type Mistakes = ReadonlyMap<string, string | undefined>
 
 const summaryJson = (at: number, { nodes }: Monitor.MonitorState, mistakes: Mistakes) => ({

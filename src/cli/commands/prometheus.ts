@@ -1,4 +1,4 @@
-/** The last rows of the nodes, and the numbers of stores, in Prometheus' text format. Pure. */
+/** Formats the nodes' latest metrics, and the statistics of stores, in Prometheus' text format. Pure. */
 
 import { missReasons, notStoredReasons } from "../../cache/stats/Reasons.js"
 import type { Report, ReportedStore } from "../../cache/stats/Reports.js"
@@ -33,8 +33,8 @@ const watchdog =
   }
 
 /**
- * Reads a counter that published servers do not record. They are recognized by a `TotalRequests` of 0, and give no
- * value.
+ * Reads a counter that this package's nodes record, but the published GhostDB servers do not. Those servers are
+ * recognized by a `TotalRequests` of 0, and give no value.
  */
 const ownWatchdog = (value: (row: WatchdogMetrics) => number): Metric["value"] =>
   watchdog((row) => (row.TotalRequests > 0 ? value(row) : undefined))
@@ -212,7 +212,10 @@ const numberText = (value: number): string =>
 const family = (name: string, type: Metric["type"], help: string, samples: ReadonlyArray<string>) =>
   samples.length === 0 ? [] : [`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`, ...samples]
 
-/** The text format, version 0.0.4, without the last line feed. Metrics that no node has are left out. */
+/**
+ * Formats the nodes' metrics in Prometheus' text format, version 0.0.4, without the last line feed. Metrics that no
+ * node has are left out.
+ */
 export const exposition = (nodes: ReadonlyArray<ScrapedNode>): string =>
   metrics
     .flatMap(({ help, name, type, value }) => {
@@ -225,7 +228,8 @@ export const exposition = (nodes: ReadonlyArray<ScrapedNode>): string =>
     .join("\n")
 
 /**
- * A store's series of one metric: the labels that each adds, and its value, which is undefined if it is not reported.
+ * The time series of one metric for one store. Each has its extra labels, as text such as `,reason="expired"`, and its
+ * value, which is undefined if it is not reported.
  */
 type Series = ReadonlyArray<readonly [labels: string, value: number | undefined]>
 
@@ -233,8 +237,8 @@ const by = (label: string, counts: Readonly<Record<string, number | undefined>> 
   Object.entries(counts).map(([name, count]) => [`,${label}="${escapeLabel(name)}"`, count])
 
 /**
- * Makes a series for every reason, with 0 for the reasons that a report lacks. A report lists only the reasons that
- * have occurred, and Prometheus sees no increase in the first sample of a series.
+ * Makes a series labelled `reason` for each reason in `all`, with 0 for those that `counts` lacks. A process reports
+ * only the reasons that have occurred, and Prometheus sees no increase in the first sample of a series.
  */
 const byReason = (all: ReadonlyArray<string>, counts: Readonly<Record<string, number>> | undefined): Series =>
   by("reason", counts && { ...Object.fromEntries(all.map((reason) => [reason, 0])), ...counts })
@@ -261,8 +265,8 @@ const ofStores: ReadonlyArray<
 ]
 
 /**
- * The stores' numbers in the text format, under the names that OpenTelemetry gives the client's own metrics in
- * Prometheus. Each process has its own series, because a sum would fall when a process ends.
+ * Formats the stores' statistics in Prometheus' text format, under the names that OpenTelemetry gives the client's own
+ * metrics there. Each process has its own series, because a sum would fall when a process ends.
  */
 export const storeExposition = (reports: ReadonlyArray<Report>): string =>
   ofStores

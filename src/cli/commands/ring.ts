@@ -35,14 +35,17 @@ export interface RingOptions {
   readonly key: Option.Option<string>
   readonly namespace: Option.Option<string>
   readonly live: boolean
-  /** Addresses, separated by commas or line feeds. */
+  /** `add` and `remove` hold the addresses of nodes, separated by commas or line feeds. */
   readonly add: Option.Option<string>
   readonly remove: Option.Option<string>
 }
 
 const barWidth = 40
 
-/** The most points of a ring that is built to compare numbers of replicas. A million points take half a second. */
+/**
+ * The size limit, in points, of the trial rings that show how other values of `--replicas` would spread the keys.
+ * Building a ring of a million points takes half a second.
+ */
 const pointsTried = 2_000_000
 
 /** The members of a raft cluster that answer. */
@@ -97,7 +100,10 @@ const groupOf = ({ nodeSize }: Ask, pongs: ReadonlyArray<AnsweredPing>): Effect.
   return Effect.map(Effect.option(leader), (leader) => ({ members, leader: Option.getOrUndefined(leader) }))
 }
 
-/** Only the nodes that answer, for `--live`. */
+/**
+ * Pings all nodes and returns those that answer, for `--live`. If a raft member owns `key`, it also returns the raft
+ * members and their leader.
+ */
 const liveNodes = ({ connection }: RingOptions, key: Option.Option<string>) =>
   withProbe(connection, (probe, { nodes }, compare) =>
     Effect.gen(function* () {
@@ -120,8 +126,8 @@ const liveNodes = ({ connection }: RingOptions, key: Option.Option<string>) =>
   )
 
 /**
- * How many owners of a key are pinged for their dialect: the node that holds it, then those that would take over in
- * turn.
+ * How many nodes `ghostdb ring KEY` pings to find out whether they are raft members: first the node that holds the key,
+ * then those that would take it over in turn.
  */
 const ownersAsked = 3
 

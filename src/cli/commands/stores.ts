@@ -1,4 +1,7 @@
-/** `ghostdb stores`: the numbers that programs report of their stores, and why the stores load. */
+/**
+ * `ghostdb stores`: the statistics that running programs report for their stores, with the reasons for misses and for
+ * loads that stored nothing.
+ */
 import * as Effect from "effect/Effect"
 import * as Reports from "../../cache/stats/Reports.js"
 import { GhostDB } from "../../GhostDB.js"
@@ -52,7 +55,8 @@ const outcomesOf = (one: StoreSummary): ReadonlyArray<ReadonlyArray<string>> =>
     .map((row) => [one.store, ...row])
 
 /**
- * Prints a further table, unless it has no rows. It goes to standard error, because scripts expect one row for a store.
+ * Prints an additional table below the main one, unless it has no rows. It goes to standard error, because scripts
+ * expect exactly one row for each store on standard output.
  */
 const printMore = (titles: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyArray<string>>) => {
   const columns = titles.map((title) => ({ title }))

@@ -1,4 +1,4 @@
-/** The client of a command that works on nodes and on Redis alike. */
+/** Makes the client for the commands that work on both GhostDB nodes and Redis. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
@@ -13,7 +13,7 @@ import { type ConnectionOptions, readCertificates, withKeylessClient, withPlacin
 import * as Redis from "./redisClient.js"
 import type { Noting } from "./ringNotes.js"
 
-/** The options of such a command. */
+/** The connection options of a command that works on both GhostDB nodes and Redis. */
 export interface CacheOptions extends ConnectionOptions, Redis.StoreOptions {}
 
 /**
@@ -34,7 +34,8 @@ export const refuseRedisOptions = ({ prefix, sentinel }: CacheOptions): Effect.E
 
 const tlsOf = Effect.fnUntraced(function* (options: CacheOptions, urls: ReadonlyArray<string>) {
   if (!Redis.isEncrypted(urls)) {
-    // `--ca` may come from the environment, where it is meant for nodes.
+    // TLS options are refused without a `rediss:` URL, except `--ca`: it may come from the environment, where it is
+    // meant for nodes.
     const [name] = namesOf({ tls: options.tls, insecure: options.insecure, cert: Option.isSome(options.cert) })
     if (name === undefined) return {}
     return yield* new UsageError({ message: `${name} does not encrypt on Redis: begin the URL with rediss://` })
@@ -64,7 +65,11 @@ export const withRedis = <A, E, R>(options: CacheOptions, store: string, self: E
     return yield* Effect.provideService(self, GhostDB, yield* Redis.connect(prepared, timeout))
   }).pipe(Effect.scoped)
 
-/** Runs an effect with a client. A command that names no key is `keyless`, and need not be given the whole ring. */
+/**
+ * Runs an effect with a client of Redis or of nodes, as the options say. `keyless` is for commands that name no key.
+ * They may be given only some of the nodes, so their hash ring is not compared with that of running programs. For other
+ * commands, `role` gets the differences that this comparison finds.
+ */
 export const withClient = <A, E, R>(
   options: CacheOptions,
   self: Effect.Effect<A, E, R | GhostDB>,

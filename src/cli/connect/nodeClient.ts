@@ -139,7 +139,10 @@ const connectionSettings = Effect.fnUntraced(function* (connection: ConnectionOp
   return settings
 })
 
-/** Reads the nodes and the settings; `left` is the rest of the timeout after that, in milliseconds. */
+/**
+ * Reads the list of nodes and the connection settings. `left` is what remains of the timeout after that, in
+ * milliseconds.
+ */
 const prepare = Effect.fnUntraced(function* (connection: ConnectionOptions) {
   const start = yield* Clock.currentTimeNanos
   const settings = yield* connectionSettings(connection)
@@ -149,7 +152,10 @@ const prepare = Effect.fnUntraced(function* (connection: ConnectionOptions) {
   return { settings, watched, left: Math.max(Duration.toMillis(connection.timeout) - took, 1) }
 })
 
-/** Reports a certificate or key that cannot be used, which a Transport finds out only when it connects. */
+/**
+ * Turns the defect that an unusable certificate or key causes into a `UsageError`. A Transport finds this out only when
+ * it connects.
+ */
 const orUnusable = <A, E, R>(self: Effect.Effect<A, E, R>) =>
   Effect.catchAllDefect(self, (defect) =>
     defect instanceof Error &&
@@ -195,7 +201,10 @@ export const withPlacingClient = <A, E, R>(
     Effect.provide(self, placing(connection, { ...options, ...own }, role))
   ).pipe(Effect.provide(SocketTransport.layer), orUnusable)
 
-/** {@link withPlacingClient}, and connections for requests that are not commands. */
+/**
+ * Like {@link withPlacingClient}, but `use` also gets the list of nodes and direct connections to them, for requests
+ * that the client has no method for.
+ */
 export const withConnections = <A, E, R>(
   connection: ConnectionOptions,
   use: (connections: Connections, nodes: NodeList.NodeList) => Effect.Effect<A, E, R | GhostDB>
@@ -208,10 +217,16 @@ export const withConnections = <A, E, R>(
     return yield* Effect.provide(use(connections, options.nodes), placing(connection, options))
   }).pipe(Effect.scoped, Effect.provide(SocketTransport.layer), orUnusable)
 
-/** Asks some of the nodes whether their programs have the command's ring, and notes a difference. */
+/**
+ * Asks the nodes `asked` whether running programs use the same hash ring as this command, and prints a warning if they
+ * do not.
+ */
 type CompareRing = (asked: ReadonlyArray<string>) => Effect.Effect<void>
 
-/** Runs an effect with a probe and the nodes; each request may take the rest of the timeout. */
+/**
+ * Runs `use` with the list of nodes and a probe, which sends requests to single nodes. Each request may take what
+ * remains of the timeout after the list was read.
+ */
 export const withProbe = <A, E, R>(
   connection: ConnectionOptions,
   use: (probe: Probe.Probe, watched: NodesFile.Watched, compare: CompareRing) => Effect.Effect<A, E, R>
@@ -236,8 +251,8 @@ export const withProbe = <A, E, R>(
   ).pipe(orUnusable)
 
 /**
- * Makes a function that says what is wrong with a node's host name. Its connections stay open, so it sees when a name
- * moves to another node.
+ * Makes a function that returns a warning if a node's host name leads to several nodes, and otherwise undefined. Its
+ * connections stay open, so it sees when a name moves to another node.
  */
 export const nameCheck = Effect.fnUntraced(function* (connection: ConnectionOptions) {
   const settings = yield* resolveOrDie(yield* connectionSettings(connection))
@@ -264,7 +279,10 @@ export const withMonitor = <A, E, R>(
     })
   ).pipe(orUnusable)
 
-/** Runs an effect with all three: a client, a monitor and a probe of the cluster. `listed` follows the nodes file. */
+/**
+ * Runs `use` with a client, a monitor and a probe of the cluster. `listed` gives the current content of the nodes file,
+ * and `role` tells whether running programs use another hash ring.
+ */
 export const withCluster = <A, E, R>(
   connection: ConnectionOptions,
   options: Pick<Monitor.MonitorOptions, "interval" | "metrics">,

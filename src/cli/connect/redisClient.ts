@@ -32,7 +32,7 @@ const variable = (name: string) =>
     Option.filter((text) => text !== "")
   )
 
-/** The prefix of the command line, or else that of the environment. */
+/** The prefix of the keys on Redis: `--prefix`, or else `GHOSTDB_PREFIX`. */
 export const prefixOf = ({ prefix }: StoreOptions): Effect.Effect<Option.Option<string>> =>
   Option.isSome(prefix) ? Effect.succeed(prefix) : variable(prefixVariable)
 
@@ -82,7 +82,10 @@ export const prepare = Effect.fnUntraced(function* (given: StoreOptions, urls: R
   return { Redis, options, isCluster }
 })
 
-/** Waits until a new client knows its servers. A ping does not say why none answers, but a read of any key does. */
+/**
+ * Waits until a new client has reached a server. If none answers the ping, it reads an arbitrary key, because the error
+ * of a read says why and a ping does not.
+ */
 const reach = (db: GhostDBService) =>
   Effect.flatMap(db.ping, (servers) => (servers.length > 0 ? Effect.void : db.get(ReservedKeys.report(""))))
 
@@ -92,7 +95,8 @@ export const connect = Effect.fnUntraced(function* (
   timeout: Duration.Duration
 ) {
   const options = { ...given, deadline: timeout, attemptTimeout: Duration.min(timeout, defaults.attemptTimeout) }
-  // `isCluster` waits for ever for a server that does not answer. So it races with a client that fails, and says why.
+  // `isCluster` waits forever for a server that does not answer. So it is raced against `failure`, which tries the
+  // server with a temporary client, and fails with the reason.
   const failure = Effect.gen(function* () {
     yield* Effect.flatMap(Redis.make(options), reach)
     yield* Effect.sleep(timeout)

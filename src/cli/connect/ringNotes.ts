@@ -1,6 +1,6 @@
 /**
- * The notes that a command prints if it maps keys to other nodes than running programs do. They go to standard error,
- * because scripts parse standard output.
+ * The warnings that a command prints if its hash ring differs from that of running programs, so that it maps keys to
+ * different nodes. They go to standard error, because scripts parse standard output.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -8,7 +8,7 @@ import * as NodeList from "../../core/model/NodeList.js"
 import * as RingId from "../../core/model/RingId.js"
 import { printNote } from "../terminal/output.js"
 
-/** Notes that `--replicas` contradicts the nodes file. */
+/** Prints a warning if `--replicas` contradicts the nodes file. */
 export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<number>): Effect.Effect<void> =>
   Option.isSome(replicas) && NodeList.isOverridden(nodes, replicas.value)
     ? printNote(
@@ -17,14 +17,18 @@ export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<n
     : Effect.void
 
 /**
- * The role of a command that maps no keys to nodes, and so ignores other rings. Commands never announce their ring to
- * the nodes, so that a wrong option causes no warnings in running programs.
+ * How a command that names no key takes part in the comparison of hash rings: it ignores all differences. `claims` is
+ * false for every command, so that nodes never record a command's ring, and a wrong option causes no warnings in
+ * running programs.
  */
 export const indifferent: RingId.Role = { claims: false, onDifference: () => Effect.void }
 
-/** The role of a command that maps keys to nodes, and so prints a note if programs use another ring. */
+/**
+ * How a command that maps keys to nodes takes part in the comparison of hash rings: it prints a warning if running
+ * programs use another ring.
+ */
 export interface Noting extends RingId.Role {
-  /** Whether a node has told of programs with another ring. */
+  /** Whether a node has reported that running programs use another ring. */
   readonly hasNoted: () => boolean
   /** Forgets the differences, because the command's ring has changed. */
   readonly forget: () => void

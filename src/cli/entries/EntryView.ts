@@ -1,4 +1,7 @@
-/** An entry as the terminal and the page show it: as a document, and as lines of words. */
+/**
+ * Describes a cache entry for `ghostdb get --explain` and `ghostdb ui`: as a JSON document, and as labelled lines of
+ * text.
+ */
 import * as Owners from "../../cache/context/Owners.js"
 import { span, toJson } from "../terminal/output.js"
 import type * as InspectEntry from "./InspectEntry.js"
@@ -47,8 +50,8 @@ const timeLeft = ({ endedBy, leftMillis: left }: ReturnType<typeof documentOf>):
 }
 
 /**
- * The lines that describe an entry, each a name and a text. `hint` says how to name the entry's store, if that was
- * guessed, and `indent` is that of the value's JSON.
+ * The lines that describe an entry, each a label and a text. `hint` is given if the entry's store was guessed, and
+ * tells the user how to name the right one. `indent` is the indentation of the value's JSON.
  */
 export const linesOf = (
   entry: ReturnType<typeof documentOf>,

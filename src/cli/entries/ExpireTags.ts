@@ -1,6 +1,6 @@
 /**
- * Expires tags and clears stores for operators, who do not have the store, and finds out whether any entry was
- * invalidated.
+ * Expires tags and clears stores from the command, which has no access to the program's store definitions, and finds
+ * out whether any entry was invalidated.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -16,31 +16,41 @@ import { UsageError } from "../terminal/exit.js"
 import { toJson } from "../terminal/output.js"
 
 /**
- * The outcome of expiring a tag or clearing a store. The invalidation was written whatever the result, which only says
- * whether it is known to have ended entries.
+ * The outcome of expiring a tag or clearing a store. The invalidation is written in every case. `result` only says
+ * whether it is known to have affected any entries.
  */
 export interface Outcome {
   readonly result: "EXPIRED" | "CLEARED" | "NOT_FOUND" | "UNCONFIRMED"
-  /** What the operator should know besides, in a sentence without its full stop. A failure always has one. */
+  /**
+   * An explanation for the operator, as a sentence without its full stop. `NOT_FOUND` and `UNCONFIRMED` always have
+   * one.
+   */
   readonly note: string | null
 }
 
 export const isSuccess = ({ result }: Outcome): boolean => result === "EXPIRED" || result === "CLEARED"
 
-/** The entries that an operator means. */
+/** Whose entries an invalidation applies to, and the facts about the connection that its outcome must mention. */
 export interface Scope {
   readonly namespace: Option.Option<string>
   readonly owner: Owners.Owner
-  /** Words that name the prefix on Redis, for a note. They are empty on nodes. */
+  /** Text such as ` under the prefix "shop:"`, to append to a message on Redis. It is empty on nodes. */
   readonly underPrefix: string
-  /** Whether a node has told of programs that keep keys on other nodes than the command does. */
+  /**
+   * Whether a node has reported that running programs use another hash ring than this command, and so map keys to other
+   * nodes.
+   */
   readonly hasOtherRing: () => boolean
 }
 
 const within = ({ namespace, underPrefix }: Scope): string =>
   `${Option.match(namespace, { onNone: () => "", onSome: (name) => ` in the namespace ${toJson(name)}` })}${underPrefix}`
 
-/** The outcome for one tag or store. It has a version for each owner, and `uses` says which of them were in use. */
+/**
+ * Works out the outcome of expiring one tag or clearing one store. That may replace several tag versions, such as the
+ * tenant's own and the one for entries that all tenants share, and `uses` says for each whether entries had used it.
+ * `words` has the result for a success, and the messages that say what was done and that no entry was affected.
+ */
 const outcomeOf = Effect.fnUntraced(function* (
   db: GhostDBService,
   scope: Scope,
@@ -87,7 +97,8 @@ export const tags = Effect.fnUntraced(function* (db: GhostDBService, scope: Scop
       const unused = `no valid entry had the tag ${toJson(tag)}${within(scope)}`
       const done = `the tag ${toJson(tag)} was expired`
       const outcome: Outcome = yield* outcomeOf(db, scope, versions.flat(), { success: "EXPIRED", done, unused })
-      // The first version is the tenant's own. Without this note, common entries would hide a misspelled namespace.
+      // Of each tag's versions, the first is the tenant's own, and the second is for entries that all tenants share. If
+      // only shared entries had the tag, a note says so, since the success would otherwise hide a misspelled namespace.
       const isOnlyCommon = isSuccess(outcome) && versions.every(([own]) => own === "unused")
       return { tag, ...outcome, ...(isOnlyCommon ? { note: `${unused}, but entries of a "common" store had` } : {}) }
     })

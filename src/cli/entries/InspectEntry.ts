@@ -1,4 +1,7 @@
-/** What a store would make of the JSON under a key, for operators, who do not have the store. Writes nothing. */
+/**
+ * Works out how a store would treat the JSON under a key: as fresh, stale or a miss. It needs no definition of the
+ * store, which the command does not have, and it writes nothing.
+ */
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -21,14 +24,14 @@ import type { Json } from "../../core/model/Json.js"
 /** A tag whose expiry, or a store whose clearing, has ended an entry or made it stale. */
 export type EndedBy = ({ readonly tag: string } | { readonly prefix: string }) & {
   /**
-   * When that happened, in milliseconds since the epoch. It is null if a server may have lost the version, which counts
-   * as an expiry too.
+   * When the tag was expired or the store was cleared, in epoch milliseconds. It is null if a server may have lost the
+   * version that it keeps for the tag or store, which counts as an expiry too.
    */
   readonly at: number | null
   readonly keepsStale: boolean
 }
 
-/** One of the entries under a key. */
+/** An entry and its state. A key may hold one entry for each `version` of its store's schema. */
 export interface Explained {
   readonly version: string | null
   /** Whether the entry records its own expiry. */
@@ -42,8 +45,9 @@ export interface Explained {
 const longestPrefix = 200
 
 /**
- * Guesses the prefix of a clearable store, which its entries do not record. It takes the prefix of the key whose tag
- * version fits the entry best.
+ * Guesses the key prefix of the clearable store that an entry belongs to, since entries do not record it. Such a store
+ * has a version, as a tag does. So this reads the version for each prefix of `key`, and takes the prefix whose version
+ * fits the entry best.
  */
 const guessPrefix = Effect.fnUntraced(function* (
   backend: Backend,
@@ -52,7 +56,8 @@ const guessPrefix = Effect.fnUntraced(function* (
   { loadedAt, seen, tags }: EntryFormat.StoredEntry
 ) {
   const record = seen[tags.length]
-  // COMPAT(0.2.0, data): Only the entries of those releases belong to a clearable store without recording its version.
+  // COMPAT(0.2.0, data): Only entries written by this release or an earlier one can belong to a clearable store without
+  // recording that store's version.
   if (!Number.isFinite(loadedAt) || (record === undefined && (seen.length > 0 || version !== null))) return undefined
   const prefixes = Array.from({ length: Math.min(key.length, longestPrefix) }, (_, at) => key.slice(0, at + 1))
   const states = yield* TagVersions.read(backend, prefixes.map(ReservedKeys.prefix), true)
@@ -61,7 +66,8 @@ const guessPrefix = Effect.fnUntraced(function* (
       const state = states.get(ReservedKeys.prefix(prefix))
       return state?._tag === "Version" && fits(state)
     })
-  // `ghostdb clear` writes a version even for a store that is not clearable, but then no entry ever uses it.
+  // A version that no entry has used (`promisesNothing`) is skipped, because `ghostdb clear` writes one even for a
+  // store that is not clearable.
   if (record === undefined) return longest((state) => state.at >= loadedAt && !TagUse.promisesNothing(state))
   const later = longest(({ at }) => at >= loadedAt)
   const same = longest((state) => TagState.compare(record, loadedAt, state) !== "invalid")
@@ -88,7 +94,8 @@ const stateOf = Effect.fnUntraced(function* (
     ...prefixes.map((prefix, at) => ofStore(prefix, entry.seen[entry.tags.length + at])),
     ...Object.entries(entry.stores ?? {}).map(([prefix, record]) => ofStore(prefix, record))
   ]
-  // The first record checks all tag versions together. The others check one each, to find which has ended the entry.
+  // The first item of `records` checks all the entry's tag versions together. Each further item checks one of them, to
+  // find out which tag or store has invalidated the entry.
   const records = [versions, ...versions.map((one) => [one])].map((some) => ({
     loadedAt: entry.loadedAt,
     seen: some.map(({ record }) => record),

@@ -1,4 +1,7 @@
-/** The rows of a command's table: its arguments and options. The parser, the help and the completions read them. */
+/**
+ * Describes the arguments and options of commands. The parser, the help and the shell completions read these
+ * descriptions.
+ */
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"

@@ -45,8 +45,8 @@ export const isJson = (text: string): boolean => {
 const longest = 1000
 
 /**
- * The object or array that was probably meant, if its quotes are not those of JSON, or if a shell has passed on single
- * quotes or dropped double ones: `{"price": 1}` for `'{price: 1}'`. Undefined for all other text.
+ * Repairs a JSON object or array that has the wrong kind of quotes, or whose single quotes a shell has passed on, or
+ * whose double quotes it has dropped: `'{price: 1}'` gives `{"price": 1}`. Returns undefined for all other text.
  */
 export const withQuotes = (text: string): string | undefined => {
   if (text.length > longest || isJson(text)) return undefined

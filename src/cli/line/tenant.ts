@@ -1,4 +1,7 @@
-/** Turns `--namespace` into the owner of entries, and gives that owner's keys as the servers know them. */
+/**
+ * Turns `--namespace` into the tenant that owns entries, and gives that tenant's keys as they are stored on the
+ * servers.
+ */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Owners from "../../cache/context/Owners.js"
@@ -11,5 +14,5 @@ export const ownerOf = (namespace: Option.Option<string>): Effect.Effect<Owners.
     ? Effect.fail(new UsageError({ message: "--namespace is empty" }))
     : Effect.succeed(Option.match(namespace, { onNone: () => Owners.nobody, onSome: Owners.named }))
 
-/** An owner's key as the servers know it. */
+/** The key under which the servers store `key`. It includes the namespace of `owner`, if there is one. */
 export const keyOf = (owner: Owners.Owner, key: string): string => Owners.keyOf(owner, ReservedKeys.ofUser(key))

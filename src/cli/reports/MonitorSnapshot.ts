@@ -27,8 +27,8 @@ export interface NodeSnapshot {
   readonly roundTrips: ReadonlyArray<Known>
   readonly entries: Known
   /**
-   * This and the next figures come from the node's last row of metrics, and are null while it is dead. `rowAgeMillis`
-   * is the age of that row.
+   * The figures from here to `systemBytes` come from the latest sample of metrics that the node has recorded, its last
+   * "row". They are null while the node is dead. `rowAgeMillis` is the age of that sample.
    */
   readonly requestsPerSecond: Known
   readonly hitsPerSecond: Known
@@ -38,7 +38,10 @@ export interface NodeSnapshot {
   readonly systemBytes: Known
   readonly rowAgeMillis: Known
   readonly rowPeriodMillis: Known
-  /** The requests a second between consecutive rows of metrics, the oldest first. */
+  /**
+   * The history of the node's requests a second, with one value for each interval between two samples of its metrics,
+   * the oldest first.
+   */
   readonly requests: ReadonlyArray<Known>
   readonly hits: ReadonlyArray<Known>
   readonly misses: ReadonlyArray<Known>
@@ -50,7 +53,7 @@ const ranks: { readonly [status in NodeSnapshot["status"]]: number } = { dead: 0
 /** The order in which nodes need attention: the dead ones first. */
 export const sickFirst = (a: NodeSnapshot, b: NodeSnapshot): number => ranks[a.status] - ranks[b.status]
 
-/** The whole cluster; numbers a second are those of the live nodes. */
+/** The state of the whole cluster. The rates per second are sums over the live nodes. */
 export interface Snapshot {
   /** When the snapshot was taken, in epoch milliseconds. */
   readonly time: number

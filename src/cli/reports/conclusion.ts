@@ -11,7 +11,7 @@ type Numbers = Omit<StoreSummary, "conclusion">
 /** The fewest misses, loads, reloads or audits from which a conclusion is drawn. */
 const enough = 20
 
-/** The share of a store's reads that may miss without being worth a conclusion. */
+/** The miss rate, from 0 to 1, up to which a store's misses are considered normal and lead to no advice. */
 const usualMisses = 0.2
 
 const ofLoads = new Map<string, string>(
@@ -69,10 +69,12 @@ const fromMisses = (numbers: Numbers, reads: ReadonlyArray<Part>, loads: Readonl
   if (first === undefined || first.count < enough || first.count <= sumOf(misses) / 2) return undefined
   if (ofSkippedReads.has(first.name)) return ofSkippedReads.get(first.name)
   if (first.name === "expired" && reloadsInVain(numbers)) return longerTtl
-  // A load that stores nothing causes the next miss too, so the misses count only by the share of loads that stored.
+  // `stored` is the share of loads that stored an entry. The count of misses is scaled by it below, because a load that
+  // stores nothing causes the next miss too.
   const tried = loads.filter(({ name }) => name !== "bypassed" && name !== "unknown")
   const stored = tried.length === 0 ? 1 : sumOf(tried.filter(({ name }) => name === "stored")) / sumOf(tried)
-  // Every key is absent once, so these misses are remarkable only if they are most of all reads.
+  // Every key is absent on its first read, so `absent` misses matter only if they are most of all reads. Any other
+  // reason only needs to be most of the misses.
   const compared = sumOf(first.name === "absent" ? reads : misses)
   return first.count * stored > compared / 2 ? ofEntries.get(first.name) : undefined
 }

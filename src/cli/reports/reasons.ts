@@ -1,5 +1,6 @@
 /**
- * What each reason for a miss or an unstored load means, and the parts into which they divide a store's counts. Pure.
+ * Explains each reason why a read missed or a load stored nothing, and breaks a store's counts down by these reasons.
+ * Pure.
  */
 import type { MissReason, NotStoredReason } from "../../cache/stats/Reasons.js"
 import type { StoreSummary } from "./StoreSummary.js"
@@ -39,7 +40,7 @@ const ofLoads: Readonly<Record<"stored" | NotStoredReason | "unknown", string>> 
   unknown
 }
 
-/** The reads or the loads of a store that have ended in one way. */
+/** One outcome of a store's reads or loads, such as `hit` or `expired`, and how often it occurred. */
 export interface Part {
   readonly name: string
   readonly count: number
@@ -47,14 +48,20 @@ export interface Part {
   readonly share: number
   /** What the reason means, in words. It is undefined for a reason that only a later release knows. */
   readonly meaning: string | undefined
-  /** The number of its colour and pattern on the page, the same in every store. It is 0 for hits and stored loads. */
+  /**
+   * The index of the outcome's colour and pattern in `ghostdb ui`, which is the same for every store. It is 0 for hits
+   * and stored loads.
+   */
   readonly look: number
 }
 
 export const total = (counts: Readonly<Record<string, number>>): number =>
   Object.values(counts).reduce((sum, count) => sum + count, 0)
 
-/** The parts that are not empty: first the good outcome, then the reasons from the most frequent on. */
+/**
+ * The outcomes that have occurred: first `good`, which is the hits or the stored loads, and then the `reasons`, the
+ * most frequent first.
+ */
 const partsOf = (
   meanings: Readonly<Record<string, string>>,
   good: readonly [name: string, count: number],
@@ -73,11 +80,14 @@ const partsOf = (
 
 type Counts = Pick<StoreSummary, "hits" | "getHits" | "missReasons" | "loads" | "notStored" | "unexplained">
 
-/** All reads of a store, those of `get` included. */
+/** Breaks all reads of a store, those of `get` included, down into hits and the reasons for misses. */
 export const readParts = ({ getHits, hits, missReasons, unexplained }: Counts): ReadonlyArray<Part> =>
   partsOf(ofReads, ["hit", hits + (getHits ?? 0)], { ...missReasons, unknown: unexplained.misses })
 
-/** All loads of a store. The list is empty if all have stored their values, as far as is known. */
+/**
+ * Breaks all loads of a store down into those that stored an entry and the reasons why the others did not. The list is
+ * empty if no load is known to have stored nothing.
+ */
 export const loadParts = ({ loads, notStored, unexplained }: Counts): ReadonlyArray<Part> => {
   if (total(notStored) === 0) return []
   // The count `loads` lacks the interrupted loads and the failures of `refresh`.
@@ -85,7 +95,7 @@ export const loadParts = ({ loads, notStored, unexplained }: Counts): ReadonlyAr
   return partsOf(ofLoads, ["stored", Math.max(stored, 0)], { ...notStored, unknown: unexplained.loads })
 }
 
-/** The meaning of each reason among these parts, once. */
+/** The distinct reasons among `parts` that have a known meaning, for a legend. Hits and stored loads are left out. */
 export const glossary = (parts: ReadonlyArray<Part>): ReadonlyArray<Part & { readonly meaning: string }> =>
   [...new Map(parts.map((part) => [part.name, part])).values()]
     .flatMap(({ meaning, ...part }) => (meaning === undefined || part.look === 0 ? [] : [{ ...part, meaning }]))

@@ -2,7 +2,9 @@
 import { advisedReplicas as advised, replicasLine } from "../../core/model/NodeList.js"
 import * as Ring from "../../core/ring/Ring.js"
 
-/** The numbers of replicas, or points of each node, with which a ring's own number is compared. */
+/**
+ * The values of `replicas`, the points of each node on the ring, for which the spread of keys is shown as a comparison.
+ */
 export const replicasTried: ReadonlyArray<number> = [1, 10, 40, 50, 100, 200, advised]
 
 export interface Starved {

@@ -58,6 +58,9 @@ export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSu
   )
 }
 
-/** Says that there are no reports. `where` is empty, or words such as those of `underPrefix`. */
+/**
+ * The message that no process reports statistics. `where` is empty, or names the key prefix on Redis, as `underPrefix`
+ * does.
+ */
 export const noReports = (where: string): string =>
   `No process reports its stores${where}: add Stats.layer() to your program's layers`

@@ -30,7 +30,10 @@ const isSlow = (millis: number, cluster: number): boolean => millis > Math.max(c
 
 const rowsKept = 60
 
-/** How many rows are read to get `rowsKept` rates. A server may write several rows within the same second. */
+/**
+ * How many of a node's latest samples of metrics are read to compute `rowsKept` rates. It takes far more samples than
+ * rates, since a server may record several within the same second.
+ */
 const rowsRead = 32 * rowsKept
 
 const nodeSnapshot = (view: Monitor.NodeView, clusterMillis: number, now: number): NodeSnapshot => {
@@ -109,6 +112,6 @@ export const takeSnapshot = (state: Monitor.MonitorState, now: number): Snapshot
   }
 }
 
-/** Whether each node has either been found dead, or answered and sent its rows. */
+/** Whether each node has either been found dead, or answered and sent its metrics. */
 export const isComplete = (state: Monitor.MonitorState): boolean =>
   [...state.nodes.values()].every(({ rowsDue, status }) => status === "dead" || (status === "live" && rowsDue > 0))

@@ -1,4 +1,7 @@
-/** Text of users and nodes as a terminal or a page may show it. Pure; the page of `ghostdb ui` uses it too. */
+/**
+ * Escapes text from users and nodes, so that a terminal or a page can show it safely. Pure; the page of `ghostdb ui`
+ * uses it too.
+ */
 
 // Control characters, line and paragraph separators, characters that change the direction of text, and invisible ones.
 // Joiners stay: emoji and several scripts need them.
@@ -7,7 +10,7 @@ const harmful =
 
 const escape = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
 
-/** Escapes all that would be interpreted or is invisible, as `\uXXXX`. The result is one line. */
+/** Escapes as `\uXXXX` each character that a terminal would interpret or that is invisible. The result is one line. */
 export const escapeControls = (text: string): string => text.replace(harmful, escape)
 
 /** {@link escapeControls}, but line feeds and tabs stay. */

@@ -18,10 +18,13 @@ const words: { readonly [reason in Fault["reason"]]: string } = {
   Overloaded: "this client was too busy"
 }
 
-/** Reasons whose words make the detail redundant. */
+/** The reasons whose text in `words` says enough, so that the fault's `detail` is not printed. */
 const plain: ReadonlySet<Fault["reason"]> = new Set(["Refused", "UnknownHost", "ConnectTimeout", "AttemptTimeout"])
 
-/** The words in which the clients name their options, and what the command line has in their place. */
+/**
+ * Pairs of a phrase in the library's error messages, which name options of the API, and the phrase that replaces it on
+ * the command line.
+ */
 const translations: ReadonlyArray<readonly [ofClient: string | RegExp, ofCommand: string]> = [
   ["the option `headers`", "--header and $GHOSTDB_HEADERS"],
   ["the options `protocol` and `tls`", "--tls and --ca"],

@@ -68,7 +68,7 @@ export type Paint = (style: Style, text: string) => string
 export const painter = (colour: boolean): Paint =>
   colour ? (style, text) => `\u001b[${codes[style]}m${text}\u001b[0m` : (_, text) => text
 
-/** The colours of standard output. */
+/** The `Paint` for standard output, which adds colours only if `hasColour` allows them there. */
 export const outputPaint: Effect.Effect<Paint> = Effect.map(Standard, ({ env, output }) =>
   painter(hasColour(output, env))
 )

@@ -1,6 +1,6 @@
 /**
- * Rewrites a module for Effect 4: its imports, the members that it uses of them, calls whose shape has changed, and the examples
- * in its comments. Reports a problem for code that Effect 4 does not support and no rule covers.
+ * Rewrites a module for Effect 4: its imports, its uses of the imported members, calls whose shape has changed, and the
+ * examples in its comments. Reports a problem for code that Effect 4 does not support and no rule covers.
  */
 import { posix } from "node:path"
 import ts from "typescript"
@@ -17,7 +17,7 @@ export interface Problem {
   readonly message: string
 }
 
-/** The helpers that a call's rule can use. */
+/** The helpers that the rewrite rules in `calls.ts` and `httpApi.ts` can use. */
 export interface Context {
   /** The rewritten text of a node, without the comments before it. */
   readonly text: (node: ts.Node) => string
@@ -25,7 +25,7 @@ export interface Context {
   readonly namespace: (module: string, isType?: boolean) => string
   /** The module of Effect 3 and its member that an expression names, if it names one. */
   readonly targetOf: (node: ts.Node) => { readonly module: string; readonly member: string } | undefined
-  /** Reports that there is no rule for this form. */
+  /** Records a problem at a node that no rule can rewrite, and returns the node's original text. */
   readonly fail: (node: ts.Node, message: string) => string
 }
 
@@ -41,7 +41,7 @@ const isRewritten = (module: string) =>
   !module.startsWith("effect-ghostdb/") &&
   /^(effect|@effect\/(platform|platform-node|experimental|opentelemetry|sql))(\/|$)/.test(module)
 
-/** The table's own entry for a name. */
+/** Looks a name up in a table of rules, and ignores inherited properties such as `constructor`. */
 const of = <A>(table: Readonly<Record<string, A>>, name: string): A | undefined =>
   Object.hasOwn(table, name) ? table[name] : undefined
 
@@ -89,7 +89,8 @@ class Rewriter implements Context {
     const { statements } = this.source
     const parts = statements.map((statement) => (this.isImport(statement) ? "" : this.full(statement)))
     const end = this.comments(this.code.slice(statements.at(-1)?.end ?? 0))
-    // The imports take the place of the first of them, so that the comment at the top of a file stays there.
+    // The rewritten imports are put where the first original one was, so that the comment at the top of the file stays
+    // there.
     const first = statements.find((statement) => this.isImport(statement))
     const at = first === undefined ? 0 : statements.indexOf(first)
     const before = first === undefined ? "" : this.comments(this.code.slice(first.pos, first.getStart(this.source)))
@@ -145,9 +146,10 @@ class Rewriter implements Context {
   private readNamespace(module: string, local: string): void {
     this.locals.set(local, module)
     const target = this.moduleOf(module)
-    // The members of a removed module may be in other modules: each use finds its own.
+    // Effect 4 lacks this module, so no import is registered here. Its members may have moved to other modules, which
+    // are imported where a member is used.
     if (target === undefined) return
-    // Keeps a custom local name. A name that is the old module's becomes the new module's.
+    // A custom local name is kept. A namespace that was named after the old module is renamed after the new one.
     const name = local === nameOf(module) && !target.startsWith("fast-check") ? nameOf(target) : local
     if (!this.namespaces.has(target)) this.namespaces.set(target, { module: target, local: name, use: undefined })
   }
@@ -159,7 +161,7 @@ class Rewriter implements Context {
     return rules.unchecked.has(target) || this.surface.exportsOf(target) !== undefined ? target : undefined
   }
 
-  /** A node with the comments before it. */
+  /** The rewritten text of a node, including the comments before it. */
   private full(node: ts.Node): string {
     const start = node.getStart(this.source)
     const rewritten = this.rewritten(node)
@@ -201,7 +203,8 @@ class Rewriter implements Context {
       const target = this.targetOf(callee)
       const rule = target && of(calls, `${target.module}#${target.member}`)
       if (rule !== undefined) return rule(node, this)
-      // Context.Tag("id")<Self, Shape>(), class A extends Request.TaggedClass("A")<B, C, D>
+      // This handles curried forms, such as `Context.Tag("id")<Self, Shape>()` and
+      // `class A extends Request.TaggedClass("A")<B, C, D>`. The keys of their rules end with `()`.
       const inner = ts.isCallExpression(callee) ? this.targetOf(callee.expression) : undefined
       const curried = inner && of(calls, `${inner.module}#${inner.member}()`)
       if (curried !== undefined) return curried(node, this)
@@ -272,7 +275,7 @@ class Rewriter implements Context {
     const target = this.targetOf(node)
     if (target !== undefined) return this.member(node, target)
     if (ts.isQualifiedName(node)) return undefined
-    // A class of `Effect.Service` has no layer in Effect 4.
+    // In Effect 4, a class made from `Effect.Service` has no `Default` layer, so the layer is built from its `make`.
     if (node.name.text === "Default" && ts.isIdentifier(node.expression)) {
       return `${this.name("effect/Layer#effect", false)}(${node.expression.text}, ${node.expression.text}.make)`
     }
@@ -328,7 +331,10 @@ class Rewriter implements Context {
     return `${this.namespace(module, isType)}.${name}`
   }
 
-  /** The imports that are used, each in the style that the file had. */
+  /**
+   * The import statements for the modules that the rewritten code uses. They import from a barrel such as `effect` if
+   * the original file did, and are `import * as` statements otherwise.
+   */
   private importsText(): string {
     const used = [...this.namespaces.values()].filter(({ use }) => use !== undefined)
     const lines = used.map((namespace) => {

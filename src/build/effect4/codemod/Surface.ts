@@ -30,7 +30,7 @@ const namesIn = (declarations: string): ReadonlySet<string> => {
   return names
 }
 
-/** Reads the modules of packages. `folderOf` says where a package is. */
+/** Makes a `Surface` that reads and caches the exports of modules. `folderOf` gives the folder of a package. */
 const reading = (folderOf: (name: string) => string): Surface => {
   const known = new Map<string, ReadonlySet<string> | undefined>()
   const read = (module: string) => {
@@ -52,8 +52,8 @@ const reading = (folderOf: (name: string) => string): Surface => {
 export const make = (folder: string): Surface => reading((name) => join(folder, "node_modules", name))
 
 /**
- * Reads the modules of `effect` in its folder. Only examples import the package for Node.js, and it is taken to have
- * whatever they name: `npm run build:effect4` checks that.
+ * Reads the exports of the `effect` package, which is in `folder`. `@effect/platform-node` is assumed to export any
+ * name: only examples import it, and `npm run build:effect4` checks them.
  */
 export const ofEffect = (folder: string): Surface => {
   const { exportsOf } = reading(() => folder)

@@ -1,4 +1,7 @@
-/** Rules for calls whose shape has changed in Effect 4, and for types with other parameters, by the member that they name. */
+/**
+ * Rewrite rules for calls whose shape has changed in Effect 4, and for types whose parameters have changed. They are
+ * keyed by the Effect 3 member, as `module#member`.
+ */
 import ts from "typescript"
 import type { Context } from "./Rewrite.js"
 
@@ -11,7 +14,10 @@ const argumentsOf = (node: Call): ReadonlyArray<ts.Expression> =>
 
 const typesOf = (node: Call): ReadonlyArray<ts.TypeNode> => node.typeArguments ?? []
 
-/** A member, given by its module and name, such as `effect/Effect#die`, as the file refers to it. */
+/**
+ * Turns a path such as `effect/Effect#die` into the expression by which the rewritten file refers to that member, such
+ * as `Effect.die`, and adds the import. `isType` is true if the member is used only as a type.
+ */
 const member = (path: string, cx: Context, isType = false): string => {
   const [module = "", name = ""] = path.split("#")
   return `${cx.namespace(module, isType)}.${name}`
@@ -20,7 +26,10 @@ const member = (path: string, cx: Context, isType = false): string => {
 const generics = (node: Call, cx: Context): string =>
   typesOf(node).length === 0 ? "" : `<${typesOf(node).map(cx.text).join(", ")}>`
 
-/** The same call with another name and other arguments. */
+/**
+ * Makes a rule that calls the member `path` in place of the original function. `change` maps the texts of the original
+ * arguments to the new ones.
+ */
 const call =
   (path: string, change: (args: ReadonlyArray<string>, cx: Context) => ReadonlyArray<string> = (args) => args): Rule =>
   (node, cx) => {
@@ -29,7 +38,7 @@ const call =
     return `${operator}${member(path, cx)}${generics(node, cx)}(${args.join(", ")})`
   }
 
-/** Puts the arguments into one array. */
+/** Makes a rule that calls the member `path` with the original arguments in one array. */
 const inArray = (path: string): Rule => call(path, (args) => [`[${args.join(", ")}]`])
 
 /** An option in the object that is a call's last argument. */
@@ -44,13 +53,16 @@ const optionOf = (node: Call, name: string): ts.Expression | undefined => {
   return undefined
 }
 
-/** The result of a thunk: its expression, or a call of it. */
+/** Code for the value that a thunk returns: the body of a plain `() => expression`, or else a call of the thunk. */
 const given = (thunk: ts.Expression, cx: Context): string =>
   ts.isArrowFunction(thunk) && !ts.isBlock(thunk.body) && thunk.type === undefined
     ? cx.text(thunk.body)
     : `(${cx.text(thunk)})()`
 
-/** `timeoutFail` and similar functions: the options `duration` and `onTimeout`. */
+/**
+ * Makes a rule that rewrites `Effect.timeoutFail` or a similar function to `Effect.timeoutOrElse`. `orElse` turns the
+ * original option `onTimeout` into the code of the effect that runs at the timeout.
+ */
 const timeout =
   (orElse: (onTimeout: ts.Expression, cx: Context) => string): Rule =>
   (node, cx) => {
@@ -62,7 +74,11 @@ const timeout =
     return `${member("effect/Effect#timeoutOrElse", cx)}(${[...before, options].join(", ")})`
   }
 
-/** For functions that can be called data-first, or in a pipe with one argument less. */
+/**
+ * Makes a rule for a function that Effect calls "dual": it can be called data-first, as `f(self, a)`, or in a pipe, as
+ * `f(a)`. `size` is the number of arguments of the data-first form. `rewritten` gives the new code for that form, and a
+ * call in a pipe becomes `(self) => …` around the same code.
+ */
 const dual =
   (size: number, rewritten: (self: string, args: ReadonlyArray<string>, cx: Context) => string): Rule =>
   (node, cx) => {
@@ -71,7 +87,10 @@ const dual =
     return `(self) => ${rewritten("self", args, cx)}`
   }
 
-/** `Effect.withClock` and similar functions, which become `provideService`. */
+/**
+ * Makes a rule that rewrites `Effect.withClock` or a similar function to `Effect.provideService`. `tag` is the path of
+ * the service's tag, such as `effect/Clock#Clock`.
+ */
 const provided = (tag: string): Rule =>
   call("effect/Effect#provideService", (args, cx) => [...args.slice(0, -1), member(tag, cx), args.at(-1) ?? ""])
 
@@ -93,7 +112,7 @@ const optionalWith: Rule = (node, cx) => {
   return `${S}.optional(${S}.NullOr(${own})).pipe(${decoded}, ${constructed})`
 }
 
-/** `Schema.Record({ key, value })` and similar functions. */
+/** Makes a rule that rewrites a call such as `Schema.Record({ key, value })` to `Schema.Record(key, value)`. */
 const keyed =
   (path: string): Rule =>
   (node, cx) => {
@@ -103,14 +122,19 @@ const keyed =
     return `${member(path, cx)}(${cx.text(key)}, ${cx.text(value)})`
   }
 
-/** Filters return a Result instead of an Option. */
+/**
+ * Makes a rule for a `filterMap`, whose callback returns an Option in Effect 3 and must return a Result in Effect 4.
+ */
 const filterMap = (path: string): Rule =>
   call(path, (args, cx) => [
     ...args.slice(0, -1),
     `(input) => ${member("effect/Result#fromOption", cx)}((${args.at(-1)})(input), () => undefined)`
   ])
 
-/** A schema that is converted to another by two functions; `getter` wraps them for Effect 4. */
+/**
+ * Makes a rule that rewrites `Schema.transform` or `Schema.transformOrFail` to `Schema.decodeTo`. `getter` names the
+ * function of `SchemaGetter` that wraps the options `decode` and `encode`.
+ */
 const transform =
   (getter: string): Rule =>
   (node, cx) => {
@@ -124,7 +148,7 @@ const transform =
     return `${cx.text(from)}.pipe(${member("effect/Schema#decodeTo", cx)}(${cx.text(to)}, ${both}))`
   }
 
-/** A file system error, whose reason is its tag. */
+/** Rewrites `new SystemError(…)` to `PlatformError.systemError(…)`, where the option `reason` is called `_tag`. */
 const systemError: Rule = (node, cx) => {
   const [reason, module, method] = ["reason", "module", "method"].map((name) => optionOf(node, name))
   if (reason === undefined || module === undefined || method === undefined) {
@@ -166,7 +190,7 @@ export const calls: Readonly<Record<string, Rule>> = {
   },
   "effect/Cause#dieOption": (node, cx) =>
     `${member("effect/Result#getSuccess", cx)}(${call("effect/Cause#findDefect")(node, cx)})`,
-  // Effect 4 expects a schema for the members.
+  // Effect 4 describes the array's elements with a schema instead of a `Config`.
   "effect/Config#array": (node, cx) => {
     const [element, ...rest] = argumentsOf(node)
     const text = element === undefined ? "" : cx.text(element)
@@ -221,7 +245,7 @@ export const calls: Readonly<Record<string, Rule>> = {
   },
   "effect/Request#succeed": call("~/../test/support/Requests#succeed"),
   "effect/RequestResolver#fromEffect": call("~/../test/support/Requests#fromEffect"),
-  // A batch is a list of entries, which have the requests.
+  // In Effect 4, a resolver gets a list of entries that each wrap a request, so the requests are unwrapped.
   "effect/RequestResolver#fromFunctionBatched": call("effect/RequestResolver#fromFunctionBatched", ([run]) => [
     `(entries) =>\n  ${run}(entries.map(({ request }) => request))`
   ]),
@@ -275,7 +299,8 @@ export const calls: Readonly<Record<string, Rule>> = {
     const both = (fiber: string) => `${Effect}.andThen(${Fiber}.interrupt(${fiber}), ${Fiber}.await(${fiber}))`
     const [fiber] = argumentsOf(node)
     if (fiber === undefined) return cx.fail(node, "no fiber")
-    // Any argument but a name is evaluated once, since it may take the fiber from somewhere, or start it.
+    // The rewritten code uses the fiber twice. Any argument other than an identifier is therefore bound to a variable
+    // first, since evaluating it may have a side effect, such as starting the fiber.
     if (ts.isIdentifier(fiber)) return both(cx.text(fiber))
     return `${Effect}.flatMap(${Effect}.succeed(${cx.text(fiber)}), (fiber) => ${both("fiber")})`
   },
@@ -316,7 +341,7 @@ export const calls: Readonly<Record<string, Rule>> = {
     argumentsOf(node).length > 1
       ? inArray("effect/Schema#Literals")(node, cx)
       : call("effect/Schema#Literal")(node, cx),
-  // In Effect 4, these encode to JSON only if requested.
+  // In Effect 4, a map schema encodes to JSON only if its JSON codec is requested.
   "effect/Schema#ReadonlyMap": keyed("effect/Schema#ReadonlyMap"),
   "effect/Schema#Record": keyed("effect/Schema#Record"),
   "effect/Schema#Schema": (node, cx) => {
@@ -326,18 +351,19 @@ export const calls: Readonly<Record<string, Rule>> = {
     const both = services === undefined ? "" : `, ${services}, ${services}`
     const types = `<${type}, ${encoded}${both}>`
     const codec = `${member("effect/Schema#Codec", cx, true)}${types}`
-    // A user's schema is given where it must also be `JsonEncoded`. From a `Model.Class`, `Codec` infers `unknown`.
+    // An intersection is the type of a user's schema that must also be `JsonEncoded`. There the types are inferred
+    // through `ConstraintCodec`, because `Codec` would infer `unknown` from a `Model.Class`.
     return ts.isIntersectionTypeNode(node.parent)
       ? `${member("effect/Schema#ConstraintCodec", cx, true)}${types} & NoInfer<${codec}>`
       : codec
   },
-  // Without an identifier, the error's name is its tag, as in Effect 3.
+  // The optional identifier argument is dropped, so that the error's name is its tag, as in Effect 3.
   "effect/Schema#TaggedError": call("effect/Schema#TaggedError", () => []),
   "effect/Schema#Tuple": inArray("effect/Schema#Tuple"),
   "effect/Schema#Union": inArray("effect/Schema#Union"),
   "effect/Schema#optionalWith": optionalWith,
   "effect/Schema#decodeUnknownEither": call("effect/Schema#decodeUnknownResult", (args) =>
-    // Effect 4 always distinguishes absent from undefined, as this option does.
+    // `{ exact: true }` is dropped, since Effect 4 always distinguishes an absent property from an undefined one.
     args.filter((arg) => arg !== "{ exact: true }")
   ),
   "effect/Schema#transform": transform("transform"),

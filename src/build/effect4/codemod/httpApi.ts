@@ -2,7 +2,7 @@
 import ts from "typescript"
 import type { Context } from "./Rewrite.js"
 
-/** The option that takes the place of each method. */
+/** For each method of an endpoint in Effect 3, the option that replaces it in Effect 4. */
 const options: ReadonlyMap<string, string> = new Map([
   ["setPath", "params"],
   ["setUrlParams", "query"],
@@ -11,7 +11,7 @@ const options: ReadonlyMap<string, string> = new Map([
   ["addError", "error"]
 ])
 
-/** The parts of a request that a handler gets under another name. */
+/** The properties of a handler's request that Effect 4 has renamed, from the old name to the new. */
 const parts: ReadonlyMap<string, string> = new Map([
   ["path", "params"],
   ["urlParams", "query"]
@@ -22,7 +22,10 @@ type MethodCall = ts.CallExpression & { readonly expression: ts.PropertyAccessEx
 const isMethodCall = (node: ts.Node): node is MethodCall =>
   ts.isCallExpression(node) && ts.isPropertyAccessExpression(node.expression)
 
-/** The calls of a chain that begins with a member of `HttpApiEndpoint`, that one first. */
+/**
+ * The calls of a method chain such as `HttpApiEndpoint.get(…).setPath(…)`, in source order. Undefined if the chain does
+ * not begin with a member of `HttpApiEndpoint`.
+ */
 const chainOf = (node: ts.Node, cx: Context): ReadonlyArray<MethodCall> | undefined => {
   if (!isMethodCall(node)) return undefined
   if (cx.targetOf(node.expression)?.module === "@effect/platform/HttpApiEndpoint") return [node]
@@ -30,7 +33,10 @@ const chainOf = (node: ts.Node, cx: Context): ReadonlyArray<MethodCall> | undefi
   return before && [...before, node]
 }
 
-/** A method's schema. Its annotation `{ status }` becomes a part of it. */
+/**
+ * The code of the schema that is passed to a method such as `addSuccess`. A second argument `{ status }` becomes
+ * `HttpApiSchema.status` on that schema.
+ */
 const schemaOf = (call: MethodCall, cx: Context): string => {
   const [schema, annotations] = call.arguments.map(cx.text)
   if (schema === undefined) return cx.fail(call, "no schema")
@@ -57,13 +63,13 @@ const endpoint = (start: MethodCall, methods: ReadonlyArray<MethodCall>, cx: Con
   return `${cx.text(start.expression)}(${[...start.arguments.map(cx.text), object].join(", ")})`
 }
 
-/** Whether an element takes a part of the request, in the parameter of a function that is given to `handle`. */
+/** Whether a binding element destructures a handler's request, as `path` does in `.handle("get", ({ path }) => …)`. */
 const isOfHandler = ({ parent: { parent: parameter } }: ts.BindingElement): boolean => {
   const call = parameter.parent.parent
   return ts.isParameter(parameter) && isMethodCall(call) && call.expression.name.text === "handle"
 }
 
-/** The text of a node for Effect 4, if one of these rules is about it. */
+/** The text of a node for Effect 4, or undefined if no rule for an `HttpApi` applies to it. */
 export const rewritten = (node: ts.Node, cx: Context): string | undefined => {
   if (ts.isBindingElement(node) && isOfHandler(node)) {
     const part = parts.get((node.propertyName ?? node.name).getText())

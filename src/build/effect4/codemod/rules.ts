@@ -1,6 +1,9 @@
 /** Names that have changed in Effect 4: modules, members and properties. Calls whose shape has changed are in calls.ts. */
 
-/** Modules whose members are not checked: one of another package, and one of the tests. */
+/**
+ * Modules whose members the codemod accepts without looking them up in Effect 4's declarations, because they come from
+ * another package or from the tests.
+ */
 export const unchecked: ReadonlySet<string> = new Set([
   "fast-check",
   "@effect/platform-node/Undici",
@@ -54,10 +57,13 @@ export const modules: Names = {
   ...moved("@effect/sql", "effect/sql", ["SqlClient", "SqlError", "SqlSchema", "Statement"])
 }
 
-/** Modules that tests replace by their own. */
+/** Modules that are replaced by a helper from `test/support`, only in the files under `test/`. */
 export const testModules: Names = { "effect/TestClock": "~/../test/support/TestClock" }
 
-/** Members that were renamed or moved to another module: `module#member`. */
+/**
+ * Members that were renamed or moved, by their Effect 3 module and name. A value is the new name, or `module#member` if
+ * the member has moved to another module.
+ */
 export const members: Readonly<Record<string, Names>> = {
   "effect/Array": {
     getEquivalence: "makeEquivalence",
@@ -73,7 +79,8 @@ export const members: Readonly<Record<string, Names>> = {
     failureOption: "findErrorOption",
     isDie: "hasDies"
   },
-  // The sources measure durations with this clock. In Effect 4, `currentTimeNanos` is the wall clock's.
+  // The sources measure durations with `currentTimeNanos`. In Effect 4 that reads the wall clock, so it is replaced by
+  // the monotonic clock.
   "effect/Clock": { ClockTypeId: "ClockTypeId", currentTimeNanos: "monotonicTimeNanos" },
   "effect/Config": {
     "Config.Wrap": "Wrap",
@@ -142,7 +149,7 @@ export const members: Readonly<Record<string, Names>> = {
   "@effect/platform/HttpLayerRouter": { addHttpApi: "effect/http-api/HttpApiBuilder#layer" },
   "@effect/platform-node/NodeHttpClient": { layer: "layerNodeHttp" },
   "effect/Predicate": { isRecord: "isObject" },
-  // In Effect 4, `takeAll` waits for at least one item.
+  // In Effect 4, `takeAll` waits for at least one item, and `clear` takes all items without waiting.
   "effect/Queue": { takeAll: "clear", unsafeOffer: "offerUnsafe" },
   "effect/Scope": { extend: "provide" },
   "effect/Layer": {
@@ -186,7 +193,7 @@ export const members: Readonly<Record<string, Names>> = {
   }
 }
 
-/** Replacements for members that have a call rule but are used without a call. */
+/** Replacements for members that have a rule in `calls.ts`, for the places where they are used without being called. */
 export const values: Readonly<Record<string, string>> = {
   "effect/Cause#pretty": "effect/Cause#pretty",
   "effect/Effect#disconnect": "~/core/runtime/Lacking#disconnect",
@@ -208,7 +215,7 @@ export const expressions: Names = {
 /** Arguments that Effect 4 does not take. */
 export const dropped: ReadonlySet<string> = new Set(["effect/FiberId#none"])
 
-/** Members of values, identified only by their name. */
+/** Renamed properties and methods of objects. They are matched by name alone, whatever the object. */
 export const properties: Names = {
   unsafeClose: "closeUnsafe",
   unsafeCurrentTimeMillis: "currentTimeMillisUnsafe",
@@ -217,13 +224,19 @@ export const properties: Names = {
   unsafeUpdate: "updateUnsafe"
 }
 
-/** Members of values, identified by both names: in Effect 4, a level is a text. */
+/**
+ * Replacements for property accesses, matched by their whole text. In Effect 4, a log level is a string and has no
+ * `label`.
+ */
 export const paths: Names = { "logLevel.label": "logLevel.toUpperCase()" }
 
 /** Options that Effect 4 does not have. */
 export const options: ReadonlySet<string> = new Set(["captureStackTrace"])
 
-/** Options whose name and value have changed: concurrent requests form a batch. */
+/**
+ * Replacements for whole properties of object literals. Effect 4 has no option `batching`: requests form a batch if
+ * they run concurrently.
+ */
 export const assignments: Names = { "batching: true": 'concurrency: "unbounded"' }
 
 /** Methods that have become functions of a module. */
@@ -233,16 +246,22 @@ export const methods: Names = {
   unsafeOpen: "~/core/runtime/Lacking#openLater"
 }
 
-/** Texts that are tags of errors and the like. */
+/** Renamed tags, such as those of errors. They are replaced in string literals and in the keys of object literals. */
 export const texts: Names = {
   ParseError: "SchemaError"
 }
 
-/** Tags of an Either, replaced in files that import the module or compare such a tag. */
+/**
+ * The `_tag` values of an Either, and those of the Result that replaces it. They are replaced only in files that import
+ * `effect/Either` or compare a `_tag` with `"Left"` or `"Right"`.
+ */
 export const resultTags: Names = { Left: "Failure", Right: "Success" }
 
-/** Members of an Either, replaced in files that import the module or compare such a tag. */
+/** The properties of an Either, and those of a Result. They are replaced in the same files as `resultTags`. */
 export const results: Names = { left: "failure", right: "success" }
 
-/** Options of its functions and members of literals, in the same files. */
+/**
+ * Keys of object literals that change from Either to Result, such as the options of `Either.match`. They are replaced
+ * in the same files as `resultTags`.
+ */
 export const resultOptions: Names = { left: "failure", right: "success", onLeft: "onFailure", onRight: "onSuccess" }

@@ -74,7 +74,9 @@ const showProgress = ({ progress }: Measure.Running) =>
     )
   })
 
-/** Prepares the load. It has its own keys, which are stored first and removed when the scope closes. */
+/**
+ * Prepares the benchmark's workload. It uses keys of its own, which are stored first and removed when the scope closes.
+ */
 const prepareLoad = Effect.fnUntraced(function* (db: GhostDBService, options: BenchOptions) {
   const { connection, inFlight, keys, mix, seconds, valueSize, warmup } = options
   const random = new PCGRandom(yield* Random.nextIntBetween(0, 2 ** 31))
@@ -82,7 +84,7 @@ const prepareLoad = Effect.fnUntraced(function* (db: GhostDBService, options: Be
   const prefix = `ghostdb-bench:${random.integer(2 ** 31).toString(36)}:`
   const names = Array.from({ length: keys }, (_, i) => `${prefix}${i}`)
   const value = "x".repeat(valueSize)
-  // If removing the keys fails, they expire.
+  // The TTL outlasts the benchmark by a minute, so that the keys expire even if removing them fails.
   const ttl = Math.ceil(Duration.toSeconds(seconds) + Duration.toSeconds(warmup)) + 60
   const removed = Effect.forEach(names, (name) => db.delete(name), { concurrency: inFlight, discard: true })
   yield* Effect.addFinalizer(() =>

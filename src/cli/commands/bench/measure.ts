@@ -1,4 +1,4 @@
-/** Runs a load, and measures it. */
+/** Runs the workload of `ghostdb bench`, and measures its throughput and latencies. */
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -39,7 +39,7 @@ export interface Load {
   }
 }
 
-/** The results of a load. */
+/** The results of a benchmark. */
 export interface Measured {
   readonly byOperation: { readonly [operation in LoadOperation]: Tally }
   readonly all: Tally
@@ -55,7 +55,7 @@ export interface Measured {
   readonly cpuSeconds: number
 }
 
-/** A load that has been prepared. */
+/** A benchmark that is ready to run. `measure` starts it. */
 export interface Running {
   /** Measures until the load has ended or {@link stop} has been called. */
   readonly measure: Effect.Effect<Measured>
@@ -92,7 +92,7 @@ const clientCounters = Effect.all({
   failovers: sumOf("ghostdb.client.failovers")
 })
 
-/** The counts and latencies of a load, as it runs. */
+/** Makes the recorder of a benchmark's counts and latencies, for each kind of command and for all together. */
 const makeRecorder = () => {
   const byOperation = { get: newTally(), put: newTally(), add: newTally(), delete: newTally() }
   const all = newTally()
@@ -139,7 +139,7 @@ const meter = Effect.gen(function* () {
   })
 })
 
-/** Prepares a load. It starts with `measure`. */
+/** Prepares a benchmark of this workload. No command is sent until its `measure` runs. */
 export const make = ({ duration, inFlight, next, rate, requests, warmup }: Load): Effect.Effect<Running> =>
   Effect.gen(function* () {
     const clock = yield* Effect.clock
@@ -212,6 +212,6 @@ export const make = ({ duration, inFlight, next, rate, requests, warmup }: Load)
     }
   })
 
-/** The commands that a load uses. */
+/** The kinds of command, such as `get`, for which the benchmark has recorded at least one latency. */
 export const usedOperations = ({ byOperation }: Measured): ReadonlyArray<LoadOperation> =>
   operations.filter((operation) => byOperation[operation].latencies.count > 0)

@@ -1,4 +1,4 @@
-/** The results of a load as a table, as JSON, as CSV, and as an HDR histogram. Pure. */
+/** Formats the results of a benchmark as a table, as JSON, as CSV, and as an HDR histogram. Pure. */
 import type { Fault } from "../../../core/model/GhostDBError.js"
 import { faultText } from "../../terminal/faults.js"
 import {
@@ -14,10 +14,10 @@ import {
 } from "../../terminal/output.js"
 import { type Measured, type Tally, usedOperations } from "./measure.js"
 
-/** The circumstances of the load, reported with its results. */
+/** The settings of a benchmark and the state of its nodes, which are reported with its results. */
 export interface Circumstances {
   readonly live: ReadonlyArray<string>
-  /** Nodes that do not answer at the end, and why, if the load has used them. */
+  /** The nodes that do not answer at the end. `fault` says why, if the benchmark has sent commands to that node. */
   readonly dead: ReadonlyArray<{ readonly node: string; readonly fault: Fault | undefined }>
   /** Nodes that were dead at some time during the load. */
   readonly died: ReadonlySet<string>

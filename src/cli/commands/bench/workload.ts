@@ -1,4 +1,4 @@
-/** Chooses the commands of a load, and their keys. Pure. */
+/** Chooses the commands that a benchmark sends, and their keys. Pure. */
 import type { LoadOperation, Mix } from "../../line/values.js"
 import { operations } from "../../line/values.js"
 
@@ -14,7 +14,8 @@ export type Distribution = (typeof distributions)[number]
 /** Returns a random number, at least 0 and less than 1. */
 export type Uniform = () => number
 
-// As in YCSB: the most used of 1,000 keys gets one command in eight.
+// The exponent of the Zipf distribution, as in the YCSB benchmark. With it, the most used of 1,000 keys gets one
+// command in eight.
 const zipfExponent = 0.99
 
 const zipf = (size: number, uniform: Uniform): (() => number) => {

@@ -13,7 +13,10 @@ import { renewing } from "./signals.js"
 /** The options that apply only to a node with entries of its own, and so are refused with `--store`. */
 const ofEntries = ["nodes", "data", "snapshotInterval", "memory", "entries", "connections"] as const
 
-/** Starts the gateway, and returns its address as a list of one. */
+/**
+ * Starts a node that answers from the Redis at `url`, and returns its address as a list of one. Each time that `reload`
+ * completes, the node's tokens and certificates are read again.
+ */
 export const gateway = (options: ServeOptions, url: string, reload: Effect.Effect<void>) =>
   Effect.gen(function* () {
     const { dialect, healthOfStore, host, port } = options
@@ -24,7 +27,8 @@ export const gateway = (options: ServeOptions, url: string, reload: Effect.Effec
       })
     }
     const urls = yield* Store.urlsIn(url)
-    // One authority may have signed the certificates of clients and that of the store.
+    // `--ca` is also trusted for the connection to Redis, since one authority may have signed both the clients'
+    // certificates and that of Redis.
     const ca =
       Store.isEncrypted(urls) || Option.isNone(options.cert)
         ? yield* Effect.transposeMapOption(options.ca, (file) => readText("--ca", file))

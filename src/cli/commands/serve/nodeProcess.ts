@@ -25,15 +25,18 @@ const firstDelay = 100
 
 const longestDelay = 10_000
 
-/** A node that has lived this long, in milliseconds, is started again at once. */
+/**
+ * If a node's process has run longer than this, in milliseconds, the delay before its restart is reset to `firstDelay`.
+ */
 const stableTime = 60_000
 
-/** How often a node is asked whether it answers. */
+/** The interval between health checks, which are messages that a node's process must answer. */
 const askInterval = Duration.seconds(5)
 
 /**
- * The number of unanswered health checks in a row after which a node counts as hung. They take a minute, and the
- * busiest node answers within a second. Counting checks instead of time spares the nodes of a suspended machine.
+ * The number of unanswered health checks in a row after which a node counts as hung. That many checks take a minute,
+ * and the busiest node answers within a second. Checks are counted instead of time, so that nodes are not killed after
+ * their machine was suspended.
  */
 const maxUnanswered = 12
 
@@ -110,8 +113,8 @@ const launch = (settings: NodeSettings, isLogJson: boolean): Effect.Effect<Launc
   })
 
 /**
- * Starts a node in a process; the scope ends it. When it ends by itself, or hangs, it is started again on the same
- * port.
+ * Starts a node in a child process, which is stopped when the scope closes. If the process exits or hangs before that,
+ * the node is started again on the same port.
  */
 export const make = (
   given: NodeSettings,

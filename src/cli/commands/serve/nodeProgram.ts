@@ -1,6 +1,7 @@
 /**
- * A node in a process of its own, which `ghostdb serve` starts. It gets its settings as a message, sends its port or
- * why it cannot serve, and ends in order when its parent says so or has ended, or at SIGTERM.
+ * The program of a child process in which `ghostdb serve` runs one node. It gets its settings as a message, and replies
+ * with its port or with the reason why it cannot serve. It shuts down gracefully when its parent disconnects or ends,
+ * or at SIGTERM.
  */
 import { writeSync } from "node:fs"
 import * as Effect from "effect/Effect"

@@ -31,9 +31,9 @@ const isAlive = (id: number): boolean => {
 }
 
 /**
- * Whether a process that has ended left the file behind. That process's id may be in use again, as after the restart of
- * a container. So the file also counts as left over if it lists exactly these addresses, on which only this process
- * listens.
+ * Whether the nodes file with the content `found` was left behind by a `ghostdb serve` that has ended. The process id
+ * in the file may be in use again, as after the restart of a container. So the file also counts as left over if it
+ * lists exactly `addresses`, on which only this process listens.
  */
 const isLeftOver = (found: string, addresses: ReadonlyArray<string>): boolean => {
   // The line with `replicas` is ignored, since the earlier process may have had another `--replicas`.
@@ -57,8 +57,9 @@ export const nodesFile = (file: string, addresses: NodeList, force: boolean) =>
     const content = contentOf(process.pid, addresses, addresses.replicas)
     const whole = `${file}.${randomUUID()}.tmp`
     yield* Effect.acquireRelease(
-      // Renamed into place, so that clients that watch the file never read half of it. It is a new file: nothing that
-      // lies there already, such as a link to another file, is written to.
+      // The content is written to a temporary file and renamed into place, so that clients that watch the nodes file
+      // never read half of it. The flag `wx` requires a new file, so nothing that is already there, such as a link to
+      // another file, is written to.
       Effect.zipRight(fs.writeFileString(whole, content, { flag: "wx" }), fs.rename(whole, file)).pipe(
         Effect.tapError(() => Effect.ignore(fs.remove(whole)))
       ),

@@ -32,8 +32,8 @@ const embedded = ({ dialect, emulateQuirks, host, metricsInterval, port }: Serve
   )
 
 /**
- * Starts nodes in processes of their own, or a single node in this process. At each `reload`, the nodes get the tokens
- * and certificates that the files hold then.
+ * Starts nodes in processes of their own, or a single node in this process. Each time that `reload` completes, the
+ * files with tokens and certificates are read again, and the nodes get their contents.
  */
 const standalone = (options: ServeOptions, nodes: number, isLogJson: boolean, reload: Effect.Effect<void>) =>
   Effect.gen(function* () {
@@ -95,10 +95,12 @@ export const serve = ({
     const log = isForProduction
       ? withLog(isLogJson, (line) => error.write(line, () => {}))
       : Logger.withMinimumLogLevel(LogLevel.Warning)
-    // Nodes for development end at once at the second signal.
+    // In development, the first signal starts the shutdown, and a second one ends the process at once. In production,
+    // later signals are ignored.
     const signals = isForProduction ? yield* Signals.make : { end: signal, reload: Effect.never }
     return yield* Effect.gen(function* () {
-      // An empty variable counts as unset, but it is what a missing secret leaves behind.
+      // An empty `GHOSTDB_TOKEN` counts as unset. It gets a warning, because a missing secret leaves the variable
+      // empty.
       if (Option.isNone(options.token) && process.env.GHOSTDB_TOKEN === "") {
         yield* Effect.logWarning("GHOSTDB_TOKEN is empty: the nodes ask for no token")
       }

@@ -11,7 +11,10 @@ import type { Credentials, StandaloneNodeOptions } from "../../../server/Standal
 import { readText, secretOf } from "../../line/fileOptions.js"
 import { UsageError } from "../../terminal/exit.js"
 
-/** The options for production. With any of them, the command is no longer for development. */
+/**
+ * The options of `ghostdb serve` that are meant for production. Giving one of them switches the command from
+ * development to production mode.
+ */
 export interface ProductionOptions {
   readonly data: Option.Option<string>
   readonly snapshotInterval: Option.Option<Duration.Duration>
@@ -53,12 +56,15 @@ export const optionsOf = (settings: NodeSettings): StandaloneNodeOptions => ({
 const mebibyte = 1024 * 1024
 
 /**
- * What the process takes besides entries and unfinished requests. The garbage of heavy traffic comes on top of it, and
- * the documented limit for containers leaves room for that.
+ * The memory that a node's process needs besides its entries and unfinished requests. Uncollected garbage under heavy
+ * traffic comes on top of this, and the documented memory limit for containers leaves room for it.
  */
 const runtimeBytes = 72 * mebibyte
 
-/** How `--memory` is divided. Without it, a node holds as much as the real servers do by default. */
+/**
+ * A node's limits: the number of entries, and the bytes for entries and for unfinished requests. The bytes are shares
+ * of `--memory`. Without that option, a node holds as much as the published GhostDB servers do by default.
+ */
 export const memoryOf = ({ entries, memory }: Pick<ProductionOptions, "entries" | "memory">) =>
   Option.match(memory, {
     onNone: () => ({
@@ -158,8 +164,8 @@ export const settingsOf = (
     return Array.from({ length: nodes }, (_, index) => ({
       ...shared,
       port: port === 0 ? 0 : port + index,
-      // The file is named after the port, so that commands with one folder do not share a file. Ports that the system
-      // chooses change with each start, so those nodes are numbered instead.
+      // The snapshot file is named after the port, so that several `ghostdb serve` with the same `--data` folder do not
+      // share a file. Ports that the system chooses change with each start, so those nodes are numbered instead.
       snapshot: Option.getOrUndefined(
         Option.map(data, (folder) => join(folder, `${port === 0 ? `any-${index + 1}` : port + index}.snapshot`))
       )

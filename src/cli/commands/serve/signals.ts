@@ -19,10 +19,11 @@ const hasLostTerminal = (): boolean => process.stderr.isTTY === true && !isatty(
 
 export interface Signals {
   /**
-   * The first signal that asks the process to end. Later ones change nothing: the nodes may be saving their entries.
+   * Waits for the first signal that asks the process to end. Later signals are ignored, since the nodes may be saving
+   * their entries.
    */
   readonly end: Effect.Effect<NodeJS.Signals>
-  /** Waits for the next SIGHUP that asks to read the files again. */
+  /** Waits for the next SIGHUP that asks to read the files with tokens and certificates again. */
   readonly reload: Effect.Effect<void>
 }
 
@@ -54,8 +55,8 @@ export const make: Effect.Effect<Signals, never, Scope.Scope> = Effect.gen(funct
 })
 
 /**
- * At each `reload`, the nodes get the tokens and certificates that the files hold then. `first` are the credentials
- * with which the nodes were started.
+ * Forks a fiber that reads the files with tokens and certificates each time that `reload` completes, and gives their
+ * contents to the nodes. `first` holds the credentials with which the nodes were started.
  */
 export const renewing = (
   nodes: ReadonlyArray<Pick<StandaloneNode, "renew">>,

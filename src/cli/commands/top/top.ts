@@ -87,14 +87,20 @@ export interface TopOptions {
 
 const snapshotNow = (monitor: Monitor.Monitor) => Effect.zipWith(monitor.state, Clock.currentTimeMillis, takeSnapshot)
 
-/** Waits until each node has answered in full, or has had enough time to do so. */
+/**
+ * Takes a snapshot once every node has sent its metrics or been found dead, or else after three times the timeout, and
+ * a second at least.
+ */
 const firstSnapshot = (monitor: Monitor.Monitor, { connection: { timeout } }: TopOptions) =>
   Stream.runHead(Stream.filter(monitor.changes, isComplete)).pipe(
     Effect.timeoutOption(Math.max(3 * Duration.toMillis(timeout), 1000)),
     Effect.zipRight(snapshotNow(monitor))
   )
 
-/** Converts a key for the model. Ctrl-C arrives as a key, since the terminal is in raw mode and sends no signal. */
+/**
+ * Converts a key press to a `Model.Key`. Ctrl-C arrives as a key press, since the terminal is in raw mode and sends no
+ * signal.
+ */
 const keyOf = ({ input, key }: Terminal.UserInput): Model.Key =>
   key.ctrl && key.name === "c"
     ? { name: "interrupt", character: undefined }
@@ -102,7 +108,10 @@ const keyOf = ({ input, key }: Terminal.UserInput): Model.Key =>
 
 const redrawEvery = "50 millis"
 
-/** Draws until the user quits: after each change, and every second to update the ages. */
+/**
+ * Runs the interactive screen until the user quits. It redraws after each change, and every second to update the
+ * elapsed times that it shows. `source` says where the list of nodes comes from, for the heading.
+ */
 const draw = (monitor: Monitor.Monitor, source: string) =>
   Effect.gen(function* () {
     const terminal = yield* Terminal.Terminal

@@ -89,8 +89,9 @@ const widthOf = (lines: ReadonlyArray<string>): number => Math.max(...lines.map(
 const leastTrend = 8
 
 /**
- * The table of nodes: whole columns are left out if the terminal is narrow, and the trend takes the remaining width. A
- * dead node has the reason in place of its figures.
+ * Renders the table of nodes for a terminal that is `columns` characters wide. Whole columns are left out if it is
+ * narrow, and the sparkline of round trips takes the remaining width. A dead node's row shows why it is dead in place
+ * of its figures. `visible` has the range of `nodes` to show, and the index of the selected node.
  */
 const nodeTable = (
   nodes: ReadonlyArray<NodeSnapshot>,
@@ -100,7 +101,7 @@ const nodeTable = (
   paint: Paint
 ): ReadonlyArray<string> => {
   const cells = nodes.map((node) => nodeColumns.map(({ cell }) => cell(node, now)))
-  // Computed from all nodes, so that columns do not move while scrolling.
+  // The widths are computed from all nodes, and not only the visible ones, so that columns do not move while scrolling.
   const widths = nodeColumns.map((column, i) =>
     widthOf(
       table(
@@ -119,7 +120,7 @@ const nodeTable = (
   const kept = nodeColumns.flatMap((column, i) => (column.priority <= most ? [{ column, i }] : []))
   const trendWidth = columns - fits(most) - gap.length
   const hasTrend = trendWidth >= leastTrend
-  // All nodes share one scale. Otherwise a fast node's trend would look like that of a slow node.
+  // All sparklines share one scale, whose top is `high`. Otherwise a fast node's would look like a slow node's.
   const high = Math.max(
     ...nodes.flatMap(({ roundTrips }) => roundTrips.slice(-trendWidth).map((millis) => millis ?? 0)),
     1
@@ -231,7 +232,9 @@ const helpLines: ReadonlyArray<string> = [
   "on real servers every 5 minutes: AGE is the age of the last one."
 ]
 
-/** The first of `rows` visible rows, chosen so that the selected one is among them. */
+/**
+ * The index of the first visible row, if `rows` of `all` rows fit on the screen. It keeps the row `selected` visible.
+ */
 const windowStart = (selected: number, rows: number, all: number): number =>
   Math.min(Math.max(selected - Math.floor(rows / 2), 0), Math.max(all - rows, 0))
 
@@ -248,7 +251,10 @@ const nodeLines = (snapshot: Snapshot, model: Model, size: Size, room: number, p
     : [...lines, paint("dim", `${from} above, ${hidden - from} below of ${nodes.length}${from === 0 ? "" : " ↑"} ↓`)]
 }
 
-/** The screen. `interactive` is false for `--once`, where there is no key to press and every node has a line. */
+/**
+ * Renders the whole screen as lines. `source` says where the list of nodes comes from, for the heading. `interactive`
+ * is false for `--once`, where there is no key to press and every node has a line.
+ */
 export const view = (
   snapshot: Snapshot,
   model: Model,

@@ -7,12 +7,15 @@ export interface Source {
   /** The page's heading, without secrets. */
   readonly name: string
   readonly hasNodes: boolean
-  /** Whether a node has told of programs that keep keys on other nodes. */
+  /**
+   * Whether a node has reported that running programs use another hash ring than this command, and so map keys to other
+   * nodes.
+   */
   readonly hasOtherRing: () => boolean
   readonly find: Find
-  /** The requests that only this source answers. */
+  /** The handlers of the page's requests that only this source supports, such as `ring` for nodes. */
   readonly handlers: Readonly<Record<string, Server.PageHandler>>
-  /** The events that a page gets when it opens. */
+  /** The text of the server-sent events that a page gets when it opens. */
   readonly greeting: () => string
   /** Sends events to the open pages, until it is interrupted. */
   readonly follow: (server: Server.Server) => Effect.Effect<void>

@@ -23,7 +23,7 @@ export interface Found {
   readonly stored: Option.Option<Json>
   /** The milliseconds until the server drops it, if the server tells. */
   readonly keptFor: number | undefined
-  /** The words that follow "Found" or "Not found". */
+  /** Where the key was looked up, such as "on HOST:PORT.". The page shows it after "Found" or "Not found". */
   readonly where: string
 }
 
@@ -56,7 +56,7 @@ const inQuotes = { notJson: "text goes in quotes", inexact: "put it in quotes" }
 
 const written = (result: string): Written => ({ result })
 
-/** The requests that need `--write`. */
+/** The handlers of the page's requests that change the cache, and so need `--write`. */
 export const writers = (
   db: GhostDBService,
   known: Pick<ExpireTags.Scope, "underPrefix" | "hasOtherRing">

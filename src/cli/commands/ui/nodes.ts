@@ -70,7 +70,10 @@ const readMemories = (monitor: Monitor.Monitor, probe: Probe.Probe): Effect.Effe
 
 const broadcastEvery = "250 millis"
 
-/** The source of a page for nodes. `listed` gives what the nodes file says at the moment. */
+/**
+ * Makes the page's data source for a cache on GhostDB nodes. `listed` gives the current content of the nodes file, and
+ * `role` tells whether running programs use another hash ring.
+ */
 export const make = Effect.fnUntraced(function* (
   { connection, interval }: { readonly connection: ConnectionOptions; readonly interval: Duration.Duration },
   monitor: Monitor.Monitor,

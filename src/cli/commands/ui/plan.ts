@@ -25,12 +25,15 @@ const addressesIn = (body: unknown, name: string) => {
 }
 
 /**
- * The most points of a ring that a page may ask for, unless the cluster itself has more: building such a ring takes
- * some tenths of a second.
+ * The size limit, in points, of a trial ring that the page may ask for. Building a ring of this size takes some tenths
+ * of a second. The limit is raised to twice the size of the cluster's own ring if that is more.
  */
 const mostPoints = 200_000
 
-/** The least cost of a node, counted in points of the ring. It covers parsing its address and listing it. */
+/**
+ * The fewest points that a node counts for against `mostPoints`, however few replicas it has. This covers the work of
+ * parsing its address and listing it.
+ */
 const pointsOfNode = 20
 
 const costOf = (nodes: number, replicas: number): number => nodes * Math.max(replicas, pointsOfNode)

@@ -1,4 +1,4 @@
-/** The fields of a request of the page. */
+/** Reads the fields from the JSON body of a request that the page has sent. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { UsageError } from "../../terminal/exit.js"

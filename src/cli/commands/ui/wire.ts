@@ -1,4 +1,4 @@
-/** The messages between the page and the server of `ghostdb ui`, besides snapshots. */
+/** The messages between the page and the server of `ghostdb ui`, except for `Snapshot` in `MonitorSnapshot.ts`. */
 
 import type { Change, Evenness } from "../../../client/operator/RingPlan.js"
 import type { NodeMemory } from "../../../core/model/NodeMemory.js"
@@ -6,7 +6,7 @@ import type { Placement } from "../../../core/model/Topology.js"
 import type { StoreSummary } from "../../reports/StoreSummary.js"
 import type { Starved } from "../../reports/starvedNodes.js"
 
-/** The first event of a stream. */
+/** The first server-sent event that a page gets after it connects. */
 export interface StreamStart {
   /** Where the nodes come from, or the Redis servers, without secrets. */
   readonly source: string
@@ -22,11 +22,14 @@ export interface AssumedReplicas {
   readonly source: "option" | "file" | "default"
 }
 
-/** The ring, and the effect of a change. Without a change `moves` is empty. */
+/**
+ * The nodes' shares of the hash ring, and the effect of the change of nodes or replicas that the user has entered.
+ * Without a change, `moves` is empty.
+ */
 export interface Plan extends Change {
   readonly placement: Placement
   readonly assumed: AssumedReplicas
-  /** The largest share over the mean, after the change. */
+  /** The largest node's share of the keys divided by the mean share, after the change. */
   readonly imbalance: number
   readonly evenness: ReadonlyArray<Evenness>
   /** The nodes that get hardly any keys, after the change; null if there is none. */
@@ -38,7 +41,7 @@ export interface Stores {
   readonly stores: ReadonlyArray<StoreSummary>
   /** A sentence that explains the numbers, or says why there are none. */
   readonly note: string
-  /** Whether the servers have failed to give the reports. */
+  /** Whether reading the programs' statistics from the servers has failed. */
   readonly isUnread: boolean
 }
 
@@ -54,11 +57,13 @@ export interface ShownEntry {
 /** The result of looking up a key. */
 export interface KeyLookup {
   readonly found: boolean
-  /** The words that follow "Found" or "Not found". */
+  /** Where the key was looked up, such as "on HOST:PORT.". The page shows it after "Found" or "Not found". */
   readonly where: string
   /** What is stored, as indented JSON. It is empty where nothing was found. */
   readonly value: string
-  /** Whether the stored JSON wraps the value that a store gives, and so differs from it. */
+  /**
+   * Whether the stored JSON is a store's envelope, which wraps the cached value together with data such as its expiry.
+   */
   readonly isEnvelope?: boolean
   /** A key has an entry for each version of its store's schema. */
   readonly entries: ReadonlyArray<ShownEntry>
@@ -67,6 +72,6 @@ export interface KeyLookup {
 /** The result of a write or an invalidation. */
 export interface Written {
   readonly result: string
-  /** Why an invalidation is no success. */
+  /** An explanation for the user, such as why an invalidation found nothing or could not be confirmed. */
   readonly note?: string | null
 }

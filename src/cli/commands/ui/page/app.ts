@@ -62,7 +62,8 @@ let lastStores: Stores | undefined
 
 const showSummary = (): void => {
   const line = byId("summary")
-  // The summary is not green if it shows stores, because the colour would seem to praise their hit rate.
+  // The class `live` makes the summary green. It is left out if the summary shows the stores' hit rate, because the
+  // colour would seem to praise that rate.
   const healthy = lastStores?.stores.length ? "" : "live"
   if (started?.hasNodes === true && lastSnapshot !== undefined) {
     setText(line, summary(lastSnapshot, lastStores?.stores))
@@ -74,8 +75,8 @@ const showSummary = (): void => {
 }
 
 /**
- * Polls the stores' numbers and shows them. While no program reports, nodes are polled slowly, since each poll then
- * counts as a miss there.
+ * Polls the stores' statistics and shows them. While no program reports any, a cache on nodes is polled only every 30
+ * seconds, since each such poll counts as a miss in the nodes' metrics.
  */
 const followStores = async (): Promise<void> => {
   const found = await post<Stores>("stores", {}).catch(() => undefined)
@@ -86,7 +87,7 @@ const followStores = async (): Promise<void> => {
 }
 void followStores()
 
-// How full the nodes are, which is shown with the next snapshot
+// The memory usage of the nodes. It is polled separately, and shown when the next `snapshot` event arrives.
 
 let memories = new Map<string, NodeMemory>()
 

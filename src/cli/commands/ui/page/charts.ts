@@ -40,7 +40,10 @@ const lookOf = (i: number): Readonly<Record<string, string>> => ({
   "stroke-dasharray": dashes[(i + Math.floor(i / colours)) % dashes.length] ?? ""
 })
 
-/** The positions of the nodes in the nodes file, which do not change with their state. */
+/**
+ * The index of each node in the nodes file. It selects the node's colour and dashes, which therefore do not change with
+ * the node's state.
+ */
 let positions = new Map<string, number>()
 
 const looks = (node: string) => lookOf(positions.get(node) ?? 0)
@@ -137,7 +140,10 @@ const sampleOf = (look: Readonly<Record<string, string>>): SVGElement => {
   return sample
 }
 
-/** Adds a chart to the page. Returns the function that draws it, with the latest value in words. */
+/**
+ * Adds a chart to the page, and returns the function that draws it. That function takes the plot, and a text for the
+ * caption that states the latest value.
+ */
 const makeChart = (title: string, axis: Axis, legend: ReadonlyArray<Child> = [title]) => {
   const [value, yAxis, xAxis] = [element("b", ""), element("div", "y-axis"), element("div", "x-axis")]
   const drawing = svg("svg", {
@@ -162,7 +168,7 @@ const makeChart = (title: string, axis: Axis, legend: ReadonlyArray<Child> = [ti
   }
 }
 
-/** A bar from the bottom for each node, as a line with two points. */
+/** The bars of a bar chart, one for each node. Each is a thick vertical line from 0 to the node's value. */
 const bars = (nodes: ReadonlyArray<NodeSnapshot>, values: (node: NodeSnapshot) => Known): ReadonlyArray<Line> =>
   nodes.map((node, i) => {
     const place = (i + 0.5) / nodes.length

@@ -1,4 +1,7 @@
-/** Elements of the page. All text is escaped: what users and nodes wrote stays text, and can be seen. */
+/**
+ * Helpers that find and create the page's elements. Text from users and nodes is never parsed as HTML, and its control
+ * characters are shown as escapes.
+ */
 import { escapeControlsInLines } from "../../../terminal/escape.js"
 
 export const byId = (id: string): HTMLElement => {

@@ -3,7 +3,9 @@ import type { KeyLookup, ShownEntry, Written } from "../wire.js"
 import { byId, type Child, element } from "./dom.js"
 import { confirmed, field, messageOf, onSubmit, post, typed } from "./forms.js"
 
-/** Shows the answer to a request, or its error. */
+/**
+ * Posts a request with the namespace that the user has typed, and shows the reply, as `show` renders it, or the error.
+ */
 const answer = async <A>(path: string, body: object, show: (reply: A) => ReadonlyArray<Child>): Promise<void> => {
   const shown = await post<A>(path, { ...body, namespace: typed("key", "namespace") }).then(show, (error) => [
     element("p", "dead", messageOf(error))
@@ -47,8 +49,8 @@ const write = (path: string, what: string | undefined, body: object): Promise<vo
   ])
 
 /**
- * Expires a tag or clears a store. It asks for confirmation first, because the namespace is typed in another form, and
- * an empty namespace means all.
+ * Expires a tag or clears a store. It asks for confirmation first, because the namespace comes from the form for keys,
+ * and an empty namespace means all namespaces.
  */
 const invalidate = async (path: string, name: "tag" | "store", verb: string): Promise<void> => {
   const [what, namespace] = [typed(path, name), typed("key", "namespace")]

@@ -7,7 +7,7 @@ const form = (id: string): HTMLFormElement => {
   return found
 }
 
-/** What the user has typed, with all its blanks. */
+/** The text in the field `name` of the form `id`, without trimming. */
 export const typed = (id: string, name: string): string => String(new FormData(form(id)).get(name) ?? "")
 
 export const field = (id: string, name: string): string => typed(id, name).trim()

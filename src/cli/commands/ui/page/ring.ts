@@ -1,4 +1,4 @@
-/** The shares of the ring, and what a change of it would move. */
+/** Shows each node's share of the hash ring, and which keys a change of the nodes or replicas would move. */
 import type { AssumedReplicas, Plan } from "../wire.js"
 import { address, byId, element, setText } from "./dom.js"
 import { share } from "./format.js"

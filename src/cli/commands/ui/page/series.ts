@@ -1,18 +1,18 @@
-/** Puts the rows of metrics of several nodes on one time line, for the charts. Pure. */
+/** Puts the samples of metrics ("rows") that several nodes have recorded on one time line, for the charts. Pure. */
 import type { Known, NodeSnapshot } from "../../../reports/MonitorSnapshot.js"
 
 /** A point of a line: its horizontal position, from 0 to 1, and its value. */
 export type Point = readonly [place: number, value: Known]
 
-/** Values at equal distances, the last one at the right edge. */
+/** Turns values into evenly spaced points, with the last one at the right edge. */
 export const evenly = (values: ReadonlyArray<Known>): ReadonlyArray<Point> =>
   values.map((value, i) => [values.length < 2 ? 1 : i / (values.length - 1), value])
 
 type Timed = Pick<NodeSnapshot, "status" | "rowAgeMillis" | "rowPeriodMillis">
 
 /**
- * How far a node's last row is `behind` the newest row of all nodes, and the `period` between its rows, in
- * milliseconds.
+ * How far a node's last sample of metrics is `behind` the newest sample of all nodes, and the `period` between its
+ * samples, in milliseconds. `newest` is the age of that newest sample.
  */
 const timesOf = (node: Timed, newest: number) => ({
   behind: (node.rowAgeMillis ?? newest) - newest,
@@ -22,7 +22,10 @@ const timesOf = (node: Timed, newest: number) => ({
 const newestAge = (nodes: ReadonlyArray<Timed>): number =>
   nodes.reduce((least, { rowAgeMillis }) => Math.min(least, rowAgeMillis ?? least), Infinity)
 
-/** How far back the lines go, in milliseconds: as far as the rows of the nodes that answer. */
+/**
+ * The time span of a chart, in milliseconds: the longest history of `values` among the nodes that are not dead, or
+ * among all nodes if all are dead.
+ */
 const windowOf = <N extends Timed>(nodes: ReadonlyArray<N>, values: (node: N) => ReadonlyArray<Known>): number => {
   const live = nodes.filter(({ status }) => status !== "dead")
   return (live.length > 0 ? live : nodes).reduce(
@@ -46,13 +49,16 @@ export const timeRange = <N extends Timed>(
     : undefined
 }
 
-/** The top of a vertical axis: the next round number from a positive value on. Half of it is round too. */
+/**
+ * The top of a vertical axis: the smallest round number that is at least `highest`, which must be positive. Half of the
+ * result is round too.
+ */
 export const axisTop = (highest: number): number => {
   const power = 10 ** Math.floor(Math.log10(highest))
   return power * ([1, 2, 4, 6, 8].find((step) => step * power >= highest) ?? 10)
 }
 
-/** A line for each node, on one time line: the line of a dead node ends where its rows end. */
+/** The points of each node's line, on a time axis that all nodes share. A dead node's line ends at its last sample. */
 export const timeLines = <N extends Timed>(
   nodes: ReadonlyArray<N>,
   values: (node: N) => ReadonlyArray<Known>
@@ -71,7 +77,7 @@ export const timeLines = <N extends Timed>(
 
 const steps = 60
 
-/** The sum over all nodes, each counted while it has rows. */
+/** The points of a line that sums `values` over all nodes. A node counts only for the times that its samples cover. */
 export const summed = <N extends Timed>(
   nodes: ReadonlyArray<N>,
   values: (node: N) => ReadonlyArray<Known>
@@ -84,7 +90,7 @@ export const summed = <N extends Timed>(
       const { behind, period } = timesOf(node, newest)
       const all = values(node)
       const back = Math.round(((1 - place) * span - behind) / period)
-      // The newest row of a node that answers counts until its next one.
+      // The newest sample of a node that is not dead also counts for all later times, until the node records another.
       return all[all.length - 1 - (node.status === "dead" ? back : Math.max(back, 0))] ?? []
     })
     return [place, known.length === 0 ? null : known.reduce((a, b) => a + b)]

@@ -1,4 +1,4 @@
-/** The table of stores: a row of numbers for each, and a row that shows why it loads. */
+/** The table of stores. Each store has a row of numbers, and a row of bars that show how its reads and loads ended. */
 import { glossary, loadParts, type Part, readParts } from "../../../reports/reasons.js"
 import type { StoreSummary } from "../../../reports/StoreSummary.js"
 import type { Stores } from "../wire.js"
@@ -20,10 +20,13 @@ const columns: ReadonlyArray<readonly [title: string, text: (store: StoreSummary
   ["Processes", ({ processes }) => count(processes)]
 ]
 
-/** An area in the colour and pattern of a part. The patterns are for readers who cannot tell colours apart. */
+/**
+ * A bar segment or legend swatch, in the colour and pattern of one outcome of reads or loads. The patterns are for
+ * readers who cannot tell colours apart.
+ */
 const fill = ({ look }: Part): HTMLElement => element("i", `fill fill${look}`)
 
-/** A bar, and its legend in the same order. */
+/** A stacked bar with a segment for each outcome of a store's reads or loads, and its legend in the same order. */
 const barOf = (title: string, parts: ReadonlyArray<Part>): HTMLElement => {
   const bar = element("div", "parts")
   bar.setAttribute("aria-hidden", "true")

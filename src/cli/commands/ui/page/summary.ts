@@ -13,9 +13,9 @@ export const summaryOnRedis = ({ isUnread, stores }: Stores): string =>
   isUnread ? "Redis does not answer" : hitRateOf(stores) || "Redis answers"
 
 /**
- * The summary line for nodes. It begins with the stores' hit rate if any stores report, since that is what programs
- * see. The nodes' own hit rate differs: it counts entries that a store takes for expired or invalidated, and the reads
- * of tags. `stores` is undefined until it is known whether any stores report.
+ * The summary line for a cache on nodes. It begins with the stores' hit rate if programs report one, since that is what
+ * programs see. The nodes' own hit rate differs: it includes entries that a store treats as expired or invalidated, and
+ * the reads of tags. `stores` is undefined until it is known whether any program reports.
  */
 export const summary = (
   { entries, hitRate, live, nodes, placement, requestsPerSecond }: Snapshot,
