@@ -56,6 +56,8 @@ const isModule = (file: string) => file.endsWith(".ts")
 for (const [file, code] of sources.readAll(root, files.filter(isModule), surface)) write(file, code)
 const others = [
   ...files.filter((file) => !isModule(file)),
+  // The command's sources are left out, but the map of the source links to its page.
+  "src/cli/README.md",
   "README.md",
   "CHANGELOG.md",
   "LICENSE",
