@@ -127,7 +127,7 @@ export const make = Effect.fnUntraced(function* (
   )
 
   let probeAgainAt = -Infinity
-  // A probe has the time of two requests: a ping and a flush.
+  // Callers wait for a probe as long as for two requests, a ping and a flush. A longer handoff goes on without them.
   const probes = yield* shared(2, () =>
     Effect.map(probe, () => {
       probeAgainAt = Fibers.now(clock) + minProbeInterval

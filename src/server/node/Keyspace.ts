@@ -44,7 +44,7 @@ export interface Keyspace {
   readonly apply: (write: Write, now: number) => boolean
   /** Removes the entries whose keys match. `onDone` gets their number once all are found, which may take a minute. */
   readonly removeWhere: (matches: (key: string) => boolean, onDone: (removed: number) => void) => void
-  /** All entries that have not expired, the least recently used first. */
+  /** All entries that have not expired, in the order of eviction. Under LRU, the least recently used comes first. */
   readonly list: (now: number) => ReadonlyArray<readonly [key: string, entry: NodeEntry]>
   /** The number of entries that have not expired. */
   readonly size: (now: number) => number
