@@ -17,7 +17,7 @@ for (const { server } of RealCluster.servers) {
         yield* Effect.replicateEffect(users.getOrElse("1", Effect.succeed(1)), 3)
         yield* GhostDB.expireTags(["a"])
         assert.match((yield* ghostdb("get", "user:1", "--explain")).stdout, /^ended by +the tag "a"/m)
-        yield* Effect.repeat(ghostdb("stores"), { until: ({ stdout }) => /^user +2 +1 +1 /m.test(stdout) })
+        yield* Effect.repeat(ghostdb("stores"), { until: ({ stdout }) => /^user +66\.7% +2 +1 +1 /m.test(stdout) })
       }).pipe(
         Effect.provide(Stats.layer({ interval: "200ms" })),
         Effect.provideService(GhostDB, yield* clientOf(nodes))
