@@ -33,7 +33,7 @@ export const of = <A, E, R>(call: Call<A, E, R>, key: string, reply: Reply, rand
 
 /**
  * The verdict for a lookup that has failed. In an outage, a `get` reports a miss instead of the error only in a
- * transparent store (`GhostDB.store`), since its caller may take a miss to mean that no value exists.
+ * transparent store, such as `GhostDB.store` makes, since the caller may take a miss to mean that no value exists.
  */
 export const ofError = <A, E, R>(
   { asked, entries, settings }: Call<A, E, R>,

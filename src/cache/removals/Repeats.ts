@@ -48,7 +48,7 @@ export class Repeats {
     return this.#due.length === 0 && this.#later.length === 0
   }
 
-  /** The number of the next step, or `Infinity`. */
+  /** The call number of the oldest removal that is still to be sent again, or `Infinity` if no removal is left. */
   get oldest(): number {
     return (this.#due.at(-1) ?? this.#later[0])?.number ?? Infinity
   }

@@ -157,8 +157,8 @@ export const make = (
   })
 
   /**
-   * Collects hints from `nodes`, the peers whose hints an owner is still waiting for. Each peer is reported to the
-   * owner as soon as it answers.
+   * Collects hints from `nodes`, the peers whose hints an owner in quarantine is still waiting for. Each peer is
+   * reported to the owner as soon as the peer answers or is known to be down.
    */
   const visitAwaited = (owner: string, nodes: ReadonlyArray<string>): Effect.Effect<void> =>
     Effect.forEach(

@@ -98,10 +98,10 @@ export class PendingRequest {
 const none: ReadonlyArray<string> = []
 
 /**
- * A request that a node must carry out after earlier requests, whose replies are not reported. All of them go into one
- * write on one connection, which the node serves in order. If the pipeline never has room for so many, each request is
- * sent when the previous request is answered. The connection's list of requests in flight holds this object once for
- * each of these requests.
+ * A request together with earlier requests that the node must carry out first. Only the reply to the last request is
+ * reported. The whole group goes into one write on one connection, because a node serves a connection in order. If the
+ * pipeline can never hold the whole group, each request is sent when the previous request is answered. The connection's
+ * list of requests in flight holds this object once for each request of the group.
  */
 export class LaterRequest extends PendingRequest {
   private sentInPart: RequestQueue | undefined

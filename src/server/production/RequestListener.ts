@@ -1,6 +1,6 @@
 /**
- * The request handler for `node:http`. It reads request bodies, and rejects requests without a valid token and those
- * from web pages of other origins.
+ * The request handler for `node:http`. It reads request bodies, and rejects requests from web pages of other origins.
+ * If the node requires a token, the handler also rejects requests without a valid token, except for open pages.
  */
 
 import type { Buffer } from "node:buffer"

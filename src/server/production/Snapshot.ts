@@ -49,7 +49,11 @@ export interface Restored {
   readonly problem: string | undefined
   /** The names of the nodes that were configured with this snapshot file. The first one wrote it. */
   readonly nodes: ReadonlyArray<string>
-  /** Whether the file is a copy of the original. If a copy has replaced the original (`restored`), no entry is used. */
+  /**
+   * What is known of the file's origin: it is a copy that has replaced the original (`restored`), a copy in another
+   * place (`moved`), or not known to be a copy (`unsuspected`). No entry of a `restored` file is used, because the copy
+   * lacks all later writes.
+   */
   readonly origin: SnapshotOrigin.Verdict
 }
 

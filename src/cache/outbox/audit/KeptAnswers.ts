@@ -1,7 +1,7 @@
 /**
  * Caches which tables `TablesRead.ts` has found for a list of statements. A test suite repeats a few queries very
- * often, and finding their tables takes at least six statements. A cached answer takes only one, which checks that the
- * schema is unchanged.
+ * often, and finding their tables takes at least six statements. A cached answer takes only one statement, which checks
+ * that the schema, the roles and the `search_path` are unchanged.
  */
 import * as Effect from "effect/Effect"
 import { Lru } from "../../../core/runtime/Lru.js"

@@ -5,7 +5,10 @@ import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
 import type { Declared, Shape } from "./Shape.js"
 
-/** Runs the parser of a declared type with `f` in place of its parameters' parsers. */
+/**
+ * Makes the `map` function of a declared type, such as `Option`, which applies `f` to each value in the container. The
+ * function runs the type's own parser with `f` in place of the parsers of the type parameters.
+ */
 const mapOf =
   (ast: SchemaAST.Declaration): Declared["map"] =>
   (value, f) => {
