@@ -287,9 +287,10 @@ const contract = <E>(
         yield* Effect.all([users.expireTags("counted"), read("b")])
         const counts = { hits: 2, misses: 4, loads: 4, reloads: 2, unchanged: 1, audited: 0, outdated: 0 }
         const missReasons = { absent: 1, expired: 2, invalidated: 1 }
+        // On real servers the clock shows today, whose nanoseconds a number cannot hold exactly.
         const others = {
-          loadMillis: 1000,
-          savedMillis: 500,
+          loadMillis: expect.closeTo(1000),
+          savedMillis: expect.closeTo(500),
           getHits: 0,
           getMisses: 0,
           missReasons,
@@ -301,6 +302,10 @@ const contract = <E>(
         const values = yield* Effect.forEach(metrics, ([name, one]) =>
           Effect.map(Metric.value(one), ({ count }) => [name, count])
         )
-        expect(Object.fromEntries(values)).toEqual({ ...counts, loadTime: 1, timeSaved: 0.5 })
+        expect(Object.fromEntries(values)).toEqual({
+          ...counts,
+          loadTime: expect.closeTo(1, 5),
+          timeSaved: expect.closeTo(0.5, 5)
+        })
       }))
   })

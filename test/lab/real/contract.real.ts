@@ -1,5 +1,5 @@
 /** Runs the contract of the service on real servers, which the embedded ones must also fulfil. */
-import { Clock, Effect, Layer } from "effect"
+import { Clock, Effect, Layer, TestClock } from "effect"
 import { Client, SocketTransport } from "effect-ghostdb"
 import { storeContract } from "../../cache/store.contract.js"
 import { contract } from "../../client/service.contract.js"
@@ -20,5 +20,10 @@ for (const { dialect, server } of RealCluster.servers) {
     size,
     servers: "real"
   })
-  storeContract(`real servers: ${server}`, layer)
+  // A tag's first version gets its time from the node, so the test's clock must not be decades behind the node's.
+  const today = Effect.suspend(() => TestClock.setTime(Date.now()))
+  storeContract(
+    `real servers: ${server}`,
+    Layer.tap(layer, () => today)
+  )
 }
