@@ -64,8 +64,12 @@ console.log(`${filename}: README's program with a store runs`)
 const imported = [
   "@effect/platform-node@4",
   "@effect/sql-pg@4",
+  "@types/pg@8",
+  "drizzle-orm@0.45",
   "ioredis@5",
   "kysely@0.27",
+  "pg@8",
+  "postgres@3",
   "@effect/vitest@4",
   "vitest@5"
 ]
