@@ -43,6 +43,15 @@ it("every stage runs for each change or at night, and CONTRIBUTING has a row for
   expect(scheduled.filter((stage) => !text(".github/CONTRIBUTING.md").includes(`\n| \`${stage}\``))).toEqual([])
 })
 
+it("the groups that run as two sequences still run each of their stages once", () => {
+  const groups = [...script.matchAll(/^ {2}"\$\{(\w+)\[\*\]\}"\)\s+run (\S+)$.*?side_by_side "(.+?)" "(.+?)"$/gms)]
+  expect(groups.map(([, group]) => group)).toEqual(["default", "release"])
+  for (const [, group, ...sequences] of groups) {
+    const members = new RegExp(`^${group}=\\((.*)\\)$`, "m").exec(script)?.[1]
+    expect(sequences.join(" ").split(" ").toSorted()).toEqual(members?.split(" ").toSorted())
+  }
+})
+
 it("the table of laboratories names the stages that start each, and each has a stage or a figure", () => {
   const bodies = [...script.matchAll(/^stage_([\w-]+)\(\) [{(]$(.*?)^[})]$/gms)]
   const startersOf = (name: string) => {
