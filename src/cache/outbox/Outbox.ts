@@ -28,6 +28,7 @@ import * as Lanes from "./apply/Lanes.js"
 import * as Notes from "./apply/Notes.js"
 import * as OwnNotes from "./apply/OwnNotes.js"
 import * as Replicas from "./apply/Replicas.js"
+import * as Silence from "./apply/Silence.js"
 import * as Waking from "./apply/Waking.js"
 import * as Audits from "./audit/Audits.js"
 import * as Guard from "./check/Guard.js"
@@ -98,11 +99,12 @@ export interface LayerOptions extends OutboxOptions {
  */
 export interface DriverOptions extends Omit<LayerOptions, "replicas"> {
   /**
-   * The pool or connection for the layer's queries, with or without the hook of {@link driver}. The layer does not
-   * close it.
+   * The pool for the layer's queries. Give it a second pool of two connections, with the same address as your
+   * application's, and without the hook of {@link driver}. Only a PGlite is meant to be shared. The layer does not close
+   * the pool.
    */
   readonly driver: Driver
-  /** A driver for each replica that values are loaded from. */
+  /** A pool of the layer's own for each replica that values are loaded from. */
   readonly replicas?: ReadonlyArray<Driver> | undefined
 }
 
@@ -212,16 +214,16 @@ export const reads = (...rows: ReadonlyArray<Rows>): Effect.Effect<void> =>
  * Wraps a `Pool` or `Client` of node-postgres, a client of postgres.js, or a PGlite. Give the result to Drizzle, Kysely
  * or Prisma's adapter, or use it yourself. A statement or transaction that has written then returns only when this
  * process's {@link layer} has invalidated its readers, also outside Effect, and audits see the queries of loads. While
- * no layer runs, nothing waits. Throws if the argument is no such driver.
+ * no layer runs, nothing waits. If the cache hangs, a writer stops waiting when another caller needs its connection.
+ * Give the layer a second pool, and not this one. Throws if the argument is no such driver.
  *
  * @example
  * import { drizzle } from "drizzle-orm/node-postgres"
  * import * as Outbox from "effect-ghostdb/Outbox"
  * import pg from "pg"
  *
- * const pool = Outbox.driver(new pg.Pool())
- * const db = drizzle({ client: pool })
- * const OutboxLive = Outbox.layer([Outbox.table("users")], { driver: pool })
+ * const db = drizzle({ client: Outbox.driver(new pg.Pool()) })
+ * const OutboxLive = Outbox.layer([Outbox.table("users")], { driver: new pg.Pool({ max: 2 }) })
  *
  * @category constructors
  * @since 0.6.0
@@ -295,14 +297,19 @@ const known: { readonly [Name in keyof DriverOptions]-?: true } = {
   replicas: true
 }
 
-/** A database of the layer. `id` is the object by which writers find the outbox. `sql` is absent for a driver. */
-interface Database {
-  readonly id: object
-  readonly pool: Pool.Pool
+/** A database of the layer. `sql` is absent for a driver. */
+interface Database extends Drivers.Database {
   readonly sql?: SqlClient.SqlClient
 }
 
-const ofClient = (sql: SqlClient.SqlClient): Database => ({ id: sql, pool: Pool.ofClient(sql), sql })
+const ofClient = (sql: SqlClient.SqlClient): Database => ({
+  id: sql,
+  address: undefined,
+  pool: Pool.ofClient(sql),
+  listen: () => {},
+  warnIfShared: Effect.void,
+  sql
+})
 
 const databasesOf = (options: LayerOptions | DriverOptions) => {
   if (!("driver" in options)) {
@@ -344,23 +351,26 @@ export const layer: {
       yield* misuse.logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), 'pollInterval: "1s"'))
       yield* misuse.logWarnings(rules.flatMap(({ warnings = [] }) => warnings))
       if (rules.length === 0) return
-      const [{ id, pool, sql }, client] = [yield* databases.primary, yield* tag]
+      const [primary, client] = [yield* databases.primary, yield* tag]
+      const { address, id, pool, sql } = primary
+      for (const database of [primary, ...databases.replicas]) database.listen()
+      yield* primary.warnIfShared
       const names = rules.map(({ name }) => name)
       const read = Installation.reader(schema, rules)
       const installation = yield* read(Session.patient(pool))
       if (installation.broken.length > 0) return yield* new NotMigrated({ rules: installation.broken })
       // Tables that differ only in their columns share a queue, and apply each other's notes.
-      const targets = firstOfEach(rules.map((rule) => DeclaredTable.ofQueue(rule, rules))).map((rule) => ({
-        rule,
-        backend: FailOpen.strict(Service.backendOf(rule.client ?? client))
-      }))
-      const queues = targets.map(({ rule }) => rule.name)
+      const queued = firstOfEach(rules.map((rule) => DeclaredTable.ofQueue(rule, rules)))
+      const queues = queued.map(({ name }) => name)
       // Rejected notes are tried again, since this process may have a version of their rule that can apply them.
       yield* Session.patient(pool)(Notes.retryRejected(installation.schema), JSON.stringify(queues))
       if (sql !== undefined) yield* SilentConnection.check(sql)
 
       const health = yield* Health.make(queues, pollInterval)
-      const backend = FailOpen.strict(Service.backendOf(client))
+      const { givingWay, watched } = yield* Silence.make(health)
+      const backendOf = (own = client) => watched(FailOpen.strict(Service.backendOf(own)))
+      const targets = queued.map((rule) => ({ rule, backend: backendOf(rule.client) }))
+      const backend = backendOf()
       const { context: cache } = backend
       const { onChecked, start, tables } = yield* Guard.make({ rules, backend, health, installation })
       const query = Session.make(pool)
@@ -383,6 +393,9 @@ export const layer: {
         ...waits,
         clients: [cache, ...targets.map(({ backend }) => backend.context)],
         database: id,
+        address,
+        identity: () => watch.current().identity,
+        givingWay,
         tables,
         cache
       })

@@ -18,6 +18,8 @@ export interface Installation extends Inspection.Inspection {
   /** The values of `Stamps.exact` and `Stamps.rough` from before the rules were inspected. */
   readonly stamp: string
   readonly roughStamp: string
+  /** A text that tells the database from all others, for as long as its server runs. */
+  readonly identity: string
   /** A text that changes when commits or their notes may have been lost. */
   readonly history: string
   /** No transaction with this id or a higher id had ended when the installation was read. */
@@ -80,6 +82,7 @@ export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>): 
           schema,
           stamp: row?.stamp ?? "",
           roughStamp: row?.rough ?? "",
+          identity: row?.history ?? "",
           // The table of notes gets another file when it is truncated or made anew.
           history: `${row?.history} ${row?.file}`,
           horizon: Number(row?.horizon),

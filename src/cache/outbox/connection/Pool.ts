@@ -41,6 +41,8 @@ export interface Connection {
   readonly atOnce?:
     | (<Row>(text: string, parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, Failure>)
     | undefined
+  /** Whether the application holds this connection, and goes on with it after the outbox's query. */
+  readonly isBorrowed?: boolean | undefined
   /**
    * Gives up a connection that has fallen silent, and says whether the caller must interrupt its query or let it end.
    */

@@ -1,5 +1,5 @@
 /**
- * Runs one query of the outbox on the user's pool. Each query has a short transaction of its own, so that the defaults
+ * Runs one query of the outbox on the layer's pool. Each query has a short transaction of its own, so that the defaults
  * of the user's sessions do not apply to it, and the outbox holds no connection and no lock while it waits for the
  * cache. The frequent queries, of polls and of writers who wait, are sent bare, in one round trip, as long as that
  * works.
@@ -94,12 +94,12 @@ const [unlimited, limited] = [configure(settings), configure({ ...settings, ...l
 class Broken extends Data.TaggedError("Broken")<{ readonly error: Failure }> {}
 
 /**
- * Runs a query on a connection of the pool, which it reports to `onConnected`. With a `configuration`, the query gets a
- * transaction with those settings. Without one, it is sent alone.
+ * Runs a query on a connection of the pool, which it reports to `onConnected`. With `wanted` settings, the query gets a
+ * transaction that has them. Without any, it is sent alone, unless the connection is borrowed.
  */
 const transaction = <Row>(
   pool: Pool,
-  configuration: Configuration | undefined,
+  wanted: Configuration | undefined,
   text: string,
   parameters: ReadonlyArray<string>,
   onConnected: (connection: Connection) => void
@@ -109,6 +109,8 @@ const transaction = <Row>(
     const connection = yield* pool
     onConnected(connection)
     const { atOnce, run } = connection
+    // The outbox may not close a borrowed connection, so only the server's timeout can end a query there.
+    const configuration = wanted ?? (connection.isBorrowed === true && atOnce !== undefined ? limited : undefined)
     const statements = Effect.gen(function* () {
       if (configuration === undefined) return yield* run<Row>(text, parameters)
       if (atOnce !== undefined) return yield* atOnce<Row>(`${configuration.statements} ${text}`, parameters)
@@ -121,8 +123,12 @@ const transaction = <Row>(
     let isBroken = false
     return yield* Effect.interruptible(statements).pipe(
       Effect.onError(() =>
-        Effect.map(Effect.exit(run("rollback")), (exit) => {
+        // One text leaves nothing to roll back, so an empty query tells whether the connection works.
+        Effect.map(Effect.exit(run(atOnce === undefined ? "rollback" : "select")), (exit) => {
           isBroken = Exit.isFailure(exit)
+          // The transaction may still be open, as when a driver's timeout has dropped the `rollback`. It would swallow
+          // the writes of the connection's next user.
+          if (isBroken) connection.abandon()
         })
       ),
       Effect.mapError((error) => (isBroken ? new Broken({ error }) : error))

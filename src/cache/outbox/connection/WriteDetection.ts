@@ -2,16 +2,20 @@
  * Tells statements that may write from statements that only read, by their words. An uncertain statement counts as a
  * write, which costs one query.
  */
+import { commentEnd } from "./Tokens.js"
 
-/** Matches a statement's first word, after any parentheses and comments. It fails to match after a nested comment. */
-const firstWord = /^(?:[\s(]|--[^\n\r]*[\n\r]|\/\*(?:(?!\*\/|\/\*).)*\*\/)*([a-z]+)/is
+/** Matches blanks and parentheses, and the word after them if there is one. */
+const nextWord = /[\s(]*([a-z]*)/iy
 
-/**
- * A statement's first word in lower case, or the empty text if the word is uncertain, and the rest of the statement.
- */
-export const firstWordOf = (text: string): readonly [word: string, rest: string] => {
-  const [start = "", word = ""] = firstWord.exec(text) ?? []
-  return [word.toLowerCase(), text.slice(start.length)]
+/** A statement's first word in lower case, after any parentheses and comments. It is empty if there is no such word. */
+export const firstWordOf = (text: string): string => {
+  for (let at = 0; ; ) {
+    nextWord.lastIndex = at
+    const word = nextWord.exec(text)?.[1] ?? ""
+    if (word !== "") return word.toLowerCase()
+    at = commentEnd(text, nextWord.lastIndex)
+    if (at === nextWord.lastIndex) return ""
+  }
 }
 
 /** The first words of statements that write only if they contain a write, as a `WITH` can. */
@@ -26,8 +30,8 @@ const readers = [
   ...["declare", "fetch", "move", "close", "savepoint", "release"]
 ]
 
-/** A word before a parenthesis, as a called function's name is. */
-const calls = /(?<![\p{L}\p{N}_$])[\p{L}\p{N}_$]+(?="?\s*\()/gu
+/** Matches at a parenthesis, and captures the word before it, as a called function's name is. */
+const call = /(?<=([\p{L}\p{N}_$]+)"?\s*)/uy
 
 /**
  * An expression for a JSON array of the names of the functions that may write. PostgreSQL lets only volatile functions
@@ -38,7 +42,16 @@ export const functions = `(select coalesce(json_agg(distinct proname), '[]')::te
   where oid >= 16384 and provolatile = 'v' and prorettype <> 'trigger'::regtype
     and prolang not in (select oid from pg_language where lanname in ('c', 'internal')))`
 
-const calledIn = (text: string): ReadonlyArray<string> => text.toLowerCase().match(calls) ?? []
+/** The words before parentheses, in lower case. Each read passes here, so it looks only at the parentheses. */
+const calledIn = (text: string): ReadonlyArray<string> => {
+  const words: Array<string> = []
+  for (let at = text.indexOf("("); at >= 0; at = text.indexOf("(", at + 1)) {
+    call.lastIndex = at
+    const word = call.exec(text)?.[1]
+    if (word !== undefined) words.push(word.toLowerCase())
+  }
+  return words
+}
 
 /** The words by which {@link mayWrite} recognizes the functions in the JSON array of {@link functions}. */
 export const wordsOf = (json: string): ReadonlySet<string> => {
@@ -47,8 +60,8 @@ export const wordsOf = (json: string): ReadonlySet<string> => {
 }
 
 export const mayWrite = (text: string, functions: ReadonlySet<string>): boolean => {
-  const [first] = firstWordOf(text)
-  if (!readers.includes(first) || /;\s*[^\s;]/.test(text)) return true
+  const first = firstWordOf(text)
+  if (!readers.includes(first) || (text.includes(";") && /;\s*[^\s;]/.test(text))) return true
   if (wrappers.includes(first) && /\b(?:insert|update|delete|merge|execute)\b/i.test(text)) return true
   if (first === "copy" && !/\bto\s+stdout\b/i.test(text)) return true
   return functions.size > 0 && calledIn(text).some((word) => functions.has(word))

@@ -11,6 +11,8 @@ import * as UndeclaredTables from "../../audit/UndeclaredTables.js"
 import * as EnclosingLoads from "../../tags/EnclosingLoads.js"
 import type { Step } from "./Steps.js"
 
+export type Callback = (...parts: Array<unknown>) => void
+
 /**
  * The kinds of asynchronous resource that inherit their creator's loads. So does a library's own `AsyncResource`, as
  * Prisma has one for each query. Sockets do not, because later callers reuse them.
@@ -82,4 +84,19 @@ export const reporter = (): ((steps: ReadonlyArray<Step>, parameters: ReadonlyAr
   return (steps, parameters) => {
     for (const step of steps) if (step.control === undefined) UndeclaredTables.note(loads, step.text, parameters)
   }
+}
+
+/**
+ * Keeps a driver's callback in the audited loads that the calling code runs in, since the driver calls it from a socket.
+ * Outside such a load it gives the callback itself.
+ */
+export const bound = (callback: Callback): Callback => {
+  if (reporter() === undefined) return callback
+  let call: Callback = callback
+  const called = new Promise<Array<unknown>>((resolve) => {
+    call = (...parts) => resolve(parts)
+  })
+  // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
+  void called.then((parts) => queueMicrotask(() => callback(...parts)))
+  return call
 }

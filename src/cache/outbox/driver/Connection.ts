@@ -1,221 +1,205 @@
 /**
- * Follows the statements of one connection, so that a commit returns only when its notes are applied. While a writer
- * waits for that, the outbox may borrow the connection: see `Lender.ts`.
+ * Follows the statements of one connection, so that a commit returns only when its notes are applied. If a layer shares
+ * the driver, it may borrow the connection meanwhile: see `Lender.ts`.
  */
 import * as AsyncContext from "../../../core/runtime/AsyncContext.js"
+import type { Writer } from "../../transactions/Outboxes.js"
 import { signature } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
 import type { Lease, Lendable, Lender } from "./Lender.js"
+import { type Ending, type Sender, type Statement, unlent } from "./Sender.js"
 import * as Steps from "./Steps.js"
-import { Writes } from "./Writes.js"
+import { mayWrite, Writes } from "./Writes.js"
 
-export interface Statement {
-  /** The statement's text; undefined if the driver does not show it. */
-  readonly text: string | undefined
-  /**
-   * The parameters, for audits. Undefined if the statement belongs to no load, or if the audit learns of it in another
-   * way.
-   */
-  readonly parameters: ReadonlyArray<unknown> | undefined
-}
-
-/** What the hooks of the drivers call for each statement. `run` gives it to the driver. */
-export interface Sender {
-  /** Gives the driver's result or error, once the notes of what the statement has committed are applied. */
-  readonly send: <A>(statement: Statement, run: () => Promise<A>) => Promise<A>
-  /**
-   * Like `send`, but waits for no notes. It is for a statement whose end the hook cannot see, such as a cursor or
-   * `COPY`.
-   */
-  readonly pass: (statement: Statement, run: () => void) => void
-}
-
-/** What a connection needs to lend itself to the outbox. `lease` takes it, and checks that it is in no transaction. */
-export interface Lending {
+/** What the hook knows of a connection that a caller holds while it waits. */
+export interface Holding {
   readonly lender: Lender
+  /** Takes the connection for the outbox, and checks that it is in no transaction. */
   readonly lease: () => Promise<Lease>
+  /** Whether another caller is queued for a connection of the pool. It is absent for a connection outside a pool. */
+  readonly isWanted?: () => boolean
+  /** Is told of each wait for notes. */
+  readonly onWait?: (wait: Promise<void>) => void
 }
 
-const stepsOf = ({ parameters, text }: Statement): ReadonlyArray<Steps.Step> => {
-  if (text?.endsWith(signature)) return []
+/** The steps of a statement, which an audit learns too. Gives undefined if they only read. */
+const stepsOf = (writer: Writer, { parameters, text }: Statement): ReadonlyArray<Steps.Step> | undefined => {
+  if (text?.endsWith(signature)) return undefined
   const steps = Steps.of(text)
   if (parameters !== undefined) Callers.reporter()?.(steps, parameters)
-  return steps
+  return steps.some((step) => step.control !== undefined || mayWrite(writer, step.text)) ? steps : undefined
 }
 
 export class Connection implements Sender, Lendable {
-  readonly #driver: object
-  readonly #lending: Lending | undefined
+  readonly #writer: Writer
+  readonly #holding: Holding | undefined
   #transaction: Writes | undefined
+  /** Set while the outbox has borrowed the connection. It queues the user's statements meanwhile. */
+  #held: Array<() => void> | undefined
+  /** Resolves when the outbox has returned the connection. It is set only once the outbox has got its lease. */
+  #returned: Promise<void> | undefined
   /**
-   * Set while the outbox has borrowed the connection. `held` queues the user's statements meanwhile. `ended` is set
-   * once the outbox has got its lease, and resolves when the outbox returns or abandons the connection.
+   * The present holder, with the number of its commits that wait for their notes. It is undefined while the connection
+   * is in its pool, where it is in nobody's way, and where the hook must not lend it.
    */
-  #loan: { readonly held: Array<() => void>; ended?: Promise<void> } | undefined
-  /**
-   * The commits that wait for their notes. The set is replaced on release, since the hook must not lend a connection
-   * that is back in its pool.
-   */
-  #waiting = new Set<object>()
+  #holder: { waiting: number } | undefined
 
-  /** `driver` is the object that the user has given to the hook. */
-  constructor(driver: object, lending?: Lending) {
-    this.#driver = driver
-    this.#lending = lending
-  }
-
-  send<A>(statement: Statement, run: () => Promise<A>): Promise<A> {
-    const steps = stepsOf(statement)
-    return this.whenFree(() => this.#send(steps, run))
-  }
-
-  /** Runs an operation of the user's at once, or in its turn after the outbox has returned the connection. */
-  whenFree<A>(run: () => Promise<A>): Promise<A> {
-    if (this.#loan === undefined) return run()
-    return new Promise((resolve) => this.#inTurn(() => resolve((async () => run())())))
+  constructor(writer: Writer, holding?: Holding) {
+    this.#writer = writer
+    this.#holding = holding
   }
 
   get isInTransaction(): boolean {
     return this.#transaction !== undefined
   }
 
-  pass(statement: Statement, run: () => void): void {
-    const steps = stepsOf(statement)
-    this.#inTurn(() => {
-      this.#follow(steps)
-      run()
-    })
+  get isLent(): boolean {
+    return this.#held !== undefined
+  }
+
+  see(statement: Statement): Ending | undefined {
+    const steps = stepsOf(this.#writer, statement)
+    return steps && this.follow(steps)
+  }
+
+  /** {@link see} for steps that do more than read. */
+  follow(steps: ReadonlyArray<Steps.Step>): Ending | undefined {
+    const [before, holder, lender] = [this.#transaction, this.#holder, this.#holding?.lender]
+    const committed = this.#commitsOf(steps)
+    const begun = this.#transaction === before ? undefined : this.#transaction
+    // The microtask lets the statement that ends the transaction reach the driver before the outbox's query.
+    if (lender !== undefined && before !== undefined && !this.isInTransaction) queueMicrotask(() => lender.serve())
+    if (begun === undefined && committed === undefined) return undefined
+    return (hasFailed) => {
+      // If the query that begins a transaction fails, the transaction counts as not open. Should it be open after all,
+      // its writes only wait for their notes needlessly.
+      if (hasFailed && begun !== undefined && this.#transaction === begun) {
+        this.#transaction = undefined
+        lender?.serve()
+      }
+      // A commit that reports an error may still have succeeded, so it waits too.
+      return committed && this.#await(committed, holder)
+    }
+  }
+
+  inTurn(run: () => void): void {
+    if (this.#held === undefined) return void run()
+    // A tracer of the driver, or an audit, must find the caller's context, and not the context in which the loan ends.
+    const bound = AsyncContext.bind(run)
+    this.#held.push(() => bound(undefined))
+  }
+
+  /** Tells that a caller holds the connection from now on. A connection outside a pool is held for good. */
+  hold(): this {
+    this.#holder = { waiting: 0 }
+    return this
   }
 
   /** Returns the connection to its pool by `run`, after any loan. The hook forgets a transaction that is still open. */
   release(run: () => void): void {
-    this.#waiting = new Set()
-    this.#lending?.lender.withdraw(this)
-    this.#inTurn(() => {
+    this.#holder = undefined
+    this.#holding?.lender.withdraw(this)
+    this.inTurn(() => {
       this.#transaction = undefined
       run()
     })
   }
 
   borrow(): Promise<Lease> | undefined {
-    if (this.#lending === undefined || this.#transaction !== undefined || this.#loan !== undefined) return undefined
-    const { lease, lender } = this.#lending
+    if (this.#holding === undefined || this.isInTransaction || this.isLent) return undefined
+    const { lease, lender } = this.#holding
     const held: Array<() => void> = []
     let end = () => {}
-    this.#loan = { held }
+    this.#held = held
     const takeBack = () => {
-      this.#loan = undefined
-      // One of the held statements may end a transaction, and so start the next loan.
-      for (const next of held) this.#inTurn(next)
+      this.#held = undefined
+      this.#returned = undefined
+      for (const next of held) this.inTurn(next)
       end()
       lender.serve()
     }
-    const begin = (own: Lease) => {
-      const ended = new Promise<void>((resolve) => {
+    const lend = ({ atOnce, query, release }: Lease): Lease => {
+      this.#returned = new Promise((resolve) => {
         end = resolve
       })
-      this.#loan = { held, ended }
-      return own
+      let isOver = false
+      const giveBack = () => {
+        if (isOver) return
+        isOver = true
+        release()
+        // The held statements must not run in the outbox's fiber, since an audit would attribute them to that fiber's
+        // loads.
+        queueMicrotask(takeBack)
+      }
+      // A connection that does not answer goes back as it is. Closing it would end its session's locks and settings.
+      return { query, atOnce, isBorrowed: true, abandon: giveBack, release: giveBack }
     }
-    return lease()
-      .then(begin)
-      .then(
-        (own): Lease => ({
-          query: own.query,
-          abandon: () => {
-            own.abandon?.()
-            end()
-          },
-          release: () => {
-            own.release()
-            // The held statements must not run in the outbox's fiber, since an audit would attribute them to that
-            // fiber's loads.
-            queueMicrotask(takeBack)
-          }
-        }),
-        (error: unknown) => {
-          takeBack()
-          throw error
-        }
-      )
-  }
-
-  #inTurn(run: () => void): void {
-    if (this.#loan === undefined) return void run()
-    // A tracer of the driver, or an audit, must find the caller's context, and not the context in which the loan ends.
-    const bound = AsyncContext.bind(run)
-    this.#loan.held.push(() => bound(undefined))
-  }
-
-  #send<A>(steps: ReadonlyArray<Steps.Step>, run: () => Promise<A>): Promise<A> {
-    const before = this.#transaction
-    const committed = this.#follow(steps)
-    const begun = this.#transaction === before ? undefined : this.#transaction
-    let result = run()
-    if (before !== undefined && this.#transaction === undefined) this.#lending?.lender.serve()
-    if (begun !== undefined) {
-      // If the query that begins a transaction fails, the transaction counts as not open. Should it be open after all,
-      // its writes only wait for their notes needlessly.
-      result = result.catch((error: unknown) => {
-        if (this.#transaction === begun) this.#transaction = undefined
-        this.#lending?.lender.serve()
-        throw error
-      })
-    }
-    // A commit that reports an error may still have succeeded, so it waits too.
-    const waiting = this.#waiting
-    return committed === undefined ? result : result.finally(() => this.#await(committed, waiting))
+    return lease().then(lend, (error: unknown) => {
+      takeBack()
+      throw error
+    })
   }
 
   /**
    * Updates `#transaction` for the steps of one query, and returns the writes that they commit, if any. If they commit
    * several times, it returns the first `Writes`, whose wait also covers the later commits.
    */
-  #follow(steps: ReadonlyArray<Steps.Step>): Writes | undefined {
+  #commitsOf(steps: ReadonlyArray<Steps.Step>): Writes | undefined {
     let committed: Writes | undefined
-    const commit = (writes: Writes) => {
-      if (writes.hasWritten) committed ??= writes
+    /** The statements outside a transaction. They commit at the text's end, unless a `BEGIN` takes them in. */
+    let implicit: Writes | undefined
+    const commit = (writes: Writes | undefined) => {
+      if (writes?.hasWritten === true) committed ??= writes
     }
     for (const step of steps) {
-      const open = this.#transaction
-      if (step.control === undefined) {
-        const writes = open ?? committed ?? Writes.fromNow(this.#driver)
-        writes.see(step.text)
-        if (open === undefined) commit(writes)
-      } else if (step.control === "begin") this.#transaction ??= committed ?? Writes.fromNow(this.#driver)
-      else {
-        if (step.control === "commit") commit(open ?? Writes.unknown(this.#driver))
+      const open = this.#transaction ?? implicit
+      if (step.control === undefined || step.control === "begin") {
+        const writes = open ?? committed ?? Writes.fromNow(this.#writer)
+        if (step.control === undefined) writes.see(step.text)
+        else this.#transaction = writes
+        implicit = this.isInTransaction ? undefined : writes
+      } else {
+        const known = implicit?.hasWritten === true ? implicit : this.#transaction
+        if (step.control === "commit") commit(known ?? Writes.unknown(this.#writer))
         this.#transaction = undefined
+        implicit = undefined
       }
     }
+    commit(implicit)
     return committed
   }
 
-  async #await(writes: Writes, waiting: Set<object>): Promise<void> {
-    const lender = this.#lending?.lender
-    const own = {}
-    waiting.add(own)
-    if (waiting === this.#waiting) lender?.offer(this)
-    await writes.applied()
-    waiting.delete(own)
-    if (waiting !== this.#waiting) return
-    if (waiting.size === 0) lender?.withdraw(this)
-    await this.#loan?.ended
+  #await(writes: Writes, holder: { waiting: number } | undefined): Promise<void> | undefined {
+    if (this.#holding === undefined) return writes.applied()
+    const { isWanted, lender, onWait } = this.#holding
+    const isHeld = () => holder !== undefined && holder === this.#holder
+    const applied = writes.applied(isWanted && (() => isHeld() && isWanted()))
+    if (applied === undefined || holder === undefined || !isHeld()) return applied
+    holder.waiting++
+    const wait = applied.then(() => {
+      if (!isHeld()) return undefined
+      if (--holder.waiting === 0) lender.withdraw(this)
+      return this.#returned
+    })
+    onWait?.(wait)
+    lender.offer(this)
+    return wait
   }
 }
 
 /** The sender of a pool, each of whose statements may get another connection. */
-export const ofPool = (driver: object): Sender => ({
-  send: (statement, run) => new Connection(driver).send(statement, run),
-  pass: (statement, run) => new Connection(driver).pass(statement, run)
-})
+export const ofPool = (writer: Writer): Sender =>
+  unlent((statement) => {
+    const steps = stepsOf(writer, statement)
+    return steps && new Connection(writer).follow(steps)
+  })
 
 /** Runs a transaction that the driver itself begins and ends. `begin` gets the sender for the statements in it. */
-export const inCallback = <A>(driver: object, begin: (sender: Sender) => Promise<A>): Promise<A> => {
-  const writes = Writes.fromNow(driver)
-  const send = <B>(statement: Statement, run: () => B): B => {
-    for (const step of stepsOf(statement)) if (step.control === undefined) writes.see(step.text)
-    return run()
-  }
-  return begin({ send, pass: send }).finally(() => writes.applied())
+export const inCallback = <A>(writer: Writer, begin: (sender: Sender) => Promise<A>): Promise<A> => {
+  const writes = Writes.fromNow(writer)
+  const sender = unlent((statement) => {
+    for (const step of stepsOf(writer, statement) ?? []) if (step.control === undefined) writes.see(step.text)
+    return undefined
+  })
+  return begin(sender).finally(() => writes.applied())
 }

@@ -1,11 +1,13 @@
 /** Tells the drivers apart by their shapes, so that the package imports none, and gives each its hook once. */
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
+import type * as Scope from "effect/Scope"
 import { perProcess } from "../../../core/model/perProcess.js"
 import { illegal, kindOf } from "../../../core/model/shown.js"
+import * as Fibers from "../../../core/runtime/Fibers.js"
 import { DriverError, type Pool } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
-import type { Hooked } from "./Lender.js"
+import type { Hooked } from "./Hooked.js"
 import * as PGlite from "./PGlite.js"
 import * as Pg from "./Pg.js"
 import * as PostgresJs from "./PostgresJs.js"
@@ -39,27 +41,75 @@ const make = (given: unknown): Hooked => {
   throw illegal(`${drivers}, not ${Predicate.isPromiseLike(given) ? "a promise: await it" : kindOf(given)}`)
 }
 
-/** The hook of each wrapped driver, under both the driver and its proxy. All copies of the package share this map. */
-const known = /* @__PURE__ */ perProcess(
-  "Outbox/1/drivers",
-  () => new WeakMap<object, Hooked & { readonly driver: object }>()
-)
+interface Known extends Hooked {
+  readonly driver: object
+  /** Whether the application has asked for the proxy, which shows that it uses the driver too. */
+  isWrapped?: boolean
+  onWrapped?: (() => void) | undefined
+}
 
-const hooked = (given: object) => {
+/** The hook of each driver, under both the driver and its proxy. All copies of the package share this map. */
+const known = /* @__PURE__ */ perProcess("Outbox/1/drivers", () => new WeakMap<object, Known>())
+
+const hooked = (given: object): Known => {
   const found = known.get(given) ?? { ...make(given), driver: given }
   known.set(found.driver, found).set(found.proxy, found)
   return found
 }
 
+/** Bun's SQL client has the methods of postgres.js, but other options. */
+const isOfBun = (given: unknown): boolean =>
+  has<PostgresJs.Client>(given, "unsafe", "begin", "reserve", "options") && !has(given.options, "transform")
+
+const insteadOfBun = "pg or postgres.js, which also run on Bun"
+
 export const hook = <D extends Driver>(driver: D): D => {
+  const found = hooked(driver)
+  if (found.isWrapped !== true && isOfBun(driver)) {
+    const warning = `GhostDB outbox: Bun's SQL client is not supported, and its transactions do not wait for their notes. Use ${insteadOfBun}`
+    Effect.runSync(Effect.logWarning(warning))
+  }
+  found.isWrapped = true
+  found.onWrapped?.()
   Callers.enable()
   // The proxy has all the members of its driver.
-  return hooked(driver).proxy as D
+  return found.proxy as D
 }
 
-/** Gives the unwrapped driver as the id by which writers find the outbox, and a pool for the outbox's queries. */
-export const databaseOf = (given: Driver): { readonly id: object; readonly pool: Pool } => {
-  const { driver, lender } = hooked(given)
+/** A driver as a layer uses it. */
+export interface Database {
+  /** The unwrapped driver, by which the writers who share it find the outbox. */
+  readonly id: object
+  readonly address: (() => string | undefined) | undefined
+  readonly pool: Pool
+  /** Keeps the errors of its idle connections from ending the process. */
+  readonly listen: () => void
+  /** Warns if the application shares the driver, now or before the scope closes, and can lose a write by that. */
+  readonly warnIfShared: Effect.Effect<void, never, Scope.Scope>
+}
+
+const warnIfShared = (found: Known): Database["warnIfShared"] =>
+  Effect.suspend(() => {
+    if (found.risk === undefined) return Effect.void
+    const warn = Effect.logWarning(
+      `GhostDB outbox: the layer shares the application's connections, so its queries can ${found.risk}. Give the option driver a second pool of two connections, without Outbox.driver`
+    )
+    if (found.isWrapped === true) return warn
+    const wrapped = Effect.async<void>((resume) => {
+      found.onWrapped = () => resume(Effect.void)
+      return Effect.sync(() => {
+        found.onWrapped = undefined
+      })
+    })
+    return Effect.asVoid(
+      Fibers.forkScoped(Effect.suspend(() => (found.isWrapped ? warn : Effect.zipRight(wrapped, warn))))
+    )
+  })
+
+export const databaseOf = (given: Driver): Database => {
+  if (isOfBun(given)) throw illegal(`the layer cannot run on Bun's SQL client. Give it ${insteadOfBun}`)
+  const found = hooked(given)
+  const { address, driver, lender } = found
   const attempt = <A>(run: () => Promise<A>) =>
     Effect.tryPromise({ try: run, catch: (cause) => new DriverError({ cause }) })
   const leased = Effect.acquireRelease(
@@ -74,10 +124,12 @@ export const databaseOf = (given: Driver): { readonly id: object; readonly pool:
   const pool: Pool = Effect.map(leased, (lease) => ({
     run: asEffect(lease.query),
     atOnce: lease.atOnce && asEffect(lease.atOnce),
+    isBorrowed: lease.isBorrowed,
     abandon: () => {
       lease.abandon?.()
       return "leave"
     }
   }))
-  return { id: driver, pool }
+  const listen = () => found.listen?.(found.isWrapped === true)
+  return { id: driver, address, pool, listen, warnIfShared: warnIfShared(found) }
 }

@@ -3,18 +3,18 @@
 export type Members = Record<PropertyKey, unknown>
 
 /**
- * Makes the proxy, in which `members` take the place of the target's own members. `apply` handles calls if the target
- * is a function. A test's spy that replaces one of the `members` changes only the proxy. If it changed the driver, the
+ * Makes the proxy, in which `members` take the place of the target's own members. `apply` is the trap for calls if
+ * the target is a function. A test's spy that replaces one of the `members` changes only the proxy. If it changed the driver, the
  * spy and the hook would call each other for ever.
  */
 export const make = <A extends object>(
   target: A,
   members: Members,
-  apply?: (...parts: Array<unknown>) => unknown
+  apply?: (target: A, self: unknown, parts: Array<unknown>) => unknown
 ): A => {
   const isReplaced = (key: PropertyKey) => Object.hasOwn(members, key) && key in target
   const proxy: A = new Proxy(target, {
-    ...(apply && { apply: (_, __, parts) => apply(...parts) }),
+    ...(apply && { apply }),
     get: (_, key) => {
       if (isReplaced(key)) return members[key]
       const member: unknown = Reflect.get(target, key)

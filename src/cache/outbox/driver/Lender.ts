@@ -1,14 +1,19 @@
 /**
- * Finds a connection of the user's driver for the outbox. A library holds its connection until its commit has returned,
- * and the commit waits for the outbox's queries. With as many writers as the pool has connections, none would be left
- * for those queries. So the outbox borrows the connection of a waiting writer if the pool is full.
+ * Finds a connection of the layer's driver for the outbox. A pool of the layer's own simply gives one. A PGlite is shared
+ * with the application, which takes turns with the outbox.
+ *
+ * COMPAT(0.6.0, programs): That release told programs to share their pool or client too. A library holds its connection
+ * until its commit has returned, and the commit waits for the outbox's queries. With as many writers as the pool has
+ * connections, none would be left for those queries. So the outbox borrows the connection of a waiting writer if the
+ * pool is full.
  */
 
 /** A connection that the outbox has to itself. */
 export interface Lease {
   readonly query: (text: string, parameters: ReadonlyArray<unknown>) => Promise<ReadonlyArray<unknown>>
-  /** Runs several statements as one transaction. Only a lease that keeps no connection between its queries has this. */
-  readonly atOnce?: (text: string, parameters: ReadonlyArray<string>) => Promise<ReadonlyArray<unknown>>
+  /** Runs several statements as one text, which is one transaction that nothing can leave open. PGlite lacks this. */
+  readonly atOnce?: ((text: string, parameters: ReadonlyArray<string>) => Promise<ReadonlyArray<unknown>>) | undefined
+  readonly isBorrowed?: boolean
   /** Ends a query that gets no answer, if the driver has a way. */
   readonly abandon?: (() => void) | undefined
   readonly release: () => void
@@ -69,12 +74,6 @@ export class Lender {
   }
 }
 
-/** A wrapped driver. The user gets the `proxy`, and the outbox gets its connections from the `lender`. */
-export interface Hooked {
-  readonly proxy: object
-  readonly lender: Lender
-}
-
 export const unseenTransaction = (): Error =>
   new Error("its connection is in a transaction that has not begun through Outbox.driver, or was left open")
 
@@ -85,21 +84,32 @@ export const unseenTransaction = (): Error =>
 const isIdle = "select 1 where transaction_timestamp() = statement_timestamp()"
 
 /**
- * Wraps a lease so that it refuses all queries if its connection is in a transaction, which the outbox's `commit` would
- * end. The check may queue behind a slow statement of the user's, so `abandon` does not close the connection until the
- * check has passed.
+ * Wraps a lease so that it refuses all queries if its connection is in a transaction, which they would become part of.
+ * It also refuses them after `release`, when the user may have begun one. The check may queue behind a slow statement
+ * of the user's, so `abandon` does not close the connection until the check has passed.
  */
 export const ifIdle = (lease: Lease): Lease => {
   let checked: Promise<void> | undefined
-  let hasPassed = false
+  let [hasPassed, isReleased] = [false, false]
   const check = async () => {
     if ((await lease.query(isIdle, [])).length === 0) throw unseenTransaction()
     hasPassed = true
   }
-  const query: Lease["query"] = async (text, parameters) => {
-    checked ??= check()
-    await checked
-    return lease.query(text, parameters)
+  const guarded =
+    <Value>(send: (text: string, parameters: ReadonlyArray<Value>) => Promise<ReadonlyArray<unknown>>) =>
+    async (text: string, parameters: ReadonlyArray<Value>) => {
+      if (!isReleased) checked ??= check()
+      await checked
+      if (isReleased) throw new Error("the application has its connection back")
+      return send(text, parameters)
+    }
+  return {
+    query: guarded(lease.query),
+    atOnce: lease.atOnce && guarded(lease.atOnce),
+    abandon: () => hasPassed && lease.abandon?.(),
+    release: () => {
+      isReleased = true
+      lease.release()
+    }
   }
-  return { query, abandon: () => hasPassed && lease.abandon?.(), release: lease.release }
 }

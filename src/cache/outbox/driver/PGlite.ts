@@ -1,8 +1,10 @@
 /** The hook for PGlite, which has one connection. */
 
-import { Connection, inCallback, type Sender } from "./Connection.js"
+import { Connection, inCallback } from "./Connection.js"
 import * as Facade from "./Facade.js"
-import { type Hooked, type Lease, Lender, unseenTransaction } from "./Lender.js"
+import type { Hooked } from "./Hooked.js"
+import { type Lease, Lender, unseenTransaction } from "./Lender.js"
+import { type Sender, send, whenFree } from "./Sender.js"
 
 interface Result {
   readonly rows: ReadonlyArray<unknown>
@@ -43,17 +45,18 @@ export const ofPGlite = (pglite: PGlite): Hooked => {
   const hook = <A extends Queryable>(self: A, sender: Sender, more: Facade.Members = {}): A => {
     const members: Queryable = {
       query: (text, parameters, options) =>
-        sender.send({ text, parameters: parameters ?? [] }, () => self.query(text, parameters, options)),
-      exec: (text, options) => sender.send({ text, parameters: [] }, () => self.exec(text, options))
+        send(sender, { text, parameters: parameters ?? [] }, () => self.query(text, parameters, options)),
+      exec: (text, options) => send(sender, { text, parameters: [] }, () => self.exec(text, options))
     }
     // The method `sql` gives the text of its template to the `query` of its object.
     const sql = (...parts: Array<unknown>) => pglite.sql?.apply(members, parts)
     return Facade.make(self, { ...members, sql, ...more })
   }
   const lender = new Lender()
-  const connection = new Connection(pglite, { lender, lease: () => leaseOf(pglite) })
+  const writer = { driver: pglite, address: () => undefined }
+  const connection = new Connection(writer, { lender, lease: () => leaseOf(pglite) }).hold()
   lender.offer(connection)
   const transaction: PGlite["transaction"] = (body) =>
-    inCallback(pglite, (sender) => connection.whenFree(() => pglite.transaction((tx) => body(hook(tx, sender)))))
+    inCallback(writer, (sender) => whenFree(connection, () => pglite.transaction((tx) => body(hook(tx, sender)))))
   return { proxy: hook(pglite, connection, { transaction }), lender }
 }

@@ -1,146 +1,119 @@
 /** The hook for a `Pool` or a `Client` of node-postgres. */
-import * as Predicate from "effect/Predicate"
-import { Connection, ofPool, type Sender, type Statement } from "./Connection.js"
+import type { Writer } from "../../transactions/Outboxes.js"
+import * as Callers from "./Callers.js"
+import { Connection, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
-import { type Hooked, ifIdle, type Lease, Lender } from "./Lender.js"
+import { addressOf, type Hooked, type Place } from "./Hooked.js"
+import { Lender } from "./Lender.js"
+import * as Events from "./PgEvents.js"
+import * as Leases from "./PgLeases.js"
+import * as Query from "./PgQuery.js"
+import { whenFree } from "./Sender.js"
 
-type Callback = (...parts: Array<unknown>) => void
-
-interface Queryable {
-  readonly query: (...parts: Array<unknown>) => Promise<{ readonly rows: ReadonlyArray<unknown> }>
-}
-
-export interface Client extends Queryable {
-  readonly on: (event: "error", listener: () => void) => unknown
-  readonly off: (event: "error", listener: () => void) => unknown
-  /** Older versions lack this. It gives "I" if the connection was in no transaction after its last query. */
-  readonly getTransactionStatus?: () => string | null
-  readonly end: (callback: () => void) => unknown
+export interface Client extends Leases.Client, Place {
+  readonly connect: (...parts: Array<unknown>) => Promise<unknown> | undefined
 }
 
 interface PoolClient extends Client {
-  readonly release: Callback
+  readonly release: Query.Callback
 }
 
-export interface Pool extends Queryable {
-  readonly connect: () => Promise<PoolClient>
-  readonly options?: { readonly max?: number }
+export interface Pool extends Query.Queryable, Events.Emitter {
+  readonly connect: {
+    (): Promise<PoolClient>
+    (callback: (error: unknown, client: PoolClient | undefined, done: unknown) => void): undefined
+  }
+  readonly once?: (event: "acquire", listener: (client: PoolClient) => void) => unknown
+  readonly options?: { readonly max?: number; readonly stream?: unknown }
   readonly totalCount: number
   readonly idleCount: number
   readonly waitingCount: number
 }
 
-const isCallback = (value: unknown): value is Callback => typeof value === "function"
-
-/**
- * Reads the statement from the arguments of `query`, whose first is a text, a config object, or an object such as a
- * cursor. A query stream keeps its statement in its `cursor`.
- */
-const statementOf = (query: unknown, values: unknown): Statement => {
-  const { cursor, text, values: own } = typeof query === "string" ? { text: query } : Object(query)
-  if (text === undefined && Predicate.isObject(cursor)) return statementOf(cursor, undefined)
-  return { text: typeof text === "string" ? text : undefined, parameters: [values, own].find(Array.isArray) ?? [] }
-}
-
-/**
- * Passes a promise's outcome to a Node-style callback. The call is made outside the promise chain, so that an exception
- * in the callback is uncaught, as it is without the hook.
- */
-const callBack = (result: Promise<Array<unknown>>, callback: Callback): undefined =>
-  void result.then(
-    (parts) => queueMicrotask(() => callback(...parts)),
-    (failure: unknown) => queueMicrotask(() => callback(...(Array.isArray(failure) ? failure : [failure])))
-  )
-
-/** Makes the hooked `query`, for all its forms: with a promise, with a callback, and with a submittable (a cursor). */
-const queryOf =
-  (self: Queryable, sender: Sender, isPool: boolean) =>
-  (...parts: Array<unknown>) => {
-    const [query, values] = parts
-    if (typeof query !== "string" && !Predicate.isRecord(query)) return self.query(...parts)
-    const statement = statementOf(query, values)
-    if (!isPool && Predicate.hasProperty(query, "submit")) {
-      sender.pass(statement, () => self.query(...parts))
-      return query
-    }
-    const given = parts.findIndex(isCallback)
-    const callback = given > 0 || isPool ? parts[given] : Object(query).callback
-    if (!isCallback(callback)) return sender.send(statement, () => self.query(...parts))
-    const run = () =>
-      new Promise<Array<unknown>>((resolve, reject) => {
-        self.query(query, given === 1 ? undefined : values, (...all: Array<unknown>) =>
-          all[0] ? reject(all) : resolve(all)
-        )
-      })
-    return callBack(sender.send(statement, run), callback)
-  }
-
 const ignore = () => {}
 
 /**
- * Makes a `Lease` of a pg client, and listens to the client's errors. Without a listener, a connection that breaks
- * between two queries would end the process. `release` is absent for a client outside a pool, which the lease never
- * closes, since nothing would replace it.
+ * Makes the function that listens to a client's errors during a wait for notes. Without the hook, the caller might have
+ * released or ended the client by then, so it has no listener of its own, and a lost connection would end the process.
+ * After an error the listener stays, since pg reports a lost connection twice.
  */
-const leaseOf = (client: Client, release?: (isBroken: boolean) => void): Lease => {
-  let isBroken = false
-  client.on("error", ignore)
-  return {
-    query: async (text, parameters) => {
-      try {
-        return (await client.query(text, [...parameters])).rows
-      } catch (error) {
-        // Only the server's refusal of a statement leaves the connection fit for use. Errors of the class 57P end the
-        // session.
-        const { code, severity } = Object(error)
-        isBroken ||= severity === undefined || severity === "FATAL" || /^57P/.test(code)
-        throw error
-      }
-    },
-    abandon: release && (() => client.end(ignore)),
-    release: () => {
-      release?.(isBroken)
-      client.off("error", ignore)
-    }
+const listeningTo = (client: Client) => {
+  let [waits, hasFailed] = [0, false]
+  const onError = () => {
+    hasFailed = true
+  }
+  return (wait: Promise<void>): void => {
+    if (waits++ === 0 && !hasFailed) client.on("error", onError)
+    void wait.then(() => --waits === 0 && !hasFailed && client.off("error", onError))
   }
 }
 
 export const ofClient = (client: Client): Hooked => {
   const lender = new Lender()
-  const connection = new Connection(client, { lender, lease: async () => ifIdle(leaseOf(client)) })
+  const writer: Writer = { driver: client, address: () => addressOf(client) }
+  const holding = { lender, lease: async () => Leases.ofBorrowed(client), onWait: listeningTo(client) }
+  const connection = new Connection(writer, holding).hold()
   lender.offer(connection)
-  return { proxy: Facade.make(client, { query: queryOf(client, connection, false) }), lender }
+  const own = (value: unknown) => (value === client ? proxy : value)
+  const proxy: object = Facade.make(client, {
+    query: Query.hook(client, connection, false),
+    connect: (callback?: unknown) =>
+      Query.isCallback(callback)
+        ? client.connect((...parts: Array<unknown>) => callback(...parts.map(own)))
+        : client.connect()?.then(own),
+    // It must not overtake the statements that are held back during a loan.
+    end: (...parts: Array<unknown>) => whenFree(connection, () => Object(client).end(...parts))
+  })
+  // The errors of a shared client are the application's, which may rely on them to end the process.
+  return { proxy, lender, address: writer.address, listen: (isShared) => void (isShared || client.on("error", ignore)) }
 }
 
 export const ofPgPool = (pool: Pool): Hooked => {
+  // Only a client knows what the connection string and the environment have led to. A `stream` may lead anywhere.
+  let address: string | undefined
+  if (pool.options?.stream === undefined) {
+    pool.once?.("acquire", (client) => {
+      address = addressOf(client)
+    })
+  }
+  const writer: Writer = { driver: pool, address: () => address }
+
+  /** How many of the pool's queued callers are queries of a layer that shares it. */
+  let leasing = 0
+  const isWanted = () => pool.waitingCount - leasing > pool.idleCount
   const lender = new Lender({
     isFull: () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0),
-    lease: async () => {
-      const client = await pool.connect()
-      const lease = leaseOf(client, (isBroken) => client.release(isBroken))
-      // The pool may hand out a client that was released with an open transaction, so `ifIdle` checks unless pg reports
-      // the client as idle.
-      return client.getTransactionStatus?.() === "I" ? lease : ifIdle(lease)
-    }
+    lease: () =>
+      new Promise((resolve, reject) => {
+        leasing++
+        pool.connect((error, client) => {
+          leasing--
+          // The lease listens to the client's errors from this moment on, at which the pool has stopped to.
+          if (client === undefined) reject(error)
+          else resolve(Leases.ofOwn(client))
+        })
+      })
   })
 
-  /** Wraps a client once, and gives the function to call at each checkout. */
-  const hook = (client: PoolClient): (() => PoolClient) => {
+  /** Wraps a client, and gives the function to call at each checkout. */
+  const hook = (client: PoolClient) => {
     let discard = ignore
-    const lease = async () => ifIdle(leaseOf(client, (isBroken) => isBroken && discard()))
-    const connection = new Connection(pool, { lender, lease })
-    const members: Facade.Members = { query: queryOf(client, connection, false) }
+    const lease = async () => Leases.ofBorrowed(client, () => discard())
+    const connection = new Connection(writer, { lender, lease, isWanted, onWait: listeningTo(client) })
+    const members: Facade.Members = { query: Query.hook(client, connection, false) }
     const proxy = Facade.make(client, members)
-    return () => {
-      // The pool gives a client a new `release` each time.
+    const checkOut = () => {
+      // The pool gives a client a new `release` each time, which throws if it is called twice.
       const { release } = client
       let releasedBy: "user" | "outbox" | undefined
+      connection.hold()
       members.release = (...parts: Array<unknown>) => {
+        if (releasedBy === "user") return release(...parts)
         if (releasedBy === "outbox") return
         releasedBy = "user"
         connection.release(() => release(...parts))
       }
-      // This releases a broken client at once, so that a full pool can open a connection for the outbox.
+      // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
       discard = () => {
         if (releasedBy !== undefined) return
         releasedBy = "outbox"
@@ -148,23 +121,33 @@ export const ofPgPool = (pool: Pool): Hooked => {
       }
       return proxy
     }
+    return { proxy, checkOut }
   }
-  // A client gets the same proxy at each checkout, since libraries recognize a connection that they have set up by its
-  // identity.
-  const hooks = new WeakMap<Client, () => PoolClient>()
-  const checkOut = async (): Promise<PoolClient> => {
-    const client = await pool.connect()
-    const handOut = hooks.get(client) ?? hook(client)
-    hooks.set(client, handOut)
-    return handOut()
+  // A client always gets the same proxy, since libraries recognize a connection that they have set up by its identity.
+  const hooks = new WeakMap<Client, ReturnType<typeof hook>>()
+  const hookOf = (client: PoolClient) => {
+    const found = hooks.get(client) ?? hook(client)
+    hooks.set(client, found)
+    return found
   }
-  const connect = (callback?: Callback) => {
-    if (callback === undefined) return checkOut()
-    const parts = checkOut().then(
-      (client) => [undefined, client, client.release],
-      (error: unknown) => [error, undefined, ignore]
-    )
-    return callBack(parts, callback)
+  const connect = (callback?: Query.Callback) => {
+    if (callback === undefined) return pool.connect().then((client) => hookOf(client).checkOut())
+    const bound = Callers.bound(callback)
+    return pool.connect((error, client, done) => {
+      const proxy = client && hookOf(client).checkOut()
+      bound(error, proxy, proxy?.release ?? done)
+    })
   }
-  return { proxy: Facade.make(pool, { query: queryOf(pool, ofPool(pool), true), connect }), lender }
+  const events = Events.hook(pool, (client: PoolClient) => hookOf(client).proxy)
+  return {
+    proxy: Facade.make(pool, { ...events, query: Query.hook(pool, ofPool(writer), true), connect }),
+    lender,
+    address: writer.address,
+    risk: "come between the statements of a transaction that is sent by pool.query, and lose its writes",
+    // The layer's polls keep connections open that the pool would have closed, so their errors are its business too.
+    listen: () => {
+      pool.removeListener("error", ignore)
+      pool.on("error", ignore)
+    }
+  }
 }

@@ -1,10 +1,16 @@
 /** The hook for postgres.js, whose client is a function for tagged templates. */
 import * as Predicate from "effect/Predicate"
-import { Connection, inCallback, ofPool, type Sender } from "./Connection.js"
+import type { Writer } from "../../transactions/Outboxes.js"
+import { Connection, inCallback, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
-import { type Hooked, ifIdle, Lender } from "./Lender.js"
+import { addressOf, type Hooked, type Place } from "./Hooked.js"
+import { ifIdle, Lender } from "./Lender.js"
+import * as Internals from "./PostgresJsInternals.js"
 import * as Leases from "./PostgresJsLeases.js"
 import * as Query from "./PostgresJsQuery.js"
+import * as Source from "./PostgresJsSource.js"
+import { Traffic } from "./PostgresJsTraffic.js"
+import type { Sender } from "./Sender.js"
 
 type Made = (...parts: Array<unknown>) => object
 
@@ -21,8 +27,10 @@ interface Reserved extends Sql {
 
 export interface Client extends Sql {
   readonly begin: (...parts: Array<unknown>) => Promise<unknown>
-  readonly reserve: () => Promise<Reserved>
-  readonly options: Leases.Client["options"] & { readonly max: number }
+  readonly reserve: (...parts: Array<unknown>) => Promise<Reserved>
+  readonly options: Leases.Client["options"] &
+    Internals.Options &
+    Place & { readonly max: number; readonly socket?: unknown }
 }
 
 const isTemplate = (value: unknown): value is ReadonlyArray<string> => Array.isArray(value) && "raw" in value
@@ -33,31 +41,44 @@ const isObject = (value: unknown): value is object => typeof value === "object" 
 const hasFragment = (rows: unknown): boolean =>
   [rows].flat().some((row) => isObject(row) && [row, ...Object.values(row)].some((one) => one instanceof Promise))
 
+/** The source of a helper such as `sql(name)`, if its text matters to the query that it is put into. */
+const sourceOfHelper = (first: unknown, values: ReadonlyArray<unknown>): Source.Source | undefined => {
+  if (hasFragment(first)) return { strings: undefined, values, isPlain: true }
+  // An audit repeats the query with the values of a list, as in `in ${sql(ids)}`.
+  if (Array.isArray(first) && !first.some(isObject)) return { strings: ["(null)"], values: first, isPlain: true }
+  // The text of `sql(name)` may name a function that writes.
+  return typeof first === "string" && values.length === 0 ? { strings: [first], values, isPlain: true } : undefined
+}
+
 /**
- * Wraps a client, a reserved connection or a transaction in a proxy whose queries go through `sender`. `more` has
- * further members to replace, such as `begin` or `release`.
+ * Wraps a client, a reserved connection or a transaction in a proxy whose queries take `route`. `more` has further
+ * members to replace, such as `begin` or `release`. `guard` gets each query first.
  */
-const hook = <A extends Sql>(sql: A, sender: Sender, more: Facade.Members): A => {
+const hook = <A extends Sql>(
+  sql: A,
+  route: Query.Route,
+  more: Facade.Members,
+  guard?: (query: object) => object
+): A => {
+  const follow = (query: object, source: Source.Source) => Query.follow(guard?.(query) ?? query, source, route)
   const plain =
     (name: "unsafe" | "file") =>
     (first: unknown, ...rest: Array<unknown>) => {
       const strings = name === "unsafe" && typeof first === "string" ? [first] : undefined
       const source = { strings, values: Array.isArray(rest[0]) ? rest[0] : [], isPlain: true }
-      return Query.follow(sql[name](first, ...rest), source, sender)
+      return follow(sql[name](first, ...rest), source)
     }
-  const batch = (queries: Array<unknown>) => Query.follow(sql.batch(queries), Query.sourceOfBatch(queries), sender)
-  return Facade.make(sql, { unsafe: plain("unsafe"), file: plain("file"), batch, ...more }, (...parts) => {
-    const [made, [first, ...values]] = [sql(...parts), parts]
-    if (isTemplate(first)) return Query.follow(made, { strings: first, values, isPlain: false }, sender)
-    if (hasFragment(first)) return Query.remember(made, { strings: undefined, values, isPlain: true })
-    // An audit repeats the query with the values of a list, as in `in ${sql(ids)}`.
-    if (Array.isArray(first) && !first.some(isObject)) {
-      return Query.remember(made, { strings: ["(null)"], values: first, isPlain: true })
+  const batch = (queries: Array<unknown>) => follow(sql.batch(queries), Source.ofBatch(queries))
+  const trap = (_: A, __: unknown, parts: Array<unknown>) => {
+    const [made, first, values] = [sql(...parts), parts[0], parts.slice(1)]
+    if (isTemplate(first)) {
+      Internals.recordOrigin(made, first, trap)
+      return follow(made, { strings: first, values, isPlain: false })
     }
-    // The text of `sql(name)` is remembered, because it may name a function that writes.
-    const isName = typeof first === "string" && values.length === 0
-    return isName ? Query.remember(made, { strings: [first], values, isPlain: true }) : made
-  })
+    const source = sourceOfHelper(first, values)
+    return source === undefined ? made : Source.remember(made, source)
+  }
+  return Facade.make(sql, { unsafe: plain("unsafe"), file: plain("file"), batch, ...more }, trap)
 }
 
 /**
@@ -71,7 +92,7 @@ const withHookedBody = (parts: Array<unknown>, sender: Sender): Array<unknown> =
       (name: string) =>
       (...inner: Array<unknown>) =>
         Reflect.apply(Reflect.get(tx, name), tx, withHookedBody(inner, sender))
-    return hook(tx, sender, { savepoint: nested("savepoint"), begin: nested("begin") })
+    return hook(tx, { sender }, { savepoint: nested("savepoint"), begin: nested("begin") })
   }
   return parts.map((part) => (Predicate.isFunction(part) ? (tx: Sql) => part(transaction(tx)) : part))
 }
@@ -88,32 +109,33 @@ const cancellable = <A>(promise: Promise<A>, original: object): Promise<A> => {
 }
 
 export const ofPostgresJs = (client: Client): Hooked => {
-  /** How many connections the user's calls of `begin` and `reserve` hold or are waiting for. */
-  let held = 0
-  const isFull = () => held >= client.options.max
-  const only = client.options.max === 1 ? new Connection(client) : undefined
+  const { options } = client
+  // A `socket` may lead anywhere.
+  const address = options.socket === undefined ? addressOf(options) : undefined
+  const writer: Writer = { driver: client, address: () => address }
+  const traffic = new Traffic(options.max)
+  // A pool of one connection allows a plain `BEGIN`.
+  const only = options.max === 1 ? new Connection(writer) : undefined
+  /** Whether a query of the outbox would become part of the application's transaction, or abort its `COPY`. */
+  const isPaused = () => only?.isInTransaction === true || traffic.isCopyStarting
   const lender = new Lender({
-    isFull,
+    isFull: () => traffic.isFull,
     lease: async () => {
       // A query cannot be withdrawn from the pool's queue. So an empty query waits there in place of the outbox's,
       // which leaves the outbox free to borrow a waiting writer's connection meanwhile.
-      if (isFull() && only?.isInTransaction !== true) await client.unsafe("select")
-      return Leases.ofPool(client, () => only?.isInTransaction === true)
+      if (traffic.isFull && !isPaused()) await client.unsafe("select")
+      return Leases.ofPool(client, isPaused)
     }
   })
   const hold = () => {
-    let isHeld = true
-    held++
+    const letGo = traffic.hold()
     lender.serve()
-    return () => {
-      if (isHeld) held--
-      isHeld = false
-    }
+    return letGo
   }
 
   const begin = (...parts: Array<unknown>) => {
     let original: object = {}
-    const ended = inCallback(client, (sender) => {
+    const ended = inCallback(writer, (sender) => {
       const transaction = client.begin(...withHookedBody(parts, sender))
       original = transaction
       return transaction.finally(hold())
@@ -121,19 +143,22 @@ export const ofPostgresJs = (client: Client): Hooked => {
     return cancellable(ended, original)
   }
 
+  const watch = "transform" in options && !("batch" in client) ? Internals.reservations(options) : undefined
   const hookReserved = (sql: Reserved, letGo: () => void) => {
-    const lease = async () => ifIdle(Leases.ofReserved(client, sql))
-    const connection = new Connection(client, { lender, lease })
+    const { guard = <A>(query: A) => query, isClosed } = watch?.() ?? {}
+    const lease = async () => ifIdle(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
+    const connection = new Connection(writer, { lender, lease, isWanted: () => traffic.hasQueue }).hold()
     const release = () =>
       connection.release(() => {
         letGo()
-        sql.release()
+        // A connection that has closed is back in the pool already.
+        if (isClosed?.() !== true) sql.release()
       })
     const disposers = ["dispose", "asyncDispose"].map((name) => [Reflect.get(Symbol, name), release])
-    return hook(sql, connection, { release, ...Object.fromEntries(disposers) })
+    return hook(sql, { sender: connection }, { release, ...Object.fromEntries(disposers) }, guard)
   }
-  const reserve = () => {
-    const [original, letGo] = [client.reserve(), hold()]
+  const reserve = (...parts: Array<unknown>) => {
+    const [original, letGo] = [client.reserve(...parts), hold()]
     const reserved = original.then(
       (sql) => hookReserved(sql, letGo),
       (error: unknown) => {
@@ -143,5 +168,10 @@ export const ofPostgresJs = (client: Client): Hooked => {
     )
     return cancellable(reserved, original)
   }
-  return { proxy: hook(client, only ?? ofPool(client), { begin, reserve }), lender }
+  return {
+    proxy: hook(client, { sender: only ?? ofPool(writer), traffic }, { begin, reserve }),
+    lender,
+    address: writer.address,
+    risk: "enter a transaction that begins unseen, as in a file, or before postgres.js 3.4.10 shift the results of others"
+  }
 }

@@ -3,8 +3,9 @@
  * PostgreSQL runs as one transaction. This avoids `reserve` and `begin`, which are not safe in postgres.js 3: `reserve`
  * loses a connection that is reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
  */
+import * as Predicate from "effect/Predicate"
+import { inline } from "../connection/Tokens.js"
 import type { Lease } from "./Lender.js"
-import { inline } from "./Tokens.js"
 
 interface Sql {
   readonly unsafe: (text: string, parameters: Array<unknown>) => object
@@ -33,7 +34,9 @@ const decoder = /* @__PURE__ */ new TextDecoder()
  * text that transforms to it.
  */
 const rowsOf = async ({ options }: Client, sql: Sql, text: string, parameters: ReadonlyArray<unknown>) => {
-  const query = Object(sql.unsafe(text, [...parameters])).raw()
+  // For parameters, postgres.js first asks the server to describe the statement, which hangs behind some PgBouncers.
+  const isText = parameters.every(Predicate.isString)
+  const query = Object(isText ? sql.unsafe(inline(text, parameters), []) : sql.unsafe(text, [...parameters])).raw()
   const result = await (query.transform?.(false) ?? query).execute()
   // A text of several statements may give a list of results.
   const rows: RawRows = "command" in result ? result : result.at(-1)
@@ -63,34 +66,34 @@ export const ofReserved = (client: Client, sql: Sql, release = () => {}): Lease 
       throw error
     })
   }
-  return { query, release: () => closed === undefined && release() }
+  return { query, atOnce: query, release: () => closed === undefined && release() }
 }
 
-/** For how many milliseconds a query pauses while the pool's only connection is in a transaction. */
+/** For how many milliseconds a query pauses while it would disturb a statement of the application's. */
 const pause = 5
 
 /**
  * Makes a `Lease` that sends each query to the pool. It reserves a connection only for a `begin`, which only audits
- * send. `isInTransaction` tells whether the user has sent a plain `BEGIN`, as a pool of one connection allows. Queries
- * wait meanwhile, since they would become part of the user's transaction.
+ * send. Queries wait while `isPaused` holds.
  */
-export const ofPool = (client: Client, isInTransaction: () => boolean): Lease => {
+export const ofPool = (client: Client, isPaused: () => boolean): Lease => {
   let reserved: Lease | undefined
   let isAbandoned = false
   const inTurn = async <A>(run: () => Promise<A>): Promise<A> => {
-    while (isInTransaction()) {
-      if (isAbandoned) throw new Error("the only connection is in a transaction")
+    while (isPaused()) {
+      if (isAbandoned) throw new Error("the application's transaction or COPY has the connection")
       await new Promise((resolve) => setTimeout(resolve, pause))
     }
     return run()
   }
   /**
    * Sends a query, and repeats it after a disconnection, which is safe for the outbox's queries. Version 3 also gives
-   * the error of a closed connection to the next query.
+   * the error of a closed connection to the next query, and refuses a query that it has put on the connection of a
+   * `COPY`.
    */
   const send = (text: string, parameters: ReadonlyArray<unknown>, repeats = 2): ReturnType<Lease["query"]> =>
     inTurn(() => rowsOf(client, client, text, parameters)).catch((error: unknown) =>
-      repeats > 0 && !isAbandoned && isDisconnection(error)
+      repeats > 0 && !isAbandoned && (isDisconnection(error) || Object(error).code === "COPY_IN_PROGRESS")
         ? send(text, parameters, repeats - 1)
         : Promise.reject(error)
     )
@@ -100,10 +103,9 @@ export const ofPool = (client: Client, isInTransaction: () => boolean): Lease =>
         const sql = await inTurn(() => client.reserve())
         reserved = ofReserved(client, sql, sql.release)
       }
-      if (reserved !== undefined) return reserved.query(text, parameters)
-      return text === "rollback" ? [] : send(text, parameters)
+      return (reserved?.query ?? send)(text, parameters)
     },
-    atOnce: (text, parameters) => send(inline(text, parameters), []),
+    atOnce: send,
     abandon: () => {
       isAbandoned = true
     },

@@ -1,135 +1,154 @@
 /**
  * Hooks a query of postgres.js, so that it goes through a `Sender`. Such a query is a promise that is sent only when
  * somebody awaits it, and until then it may become a fragment of another query. So it is not wrapped: it stays the
- * driver's object, and gets methods of its own that shadow the methods of its class.
+ * driver's object, and gets a prototype whose methods shadow those of its class.
  */
 import * as Predicate from "effect/Predicate"
 import * as Callers from "./Callers.js"
-import type { Sender, Statement } from "./Connection.js"
+import * as Internals from "./PostgresJsInternals.js"
+import * as Source from "./PostgresJsSource.js"
+import type { Traffic } from "./PostgresJsTraffic.js"
+import { ended, type Sender, whenFree } from "./Sender.js"
 import * as Steps from "./Steps.js"
 
-type Method = (...parts: Array<unknown>) => unknown
-
-/** The parts that a query was written from. As in a tagged template, `values` go between the `strings`. */
-export interface Source {
-  readonly strings: ReadonlyArray<string> | undefined
-  readonly values: ReadonlyArray<unknown>
-  /** Whether the text has its placeholders already, as the text of `unsafe` does. */
-  readonly isPlain: boolean
+/** The way of a query to the server. Only the queries of the pool itself have `traffic`. */
+export interface Route {
+  readonly sender: Sender
+  readonly traffic?: Traffic
 }
 
-/** The `Source` of each query, and of helpers such as `sql(name)`, since any of them may be put into another query. */
-const sources = /* @__PURE__ */ new WeakMap<object, Source>()
+interface State {
+  readonly route: Route
+  readonly source: Source.Source
+  /** The driver's own prototype of the query. */
+  readonly base: Readonly<Record<string, (...parts: Array<unknown>) => unknown>>
+  /** Set once the query is sent. It is the promise that callers get, or null if the driver's own serves. */
+  sent: Promise<unknown> | null | undefined
+  isCounted: boolean
+}
 
-export const remember = <A extends object>(made: A, source: Source): A => {
-  sources.set(made, source)
+const key = /* @__PURE__ */ Symbol("hook")
+
+type Query = Promise<unknown> & { [key]: State }
+
+const inherited = (query: Query, name: string, parts: ReadonlyArray<unknown>): unknown =>
+  Reflect.apply(Object(query[key].base[name]), query, parts)
+
+const statementOf = (source: Source.Source) => {
+  const parameters: Array<unknown> = []
+  return { text: Source.textOf(source, parameters), parameters }
+}
+
+/** Sends the query, unless it has been sent. `start` calls a method of the driver that sends it. */
+const send = (query: Query, start?: () => void): Promise<unknown> | null => {
+  const state = query[key]
+  if (state.sent !== undefined) {
+    start?.()
+    return state.sent
+  }
+  const { route, source } = state
+  const { sender } = route
+  const written = statementOf(source)
+  // An audit needs a template's text as it was sent, which only its result has.
+  const report = source.isPlain ? undefined : Callers.reporter()
+  const see = () => sender.see(report === undefined ? written : { text: written.text, parameters: undefined })
+  const run = () => {
+    start?.()
+    return new Promise((resolve, reject) => inherited(query, "then", [resolve, reject]))
+  }
+  const reported = (result: Promise<unknown>) => {
+    if (report === undefined) return result
+    const tell = (value?: unknown) => {
+      const { parameters, text } = Source.sentOf(value, written.parameters) ?? written
+      report(Steps.of(text), parameters)
+    }
+    result.then(tell, () => tell())
+    return result
+  }
+  if (sender.isLent) {
+    state.sent = whenFree(sender, () => {
+      const ending = see()
+      return ended(reported(run()), ending)
+    })
+    return state.sent
+  }
+  const ending = see()
+  state.sent = null
+  if (ending === undefined && report === undefined) start?.()
+  else state.sent = ended(reported(run()), ending)
+  return state.sent
+}
+
+/** Leaves a cursor or a stream to the driver, since the hook cannot see its end. */
+const pass = (query: Query): State => {
+  const state = query[key]
+  if (state.sent === undefined) state.route.sender.see(statementOf(state.source))
+  state.sent ??= null
+  return state
+}
+
+function stream(query: Query, name: "readable" | "writable", parts: ReadonlyArray<unknown>): unknown {
+  const state = pass(query)
+  state.isCounted = true
+  state.route.traffic?.copy(query)
+  return inherited(query, name, parts)
+}
+
+const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => unknown>> = {
+  // biome-ignore lint/suspicious/noThenProperty: the query is a promise already
+  then(onValue, onError) {
+    const [state, sent] = [this[key], send(this)]
+    if (!state.isCounted) state.route.traffic?.count(this)
+    state.isCounted = true
+    return sent === null ? inherited(this, "then", [onValue, onError]) : sent.then(onValue, onError)
+  },
+  catch(onError) {
+    return this.then(undefined, onError)
+  },
+  finally(onEnd) {
+    return Promise.prototype.finally.call(this, onEnd)
+  },
+  execute() {
+    send(this, () => inherited(this, "execute", []))
+    return this
+  },
+  forEach(...parts) {
+    send(this, () => inherited(this, "forEach", parts))
+    return this
+  },
+  cursor(...parts) {
+    if (parts.some(Predicate.isFunction)) return inherited(this, "cursor", parts)
+    const { traffic } = pass(this).route
+    const rows: AsyncIterable<unknown> = Object(inherited(this, "cursor", parts))
+    return traffic?.cursor(rows) ?? rows
+  },
+  readable(...parts) {
+    return stream(this, "readable", parts)
+  },
+  writable(...parts) {
+    return stream(this, "writable", parts)
+  }
+}
+
+/** The hook's prototype for each class of queries. A program may have several copies of the driver. */
+const prototypes = /* @__PURE__ */ new WeakMap<object, object>()
+
+const prototypeOver = (base: object): object => {
+  const known = prototypes.get(base)
+  if (known !== undefined) return known
+  const made = Object.create(
+    base,
+    Internals.originOf(base, (query) => Source.of(query)?.strings)
+  )
+  for (const [name, value] of Object.entries(methods)) {
+    if (name in base) Object.defineProperty(made, name, { value, configurable: true, writable: true })
+  }
+  prototypes.set(base, made)
   return made
 }
 
-/**
- * Rebuilds a query's text, closely enough to tell whether it writes, and appends its values to `parameters`. A helper
- * such as `sql(row)` stays one placeholder. Returns undefined if the text of a fragment is unknown.
- */
-const textOf = ({ isPlain, strings, values }: Source, parameters: Array<unknown>): string | undefined => {
-  if (strings === undefined) return undefined
-  if (isPlain) {
-    for (const value of values) parameters.push(value)
-    return strings[0]
-  }
-  const partOf = (value: unknown): string | undefined => {
-    const source = sources.get(Object(value))
-    if (source !== undefined) return textOf(source, parameters)
-    if (Array.isArray(value) && value[0] instanceof Promise) return joined(value.map(partOf))
-    return value instanceof Promise ? undefined : `$${parameters.push(value)}`
-  }
-  return joined(strings.flatMap((string, at) => (at === 0 ? [string] : [partOf(values[at - 1]), string])))
-}
-
-const joined = (parts: ReadonlyArray<string | undefined>) => (parts.includes(undefined) ? undefined : parts.join(" "))
-
-/** Joins the queries of a batch into one `Source` with several statements. */
-export const sourceOfBatch = (queries: ReadonlyArray<unknown>): Source => ({
-  strings: ["", ...queries.map(() => "\n;")],
-  values: queries,
-  isPlain: false
-})
-
-/**
- * Reads from a query's `result` the text that postgres.js sent for the template, which is available nowhere else. If
- * the statement has a different number of parameters than `parameters`, they are all reported as null.
- */
-const sentOf = (result: unknown, parameters: ReadonlyArray<unknown>) => {
-  const { string, types } = Object(Object(result).statement)
-  if (typeof string !== "string" || !Array.isArray(types)) return undefined
-  return { text: string, parameters: types.length === parameters.length ? parameters : types.map(() => null) }
-}
-
-export const follow = (query: object, source: Source, sender: Sender): object => {
-  const inherited = (name: string, parts: ReadonlyArray<unknown>): unknown =>
-    Reflect.apply(Reflect.get(Object.getPrototypeOf(query), name), query, parts)
-  const read = () => {
-    const parameters: Array<unknown> = []
-    return { text: textOf(source, parameters), parameters }
-  }
-
-  let sent: Promise<unknown> | undefined
-  const send = (first?: () => void): Promise<unknown> => {
-    if (sent !== undefined) {
-      first?.()
-      return sent
-    }
-    const run = () => {
-      first?.()
-      return new Promise((resolve, reject) => inherited("then", [resolve, reject]))
-    }
-    const written = read()
-    const report = source.isPlain ? undefined : Callers.reporter()
-    if (report === undefined) sent = sender.send(written, run)
-    else {
-      const statement: Statement = { text: written.text, parameters: undefined }
-      let result: unknown
-      const keep = (value: unknown) => {
-        result = value
-        return value
-      }
-      sent = sender
-        .send(statement, () => run().then(keep))
-        .finally(() => {
-          const { parameters, text } = sentOf(result, written.parameters) ?? written
-          report(Steps.of(text), parameters)
-        })
-    }
-    return sent
-  }
-
-  /** Removes the hook's methods, so that the driver alone handles the query from here on. */
-  const pass = () => {
-    for (const name of Object.keys(methods)) Reflect.deleteProperty(query, name)
-    if (sent === undefined) sender.pass(read(), () => {})
-  }
-  const passing =
-    (name: string): Method =>
-    (...parts) => {
-      pass()
-      return inherited(name, parts)
-    }
-  const starting = (first?: () => void) => {
-    void send(first)
-    return query
-  }
-  const methods: Readonly<Record<string, (...parts: Array<never>) => unknown>> = {
-    // biome-ignore lint/suspicious/noThenProperty: the query is a promise already
-    then: (onValue, onError) => send().then(onValue, onError),
-    catch: (onError) => send().catch(onError),
-    finally: (onEnd) => send().finally(onEnd),
-    execute: () => starting(),
-    forEach: (...parts) => starting(() => inherited("forEach", parts)),
-    cursor: (...parts) => (parts.some(Predicate.isFunction) ? inherited("cursor", parts) : passing("cursor")(...parts)),
-    readable: passing("readable"),
-    writable: passing("writable")
-  }
-  for (const [name, value] of Object.entries(methods)) {
-    Object.defineProperty(query, name, { value, configurable: true, writable: true })
-  }
-  return remember(query, source)
+export const follow = (query: object, source: Source.Source, route: Route): object => {
+  const base = Object.getPrototypeOf(query)
+  Object.setPrototypeOf(query, prototypeOver(base))[key] = { route, source, base, sent: undefined, isCounted: false }
+  return Source.remember(query, source)
 }

@@ -8,8 +8,19 @@ import * as WriteDetection from "../connection/WriteDetection.js"
 
 const noFunctions: ReadonlySet<string> = /* @__PURE__ */ new Set()
 
+/**
+ * Whether a statement may write. Only an outbox knows the functions that write. Plain writes count even if no outbox
+ * runs, since one may start before the commit.
+ */
+export const mayWrite = (writer: Outboxes.Writer, text: string): boolean => {
+  const outboxes = Outboxes.ofDriver(writer).filter(({ forStatements }) => forStatements !== undefined)
+  return outboxes.length === 0
+    ? WriteDetection.mayWrite(text, noFunctions)
+    : outboxes.some(({ forStatements }) => forStatements?.([text]) !== undefined)
+}
+
 export class Writes {
-  readonly #driver: object
+  readonly #writer: Outboxes.Writer
   /** For each outbox that was running when the transaction began, the effect that waits for the transaction's notes. */
   readonly #waits: ReadonlyMap<Outboxes.Outbox, Outboxes.Wait>
   /**
@@ -18,20 +29,20 @@ export class Writes {
    */
   #sample: string | undefined
 
-  private constructor(driver: object, outboxes: ReadonlyArray<Outboxes.Outbox>, sample?: string) {
-    this.#driver = driver
+  private constructor(writer: Outboxes.Writer, outboxes: ReadonlyArray<Outboxes.Outbox>, sample?: string) {
+    this.#writer = writer
     this.#waits = new Map(outboxes.map((outbox) => [outbox, outbox.fromNow()]))
     this.#sample = sample
   }
 
   /** The writes of a transaction that begins after this call. */
-  static fromNow(driver: object): Writes {
-    return new Writes(driver, Outboxes.ofDriver(driver))
+  static fromNow(writer: Outboxes.Writer): Writes {
+    return new Writes(writer, Outboxes.ofDriver(writer))
   }
 
   /** The writes of a transaction whose beginning the hook has not seen, such as a prepared one. */
-  static unknown(driver: object): Writes {
-    return new Writes(driver, [], "")
+  static unknown(writer: Outboxes.Writer): Writes {
+    return new Writes(writer, [], "")
   }
 
   get hasWritten(): boolean {
@@ -39,26 +50,23 @@ export class Writes {
   }
 
   see(text: string): void {
-    if (this.#sample === undefined ? this.#mayWrite(text) : WriteDetection.changesCatalog(text)) this.#sample = text
+    if (this.hasWritten ? WriteDetection.changesCatalog(text) : mayWrite(this.#writer, text)) this.#sample = text
   }
 
   /**
-   * Whether a statement may write. Plain writes count even if no outbox runs, since an outbox may start before the
-   * commit. Only an outbox knows the functions that write.
+   * Waits until each running outbox has applied the notes, or gives undefined if there is nothing to wait for. It never
+   * fails: an outbox that gives up logs the reason. A writer that holds a connection of a pool gives `isWanted`, which
+   * says whether another caller is queued for one.
    */
-  #mayWrite(text: string): boolean {
-    if (WriteDetection.mayWrite(text, noFunctions)) return true
-    return Outboxes.ofDriver(this.#driver).some(({ forStatements }) => forStatements?.([text]) !== undefined)
-  }
-
-  /** Waits until each running outbox has applied the notes. It never fails: an outbox that gives up logs the reason. */
-  async applied(): Promise<void> {
+  applied(isWanted?: () => boolean): Promise<void> | undefined {
     const sample = this.#sample
-    if (sample === undefined) return
-    const waits = Outboxes.ofDriver(this.#driver).map((outbox) => {
-      const wait = this.#waits.get(outbox) ?? outbox.all
-      return outbox.forStatements?.([sample], wait) ?? wait
+    if (sample === undefined) return undefined
+    const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
+      const forNotes = this.#waits.get(outbox) ?? outbox.all
+      const wait = outbox.forStatements?.([sample], forNotes) ?? forNotes
+      return (isWanted && outbox.givingWay?.(wait, isWanted)) ?? wait
     })
-    if (waits.length > 0) await Effect.runPromiseExit(Effect.all(waits, { concurrency: "unbounded" }))
+    if (waits.length === 0) return undefined
+    return Effect.runPromiseExit(Effect.all(waits, { concurrency: "unbounded" })).then(() => {})
   }
 }

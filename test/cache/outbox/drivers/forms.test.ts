@@ -98,12 +98,20 @@ const ofPg: Forms = {
     Promise.all(["begin", rename(id), "commit"].map((text) => client.query(text)))
   ),
   "a transaction that has begun without the hook": async (pool, id) => {
-    const acquired = once(pool, "acquire")
     await withClient(async (client) => {
-      await (await acquired)[0].query(`begin; ${rename(id)}`)
+      await new Promise((done) => pg.Client.prototype.query.call(client, `begin; ${rename(id)}`, done))
       await client.query("commit")
     })(pool, id)
   },
+  "a commit after a nested comment": inOrder(
+    () => "begin",
+    rename,
+    () => "/* a /* b */ c */ commit"
+  ),
+  "a write before the BEGIN of its text": inOrder(
+    (id) => `${rename(id)}; begin`,
+    () => "commit"
+  ),
   "a cursor in a transaction": committing(async (client, id) => {
     const cursor = new Cursor(`${rename(id)} returning id`)
     assert.strictEqual(client.query(cursor), cursor)

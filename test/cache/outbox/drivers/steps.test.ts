@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
+import * as Tokens from "../../../../src/cache/outbox/connection/Tokens.js"
 import * as WriteDetection from "../../../../src/cache/outbox/connection/WriteDetection.js"
 import * as Steps from "../../../../src/cache/outbox/driver/Steps.js"
-import * as Tokens from "../../../../src/cache/outbox/driver/Tokens.js"
 
 const shown = (text: string) =>
   Steps.of(text)
@@ -29,6 +29,13 @@ it.each([
   ["set local role reader; declare c cursor for select 1; fetch c; close c", "read read read read"],
   ["explain select 1; explain analyze delete from t; explain analyze execute a", "read write write"],
   ["copy t to stdout; copy t from stdin; copy (delete from t returning *) to stdout", "read write write"],
+  ["/* a /* b; */ c; */ commit /* to */ and /**/ chain", "commit begin"],
+  ["rollback /* a */ to a; prepare /* b */ transaction E'c'", "prepare"],
+  ["select 'a' as é$b$; begin; select 1 as é$b$", "read begin read"],
+  ["create function f(a text = 'x') returns int begin atomic select 1; select case when true then 2 end; end", "write"],
+  ["begin; create procedure p() begin /* a */ atomic delete from t; END; commit", "begin write commit"],
+  ["create procedure p() begin atomic end; end", "write commit"],
+  ["create table t (a text default 'begin atomic'); end", "write commit"],
   [" ; -- nothing", ""]
 ])("%s has the steps: %s", (text, steps) => expect(shown(text)).toBe(steps))
 
@@ -41,4 +48,5 @@ it("parameters go only where their placeholders are, and cannot end their quotes
 it("a text of megabytes is split too", () => {
   const text = `insert into t values (e'${"a\\';".repeat(500_000)}'); ${" ".repeat(1_000_000)}; commit`
   expect(shown(text)).toBe("write commit")
+  expect(shown(`/* ${"a".repeat(30_000_000)} */ select 1; end`)).toBe("read commit")
 })

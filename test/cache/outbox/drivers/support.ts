@@ -73,6 +73,17 @@ export const drivers = {
   PGlite: pglite
 }
 
+/** The pool that the guide gives to the layer beside an application's driver. Only a PGlite is shared. */
+export const secondPool = (driver) => {
+  if (driver instanceof PGlite) return Effect.succeed(driver)
+  const { connectionString, database, port } = driver.options ?? driver
+  const url = connectionString ?? `postgres://postgres@127.0.0.1:${port}/${database}`
+  return "unsafe" in driver ? postgresJs(url) : pgPool(url)
+}
+
+/** The ways to give a layer its connections. Programs of 0.6.0 share the application's. */
+export const setUps = { "its own pool": secondPool, "shared connections": Effect.succeed }
+
 /** Runs any text on any driver. */
 export const exec = (driver, text: string): Promise<unknown> =>
   (driver.unsafe ?? driver.exec ?? driver.query).call(driver, text)
@@ -243,13 +254,21 @@ export const fill = (...ids: ReadonlyArray<number>) =>
 
 export const isCached = (id: number) => Effect.map(names.get(id), Option.isSome)
 
-/** Runs a test with a cache of its own, and gives it the warnings and errors that are logged. */
-export const withCache = <A, E, R>(test: (log: Array<string>) => Effect.Effect<A, E, R>, cache = GhostDBTest) =>
+/**
+ * Runs a test with a cache of its own, and gives it the warnings and errors that are logged. The warnings of shared
+ * connections are in a list of their own.
+ */
+export const withCache = <A, E, R>(
+  test: (log: Array<string>, ofSharing: Array<string>) => Effect.Effect<A, E, R>,
+  cache = GhostDBTest
+) =>
   Effect.suspend(() => {
-    const log: Array<string> = []
+    const [log, ofSharing] = [[], []]
     const logger = Logger.replace(
       Logger.defaultLogger,
-      Logger.make(({ message }) => void log.push(String(message)))
+      Logger.make(
+        ({ message }) => void (/shares the application's/.test(message) ? ofSharing : log).push(String(message))
+      )
     )
-    return Effect.provide(Effect.scoped(test(log)), Layer.provideMerge(cache, logger))
+    return Effect.provide(Effect.scoped(test(log, ofSharing)), Layer.provideMerge(cache, logger))
   })

@@ -1,11 +1,23 @@
-/** Each kind of write, through each library on each driver. The layer runs on the same driver, and never polls. */
+/** Each kind of write, through each library on each driver. The layer never polls. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../../support/postgres.js"
 import { serverLayer, until } from "../support.js"
-import { exec, fill, isCached, type Library, migrate, pairs, promised, startIdle, withCache } from "./support.js"
+import {
+  exec,
+  fill,
+  isCached,
+  type Library,
+  migrate,
+  pairs,
+  promised,
+  secondPool,
+  setUps,
+  startIdle,
+  withCache
+} from "./support.js"
 
 const rename = (id: number) => `update items set name = 'new' where id = ${id} returning id, name`
 const refuse = async (tx: Library, id: number) => {
@@ -59,14 +71,14 @@ const outcomeOf = (run: () => unknown) =>
     )
   )
 
-const prepared = (connect) =>
+const prepared = (connect, setUp = secondPool) =>
   Effect.gen(function* () {
     const raw = yield* connect
     yield* migrate(raw)
     const rename = "update items set name = 'new' where id = $1 returning id"
     yield* promised(() => exec(raw, `create function "Rename"(int) returns int language sql as $$${rename}$$`))
     const driver = Outbox.driver(raw)
-    yield* startIdle({ driver })
+    yield* startIdle({ driver: yield* setUp(raw) })
     return { raw, driver }
   })
 
@@ -74,7 +86,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
     for (const { connect, name, use } of pairs) {
       it.effect(`${name}: a write has invalidated when it returns, and gives what it gives without the hook`, () =>
-        withCache((log) =>
+        withCache((log, ofSharing) =>
           Effect.gen(function* () {
             const { driver, raw } = yield* prepared(connect)
             const [hooked, plain] = [use(driver), use(raw)]
@@ -87,66 +99,67 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
               assert.deepStrictEqual(outcome, yield* outcomeOf(() => run(plain, id)), kind)
               yield* Outbox.awaitApplied
             }
-            assert.deepStrictEqual(log, [])
+            assert.deepStrictEqual([log, ofSharing], [[], []])
           })
         )
       )
 
-      it.effect(
-        `${name}: reads do not wait, writers that fill the pool do, and so does one whose caller hangs up`,
-        () =>
-          withCache((log) =>
-            Effect.gen(function* () {
-              const { driver, raw } = yield* prepared(connect)
-              const db = use(driver)
+      for (const [how, setUp] of Object.entries(setUps).slice(name.endsWith("PGlite") ? 1 : 0))
+        it.effect(
+          `${name}, with ${how}: reads do not wait, writers that fill the pool do, and so does one whose caller hangs up`,
+          () =>
+            withCache((log) =>
+              Effect.gen(function* () {
+                const { driver, raw } = yield* prepared(connect, setUp)
+                const db = use(driver)
 
-              // Any wait would apply this note.
-              yield* fill(1)
-              yield* promised(() => exec(raw, rename(1)))
-              yield* promised(async () => {
-                await db.run("select * from items")
-                await db.transaction(async (tx) => {
-                  await tx.run("set local statement_timeout = 60000")
-                  await tx.run("select set_config('app.tenant', '7', true)")
-                  await tx.transaction((inner) => inner.run("with a as (select 1) select * from a, items"))
-                })
-              })
-              assert.isTrue(yield* isCached(1))
-
-              const ids = [2, 3, 4, 5, 6, 7, 8, 9]
-              yield* fill(...ids)
-              const write = (id: number) =>
-                Effect.zipRight(
-                  promised(() => db.transaction((tx) => tx.run(rename(id)))),
-                  isCached(id)
-                )
-              // Transactions that begin by a statement cannot share one connection.
-              const concurrency = /Client of pg|Kysely on PGlite/.test(name) ? 1 : "unbounded"
-              assert.notInclude(yield* Effect.forEach(ids, write, { concurrency }), true)
-
-              yield* fill(10)
-              const hasWritten = yield* Effect.makeLatch()
-              let commit = () => {}
-              const mayCommit = new Promise<void>((resolve) => {
-                commit = resolve
-              })
-              const caller = yield* Effect.fork(
-                promised(() =>
-                  db.transaction(async (tx) => {
-                    await tx.run(rename(10))
-                    Effect.runSync(hasWritten.open)
-                    await mayCommit
+                // Any wait would apply this note.
+                yield* fill(1)
+                yield* promised(() => exec(raw, rename(1)))
+                yield* promised(async () => {
+                  await db.run("select * from items")
+                  await db.transaction(async (tx) => {
+                    await tx.run("set local statement_timeout = 60000")
+                    await tx.run("select set_config('app.tenant', '7', true)")
+                    await tx.transaction((inner) => inner.run("with a as (select 1) select * from a, items"))
                   })
+                })
+                assert.isTrue(yield* isCached(1))
+
+                const ids = [2, 3, 4, 5, 6, 7, 8, 9]
+                yield* fill(...ids)
+                const write = (id: number) =>
+                  Effect.zipRight(
+                    promised(() => db.transaction((tx) => tx.run(rename(id)))),
+                    isCached(id)
+                  )
+                // Transactions that begin by a statement cannot share one connection.
+                const concurrency = /Client of pg|Kysely on PGlite/.test(name) ? 1 : "unbounded"
+                assert.notInclude(yield* Effect.forEach(ids, write, { concurrency }), true)
+
+                yield* fill(10)
+                const hasWritten = yield* Effect.makeLatch()
+                let commit = () => {}
+                const mayCommit = new Promise<void>((resolve) => {
+                  commit = resolve
+                })
+                const caller = yield* Effect.fork(
+                  promised(() =>
+                    db.transaction(async (tx) => {
+                      await tx.run(rename(10))
+                      Effect.runSync(hasWritten.open)
+                      await mayCommit
+                    })
+                  )
                 )
-              )
-              yield* Effect.zipRight(hasWritten.await, Fiber.interrupt(caller))
-              commit()
-              yield* until(Effect.map(isCached(10), (is) => !is))
-              yield* Outbox.awaitApplied
-              assert.deepStrictEqual(log, [])
-            })
-          )
-      )
+                yield* Effect.zipRight(hasWritten.await, Fiber.interrupt(caller))
+                commit()
+                yield* until(Effect.map(isCached(10), (is) => !is))
+                yield* Outbox.awaitApplied
+                assert.deepStrictEqual(log, [])
+              })
+            )
+        )
     }
   })
 })

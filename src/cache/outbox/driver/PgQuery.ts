@@ -1,0 +1,55 @@
+/** Hooks the `query` of node-postgres in all its forms: with a promise, a callback, or a submittable such as a cursor. */
+import * as Predicate from "effect/Predicate"
+import * as Callers from "./Callers.js"
+import { type Sender, type Statement, send } from "./Sender.js"
+
+export type Callback = Callers.Callback
+
+export interface Queryable {
+  readonly query: (...parts: Array<unknown>) => Promise<unknown>
+}
+
+export const isCallback = (value: unknown): value is Callback => typeof value === "function"
+
+/**
+ * Reads the statement from the arguments of `query`, whose first is a text, a config object, or an object such as a
+ * cursor. A query stream keeps its statement in its `cursor`.
+ */
+const statementOf = (query: unknown, values: unknown): Statement => {
+  const { cursor, text, values: own } = typeof query === "string" ? { text: query } : Object(query)
+  if (text === undefined && Predicate.isObject(cursor)) return statementOf(cursor, undefined)
+  const parameters = Array.isArray(values) ? values : Array.isArray(own) ? own : []
+  return { text: typeof text === "string" ? text : undefined, parameters }
+}
+
+/** Makes the `query` of a pool or a client, whose statements go through `sender`. */
+export const hook =
+  (self: Queryable, sender: Sender, isPool: boolean) =>
+  (...parts: Array<unknown>): unknown => {
+    const [query, values] = parts
+    const isText = typeof query === "string"
+    if (!isText && !Predicate.isRecord(query)) return self.query(...parts)
+    const statement = statementOf(query, values)
+    const isClientsObject = !isText && !isPool
+    if (isClientsObject && Predicate.hasProperty(query, "submit")) {
+      sender.inTurn(() => {
+        sender.see(statement)
+        self.query(...parts)
+      })
+      return query
+    }
+    const given = parts.findIndex(isCallback)
+    const callback = given > 0 || !isClientsObject ? parts[given] : query.callback
+    if (!isCallback(callback)) return send(sender, statement, () => self.query(...parts))
+    const bound = Callers.bound(callback)
+    return sender.inTurn(() => {
+      const ending = sender.see(statement)
+      if (ending === undefined && bound === callback) return void self.query(...parts)
+      self.query(query, given === 1 ? undefined : values, (...all: Array<unknown>) => {
+        const wait = ending?.(Boolean(all[0]))
+        if (wait === undefined) return bound(...all)
+        // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
+        void wait.then(() => queueMicrotask(() => bound(...all)))
+      })
+    })
+  }

@@ -1,0 +1,68 @@
+/** Rebuilds the text of a query of postgres.js from the parts that it was written from, since the driver hides it. */
+
+/** The parts that a query was written from. As in a tagged template, `values` go between the `strings`. */
+export interface Source {
+  readonly strings: ReadonlyArray<string> | undefined
+  readonly values: ReadonlyArray<unknown>
+  /** Whether the text has its placeholders already, as the text of `unsafe` does. */
+  readonly isPlain: boolean
+}
+
+/** The key of the `Source` of each query, and of helpers such as `sql(name)`, which may be put into another query. */
+const key = /* @__PURE__ */ Symbol("source")
+
+type Made = { [key]?: Source }
+
+export const remember = <A extends object>(made: A & Made, source: Source): A => {
+  made[key] = source
+  return made
+}
+
+export const of = (made: unknown): Source | undefined =>
+  // Any object may have the key.
+  typeof made === "object" && made !== null ? (made as Made)[key] : undefined
+
+const partOf = (value: unknown, parameters: Array<unknown>): string | undefined => {
+  const source = of(value)
+  if (source !== undefined) return textOf(source, parameters)
+  if (value instanceof Promise) return undefined
+  if (!Array.isArray(value) || !(value[0] instanceof Promise)) return `$${parameters.push(value)}`
+  const parts = value.map((one) => partOf(one, parameters))
+  return parts.includes(undefined) ? undefined : parts.join(" ")
+}
+
+/**
+ * Rebuilds a query's text, closely enough to tell whether it writes, and appends its values to `parameters`. A helper
+ * such as `sql(row)` stays one placeholder. Returns undefined if the text of a fragment is unknown.
+ */
+export const textOf = ({ isPlain, strings, values }: Source, parameters: Array<unknown>): string | undefined => {
+  let text = strings?.[0]
+  if (strings === undefined) return undefined
+  if (isPlain) for (const value of values) parameters.push(value)
+  for (let at = 1; at < strings.length; at++) {
+    const part = partOf(values[at - 1], parameters)
+    if (part === undefined) return undefined
+    text = `${text} ${part} ${strings[at]}`
+  }
+  return text
+}
+
+/** Joins the queries of a batch into one `Source` with several statements. */
+export const ofBatch = (queries: ReadonlyArray<unknown>): Source => ({
+  strings: ["", ...queries.map(() => "\n;")],
+  values: queries,
+  isPlain: false
+})
+
+/**
+ * Reads from a query's `result` the text that postgres.js sent for the template, which is available nowhere else. If
+ * the statement has a different number of parameters than `parameters`, they are all reported as null.
+ */
+export const sentOf = (
+  result: unknown,
+  parameters: ReadonlyArray<unknown>
+): { readonly text: string; readonly parameters: ReadonlyArray<unknown> } | undefined => {
+  const { string, types } = Object(Object(result).statement)
+  if (typeof string !== "string" || !Array.isArray(types)) return undefined
+  return { text: string, parameters: types.length === parameters.length ? parameters : types.map(() => null) }
+}

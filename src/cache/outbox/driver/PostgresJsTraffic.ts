@@ -1,0 +1,80 @@
+/** Counts what the application asks of a pool of postgres.js, since version 3 does not tell. */
+
+/** Calls `onEnd` when a query has ended, without sending it, as its own `then` would. */
+const after = (query: Promise<unknown>, onEnd: (outcome: unknown) => void): void =>
+  void Promise.prototype.then.call(query, onEnd, onEnd)
+
+export class Traffic {
+  readonly #max: number
+  /** How many connections the calls of `begin` and `reserve` hold or are waiting for. */
+  #held = 0
+  /** How many queries of the pool itself run or are queued. */
+  #running = 0
+  #startingCopies = 0
+  readonly #onEnd = () => void this.#running--
+
+  constructor(max: number) {
+    this.#max = max
+  }
+
+  /** Whether no connection is left for a query of the pool. */
+  get isFull(): boolean {
+    return this.#held >= this.#max
+  }
+
+  /** Whether a caller has no connection of its own, and so is queued for one or behind another's query. */
+  get hasQueue(): boolean {
+    return this.#held + this.#running > this.#max
+  }
+
+  /**
+   * Whether a `COPY` has been sent, and has no stream yet. Version 3 may put another query right behind it, and the
+   * server then aborts the `COPY`, whose stream may still report success.
+   */
+  get isCopyStarting(): boolean {
+    return this.#startingCopies > 0
+  }
+
+  /** Counts a call of `begin` or `reserve`, and gives the function that ends it. */
+  hold(): () => void {
+    let isHeld = true
+    this.#held++
+    return () => {
+      if (isHeld) this.#held--
+      isHeld = false
+    }
+  }
+
+  count(query: Promise<unknown>): void {
+    this.#running++
+    after(query, this.#onEnd)
+  }
+
+  /** Counts a query whose result is a stream, until that has closed. */
+  copy(query: Promise<unknown>): void {
+    this.#running++
+    this.#startingCopies++
+    after(query, (outcome) => {
+      this.#startingCopies--
+      const stream = Object(outcome)
+      if (stream.destroyed === false) stream.once("close", this.#onEnd)
+      else this.#onEnd()
+    })
+  }
+
+  /** Counts a cursor from its first read until its last. */
+  cursor(rows: AsyncIterable<unknown>): AsyncIterable<unknown> {
+    const begin = () => void this.#running++
+    const end = this.#onEnd
+    return {
+      async *[Symbol.asyncIterator]() {
+        begin()
+        try {
+          yield* rows
+        } finally {
+          end()
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,55 @@
+/** What the hook of each driver tells of its statements, and the way to send one that gives a promise. */
+
+export interface Statement {
+  /** The statement's text; undefined if the driver does not show it. */
+  readonly text: string | undefined
+  /**
+   * The parameters, for audits. Undefined if the statement belongs to no load, or if the audit learns of it in another
+   * way.
+   */
+  readonly parameters: ReadonlyArray<unknown> | undefined
+}
+
+/**
+ * A function to call when a statement has ended. If it gives a promise, the caller gets the statement's result or error
+ * only after that, when the notes of what it has committed are applied. The promise never fails.
+ */
+export type Ending = (hasFailed: boolean) => Promise<void> | undefined
+
+export interface Sender {
+  /**
+   * Records a statement that goes to the driver right now. It gives undefined for most, such as reads, and the hook then
+   * leaves them to the driver alone. The hook drops the ending of a cursor or a `COPY`, whose end it cannot see.
+   */
+  readonly see: (statement: Statement) => Ending | undefined
+  /** Whether the outbox has borrowed the connection. Statements must then go through `inTurn`. */
+  readonly isLent: boolean
+  /** Runs an operation of the user's at once, or in its turn after the outbox has returned the connection. */
+  readonly inTurn: (run: () => void) => void
+}
+
+/** Makes the sender of statements whose connection is never lent. */
+export const unlent = (see: Sender["see"]): Sender => ({ see, isLent: false, inTurn: (run) => run() })
+
+/** {@link Sender.inTurn} for an operation that gives a promise. */
+export const whenFree = <A>(sender: Sender, run: () => Promise<A>): Promise<A> =>
+  sender.isLent ? new Promise((resolve) => sender.inTurn(() => resolve((async () => run())()))) : run()
+
+/** Gives the driver's result or error after the statement's `ending`. */
+export const ended = <A>(result: Promise<A>, ending: Ending | undefined): Promise<A> =>
+  ending === undefined
+    ? result
+    : result.then(
+        (value) => ending(false)?.then(() => value) ?? value,
+        async (error: unknown) => {
+          await ending(true)
+          throw error
+        }
+      )
+
+/** Sends a statement by `run`, which gives it to the driver. */
+export const send = <A>(sender: Sender, statement: Statement, run: () => Promise<A>): Promise<A> =>
+  whenFree(sender, () => {
+    const ending = sender.see(statement)
+    return ended(run(), ending)
+  })

@@ -1,0 +1,355 @@
+/** The cache never harms the application's database: each rule, at the very moment at which it is at stake. */
+// @ts-nocheck: These tests call several versions of several drivers by their shapes.
+import { Readable } from "node:stream"
+import { pipeline } from "node:stream/promises"
+import { SqlClient } from "@effect/sql"
+import { assert, describe, it, layer } from "@effect/vitest"
+import { Effect, Fiber, Layer } from "effect"
+import { GhostDB, TestCluster } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import pg from "pg"
+import * as Pool from "../../../../src/cache/outbox/connection/Pool.js"
+import * as Session from "../../../../src/cache/outbox/connection/Session.js"
+import * as Postgres from "../../../support/postgres.js"
+import { connect, Server, serverLayer, until } from "../support.js"
+import {
+  database,
+  drivers,
+  exec,
+  fill,
+  ignore,
+  isCached,
+  items,
+  libraries,
+  migrate,
+  owners,
+  pgClient,
+  pgPool,
+  postgresJs,
+  promised,
+  secondPool,
+  setUps,
+  startIdle,
+  withCache
+} from "./support.js"
+
+const rename = (id: number) => `update items set name = 'new' where id = ${id}`
+
+const pools = { "a Pool of pg": pgPool, "postgres.js": postgresJs }
+
+/** Starts a layer whose commands to the cache get no answer while `answers` is closed. `asked` counts those that wait. */
+const startGated = (driver) =>
+  Effect.gen(function* () {
+    const [client, answers] = [yield* GhostDB, yield* Effect.makeLatch(true)]
+    const gate = { answers, asked: 0 }
+    const put = (...parts) =>
+      Effect.suspend(() => {
+        gate.asked++
+        return Effect.ensuring(
+          Effect.zipRight(answers.await, client.put(...parts)),
+          Effect.sync(() => gate.asked--)
+        )
+      })
+    yield* Effect.provideService(startIdle({ driver }), GhostDB, { ...client, put })
+    yield* Effect.addFinalizer(() => answers.open)
+    yield* answers.close
+    return { answers, isAsked: until(Effect.sync(() => gate.asked > 0)) }
+  })
+
+/** Ends the sessions that meet a condition on `pg_stat_activity`, and waits until they are gone. */
+const terminate = (admin, where: string) =>
+  Effect.gen(function* () {
+    const all = `select pg_terminate_backend(pid) from pg_stat_activity where datname = current_database() and ${where}`
+    yield* until(promised(async () => (await admin.query(all)).rows.length > 0))
+    yield* until(promised(async () => (await admin.query(all)).rows.length === 0))
+  })
+
+/** Makes the layer's next query wait for a lock. It gives the effects that wait until it does, and that end the lock. */
+const lockNotes = (url: string) =>
+  Effect.gen(function* () {
+    const [locker, admin] = [yield* pgClient(url), yield* pgClient(url)]
+    yield* promised(() => locker.query("begin; lock ghostdb.ghostdb_outbox"))
+    const blocked = "select from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()"
+    return {
+      isBlocked: until(promised(async () => (await admin.query(blocked)).rows.length > 0)),
+      unlock: promised(() => locker.query("rollback"))
+    }
+  })
+
+it("the layer refuses Bun's SQL client by name", () => {
+  const sql = Object.assign(() => {}, { unsafe() {}, begin() {}, reserve() {}, options: { adapter: "postgres" } })
+  assert.throws(() => Outbox.layer([items], { driver: sql }), /Bun's SQL client/)
+  assert.throws(() => Outbox.layer([items], { driver: new pg.Pool(), replicas: [sql] }), /Bun's SQL client/)
+})
+
+it.live("a connection whose rollback has failed is closed, since its transaction may still be open", () =>
+  Effect.gen(function* () {
+    let closed = 0
+    const run = (text: string) =>
+      text.startsWith("begin") ? Effect.succeed([]) : Effect.fail(new Pool.DriverError({ cause: "timeout" }))
+    const abandon = () => {
+      closed++
+      return "leave"
+    }
+    yield* Effect.flip(Session.patient(Effect.succeed({ run, abandon }))("select"))
+    assert.strictEqual(closed, 1)
+  })
+)
+
+describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
+  layer(serverLayer, { excludeTestServices: true })((it) => {
+    for (const [name, open] of Object.entries(pools)) {
+      for (const [how, setUp] of Object.entries(setUps)) {
+        it.effect(`${name}, with ${how}: a writer waits for a silent cache until a caller needs its connection`, () =>
+          withCache((log) =>
+            Effect.gen(function* () {
+              const raw = yield* open(yield* database, { max: 1 })
+              const db = libraries[name].Kysely(Outbox.driver(raw))
+              yield* migrate(raw)
+              const { answers, isAsked } = yield* startGated(yield* setUp(raw))
+              yield* fill(1)
+              const writer = yield* Effect.fork(promised(() => db.transaction((tx) => tx.run(rename(1)))))
+              yield* isAsked
+              assert.isTrue((yield* Effect.timeoutOption(Fiber.await(writer), 1000))._tag === "None")
+
+              const rows = yield* promised(() => db.run("select name from items where id = 1"))
+              yield* Fiber.join(writer)
+              assert.deepStrictEqual([rows, yield* isCached(1)], [[{ name: "new" }], true])
+              yield* until(Effect.sync(() => log.some((line) => /stopped waiting.*another caller/.test(line))))
+              yield* answers.open
+              yield* until(Effect.map(isCached(1), (is) => !is))
+            })
+          )
+        )
+      }
+
+      it.effect(`${name}: a writer in a caller's way goes on waiting while only the database is slow`, () =>
+        withCache(() =>
+          Effect.gen(function* () {
+            const url = yield* database
+            const raw = yield* open(url, { max: 1 })
+            const db = libraries[name].Kysely(Outbox.driver(raw))
+            yield* migrate(raw)
+            const own = yield* pgPool(url, { max: 1 })
+            yield* startIdle({ driver: own })
+            yield* fill(1)
+            const taken = yield* promised(() => own.connect())
+            const write = promised(() => db.run(rename(1)))
+            const writer = yield* Effect.fork(Effect.zipRight(write, isCached(1)))
+            yield* until(Effect.sync(() => own.waitingCount > 0))
+            const reader = yield* Effect.fork(promised(() => db.run("select")))
+            yield* Effect.timeoutOption(Fiber.await(writer), 1000)
+            taken.release()
+            assert.isFalse(yield* Fiber.join(writer))
+            yield* Fiber.join(reader)
+          })
+        )
+      )
+
+      it.effect(`${name}: a connection that drops while its write waits ends no process`, () =>
+        withCache(() =>
+          Effect.gen(function* () {
+            const url = yield* database
+            const [raw, admin] = [yield* open(`${url}?application_name=app`, { max: 1 }), yield* pgClient(url)]
+            const db = libraries[name].Kysely(Outbox.driver(raw))
+            yield* migrate(raw)
+            const { answers, isAsked } = yield* startGated(yield* open(url))
+            const writer = yield* Effect.fork(promised(() => db.run(rename(1))))
+            yield* isAsked
+            yield* terminate(admin, "application_name = 'app'")
+            yield* Effect.zipRight(answers.open, Fiber.join(writer))
+            // postgres.js 3 gives the error of a closed connection to its next query, also without the hook.
+            const read = () => db.run("select name from items where id = 1")
+            assert.deepStrictEqual(yield* promised(() => exec(raw, "select").then(read, read)), [{ name: "new" }])
+          })
+        )
+      )
+
+      it.effect(`${name}: a write waits for all outboxes of its own database, and for no other`, () =>
+        withCache(() =>
+          Effect.gen(function* () {
+            const [url, otherUrl] = [yield* database, yield* database]
+            const [driver, other] = [Outbox.driver(yield* open(url)), yield* open(otherUrl)]
+            yield* Effect.all([migrate(driver), migrate(other)])
+            yield* startIdle({ driver: yield* secondPool(driver) }, [owners])
+            // This one has no address, but it has the same database.
+            yield* Effect.provideService(
+              startIdle({}, [items]),
+              SqlClient.SqlClient,
+              yield* connect(yield* Server, url.split("/").at(-1))
+            )
+            const notes = promised(async () => {
+              const result = await exec(other, "select from ghostdb.ghostdb_outbox")
+              return (result.rows ?? result).length
+            })
+            const ofOther = yield* Layer.build(TestCluster.layer())
+            yield* Effect.provide(startIdle({ driver: other }), ofOther)
+            yield* fill(1)
+
+            // Any wait for the other outbox would apply this note.
+            yield* promised(() => exec(other, rename(1)))
+            yield* promised(() => exec(driver, rename(1)))
+            assert.deepStrictEqual([yield* isCached(1), yield* notes], [false, 1])
+
+            // No outbox has this address, so the write waits for all.
+            const elsewhere = Outbox.driver(yield* open(otherUrl.replace("127.0.0.1", "localhost")))
+            yield* promised(() => exec(elsewhere, rename(2)))
+            assert.strictEqual(yield* notes, 0)
+          })
+        )
+      )
+    }
+
+    it.effect("the layer's own pool needs no listener for errors", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          const [own, admin] = [yield* pgPool(`${url}?application_name=layer`), yield* pgClient(url)]
+          yield* migrate(admin)
+          yield* startIdle({ driver: own.removeAllListeners("error") })
+          yield* terminate(admin, "application_name = 'layer'")
+          yield* until(Effect.sync(() => own.totalCount === 0))
+          yield* Outbox.awaitApplied
+        })
+      )
+    )
+
+    for (const name of ["a Pool of pg", "postgres.js", "a Client of pg"]) {
+      const [connect, isRisky] = [drivers[name], name in pools]
+      it.effect(`a layer that shares ${name} ${isRisky ? "warns once, with the remedy" : "does not warn"}`, () =>
+        withCache((_, ofSharing) =>
+          Effect.gen(function* () {
+            const raw = yield* connect
+            yield* migrate(raw)
+            // The application may wrap its driver after the layer has started, or before.
+            yield* Effect.scoped(
+              Effect.gen(function* () {
+                yield* startIdle({ driver: raw })
+                assert.isEmpty(ofSharing)
+                Outbox.driver(raw)
+                if (isRisky) yield* until(Effect.sync(() => ofSharing.length > 0))
+              })
+            )
+            yield* Effect.scoped(startIdle({ driver: raw }))
+            yield* startIdle({ driver: yield* secondPool(raw) })
+            assert.deepStrictEqual(
+              ofSharing.map((line) => /a second pool/.test(line)),
+              isRisky ? [true, true] : []
+            )
+          })
+        )
+      )
+    }
+
+    it.effect("on a shared Client, end() follows the writes before it, and a timeout of pg closes nothing", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          yield* migrate(yield* pgPool(url))
+          const raw = new pg.Client({ connectionString: url, pipeline: true })
+          const client = yield* promised(() => Outbox.driver(raw).connect())
+          const driver = client ?? Outbox.driver(raw)
+          assert.isTrue(driver === Outbox.driver(raw))
+          yield* startIdle({ driver })
+          yield* promised(() => raw.query("create table log (id int)"))
+          const { isBlocked, unlock } = yield* lockNotes(url)
+          raw.connectionParameters.query_timeout = 1
+          const waiting = yield* Effect.fork(Effect.ignore(Outbox.awaitApplied))
+          yield* isBlocked
+          raw.connectionParameters.query_timeout = 0
+          const write = driver.query("insert into log values (1)").catch(String)
+          const ended = driver.end()
+          yield* unlock
+          yield* promised(() => ended)
+          // Before pg had a pipeline mode, `end` broke off the running query.
+          assert.strictEqual((yield* promised(() => write)).rowCount, raw.pipeline ? 1 : undefined)
+          yield* Fiber.join(waiting)
+        })
+      )
+    )
+
+    it.effect("a borrowed connection that does not answer in time keeps its session", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          const pool = Outbox.driver(yield* pgPool(url, { max: 1 }))
+          yield* migrate(pool)
+          yield* startIdle({ driver: pool })
+          const client = yield* Effect.acquireRelease(
+            promised(() => pool.connect()),
+            (client) => Effect.sync(() => client.release())
+          )
+          yield* promised(() => client.query("select pg_advisory_lock(7)"))
+          yield* lockNotes(url)
+          yield* promised(() => client.query("create table log (id int)"))
+          const { rows } = yield* promised(() => client.query("select pg_advisory_unlock(7) as was_held"))
+          assert.deepStrictEqual(rows, [{ was_held: true }])
+        })
+      )
+    )
+
+    it.effect("on shared postgres.js, the layer enters neither a COPY nor a transaction that makes a function", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          const [sql, other] = [Outbox.driver(yield* postgresJs(url, { max: 1 })), yield* pgClient(url)]
+          yield* migrate(sql)
+          yield* startIdle({ driver: sql })
+
+          // The lock keeps the COPY from starting while the layer wants to send a query.
+          yield* promised(() => other.query("begin; lock owners"))
+          const copy = sql`copy owners from stdin`.writable().then((rows) => pipeline(Readable.from(["2\n"]), rows))
+          const waiting = yield* Effect.fork(Outbox.awaitApplied)
+          yield* promised(() => other.query("select pg_sleep(0.1); commit").then(() => copy))
+          yield* Fiber.join(waiting)
+          assert.lengthOf(yield* promised(() => sql`select from owners`), 2)
+
+          const [{ version }] = yield* promised(() => sql`select current_setting('server_version_num')::int as version`)
+          const body = version < 140_000 ? "as 'select 1; '" : "begin atomic select 1; end"
+          const timeout = yield* promised(async () => {
+            await sql`begin`
+            await sql.unsafe(`create function one() returns int language sql ${body}`)
+            return sql`show statement_timeout`.values().finally(() => sql`commit`)
+          })
+          assert.deepStrictEqual([...timeout], [["0"]])
+        })
+      )
+    )
+
+    it.effect("a pool's events give the wrapped client, and their listeners can be removed", () =>
+      Effect.gen(function* () {
+        const pool = Outbox.driver(yield* drivers["a Pool of pg"])
+        const seen = []
+        const [listener, removed] = [(client) => seen.push(client), () => assert.fail("it was removed")]
+        pool.on("connect", listener).once("acquire", listener).once("acquire", removed).off("acquire", removed)
+        pool.prependOnceListener("release", (_, client) => seen.push(client))
+        const client = yield* promised(() => pool.connect())
+        client.release()
+        yield* promised(() => pool.query("select"))
+        assert.deepStrictEqual(
+          seen.map((one) => one === client),
+          [true, true, true]
+        )
+        assert.deepStrictEqual(pool.listeners("connect"), [listener])
+      }).pipe(Effect.scoped)
+    )
+
+    it.effect("an error of postgres.js has its caller's line", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const raw = yield* drivers["postgres.js"]
+          const sql = Outbox.driver(raw)
+          yield* migrate(raw)
+          yield* startIdle({ driver: yield* secondPool(raw) })
+          const callers = {
+            reader: async () => await sql`select nothing`,
+            writer: async () => await sql`delete from nothing`
+          }
+          for (const [name, call] of Object.entries(callers)) {
+            assert.include(yield* promised(() => call().then(ignore, ({ stack }) => stack)), name)
+          }
+        })
+      )
+    )
+  })
+})
