@@ -69,7 +69,8 @@ const start = async (): Promise<Write | undefined> => {
   const driver = Outbox.driver?.(pool)
   if (driver === undefined) return undefined
   await pool.query(Outbox.migration(tables))
-  const layer = Outbox.layer(tables, { driver: pool, pollInterval: options.pollInterval, listen: options.listen })
+  const own = new pg.Pool({ connectionString: urlOfDatabase(place), max: 2 })
+  const layer = Outbox.layer(tables, { driver: own, pollInterval: options.pollInterval, listen: options.listen })
   return checked(ManagedRuntime.make(Layer.provideMerge(layer, cache)), () => driver.query(update, [1]))
 }
 
