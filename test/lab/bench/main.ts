@@ -4,9 +4,9 @@
  *
  *   --all         all scenarios of the client and the nodes
  *   --quick       one short round, to see that it runs
- *   --only NAME   one table of that page: `reads`, `writes`, `calls`. Or else one scenario, or `redis` (all on Redis),
- *                 `server`, `ring`, `memory`, `startup`, `burst`, `million`, `records`, `stalled`. Can be given several
- *                 times
+ *   --only NAME   one table of that page: `reads`, `writes`, `drivers`, `calls`. Or else one scenario, or `redis` (all
+ *                 on Redis), `server`, `ring`, `memory`, `startup`, `burst`, `million`, `records`, `stalled`. Can be
+ *                 given several times
  *   --rounds N    rounds of each generation of processes, default 5, and 9 for the table
  *   --millis N    length of a round, default 300, and 80 for the table
  *   --generations N   how often the processes are started anew, default as the scenario says
@@ -33,6 +33,7 @@ import { type Contender, type ContenderName, contenders } from "./contenders.js"
 import * as Calls from "./guide/calls.js"
 import type { Tables } from "./guide/cells.js"
 import * as ColdStart from "./guide/coldStart.js"
+import * as DriverReads from "./guide/driverReads.js"
 import type { Options } from "./guide/measure.js"
 import * as Places from "./guide/places.js"
 import * as Reads from "./guide/reads.js"
@@ -62,7 +63,7 @@ const { values: args } = parseArgs({
   }
 })
 /** The tables of the guide's page that `--only` can name. */
-const tables = ["reads", "writes", "calls"]
+const tables = ["reads", "writes", "drivers", "calls"]
 const isTable = !args.all && args.only.every((name) => tables.includes(name))
 const rounds = Number(args.rounds ?? (args.quick ? 1 : isTable ? 9 : 5))
 const millis = Number(args.millis ?? (isTable ? 80 : args.quick ? 100 : 300))
@@ -132,7 +133,7 @@ const runTable = Effect.gen(function* () {
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
   const isWanted = (part: string) => args.only.length === 0 || args.only.includes(part)
-  const needsPostgres = !args.compiler && (isWanted("reads") || isWanted("writes"))
+  const needsPostgres = !args.compiler && ["reads", "writes", "drivers"].some(isWanted)
   const postgres = needsPostgres && Postgres.isInstalled ? yield* Places.onPostgres : undefined
   if (needsPostgres && postgres === undefined) {
     yield* Console.log("PostgreSQL is not installed, so the tables of reads and writes are left out.\n")
@@ -165,6 +166,7 @@ const runTable = Effect.gen(function* () {
   })
   if (postgres !== undefined && isWanted("reads")) yield* show(yield* Reads.make(postgres, options))
   if (postgres !== undefined && isWanted("writes")) yield* show(yield* Writes.make(postgres, options))
+  if (postgres !== undefined && isWanted("drivers")) yield* show(yield* DriverReads.make(postgres, options))
   if (isWanted("calls")) yield* show(yield* Calls.make(options))
   if (args.only.length === 0) {
     // Each of these rounds takes five seconds a server.

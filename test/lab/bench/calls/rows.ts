@@ -84,3 +84,16 @@ export const writeRows: ReadonlyArray<WriteRow> = [
   { label: "a write through `Outbox.driver`, 2 tables", work: "driver", tables: 2, open: 0 },
   { label: "an idle process, 100 tables, 40 open transactions", work: "idle", tables: 100, open: 40 }
 ]
+
+/** A read that no cache serves, on a driver with and without `Outbox.driver`. */
+export interface DriverRow {
+  readonly label: string
+  readonly driver: "pg" | "postgres.js"
+  readonly isLong?: true
+}
+
+export const driverRows: ReadonlyArray<DriverRow> = [
+  { label: "on pg", driver: "pg" },
+  { label: "on pg, with a text of 2 KB", driver: "pg", isLong: true },
+  { label: "on postgres.js", driver: "postgres.js" }
+]

@@ -62,6 +62,8 @@ export interface ProcessPlan {
   readonly lacksSingleWrites?: true
   /** Its statements and its layer use a pool behind `Outbox.driver`, in place of an SQL client. */
   readonly hasDriver?: true
+  /** With a driver, its layer has a second pool, and does not share that one. */
+  readonly hasOwnPool?: true
   readonly failOpen?: true
   readonly near?: { readonly listens?: true }
   /** It is another service, with a cache in its memory, whose `search_path` finds other tables of the same names. */

@@ -3,10 +3,17 @@ import type { Duplex } from "node:stream"
 import { Context, Effect, Exit, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
+import { perProcess } from "../../../../src/core/model/perProcess.js"
 
-/** Two connections, so that waiting writers often have to lend one to the outbox. */
-export const poolOf = (stream: () => Duplex): pg.Pool =>
-  Outbox.driver(new pg.Pool({ stream, user: "postgres", max: 2 })).on("error", () => {})
+/** The pools of a process and of its layer. Each has two connections, so that waiting writers often fill one. */
+export const poolsOf = (stream: () => Duplex, hasOwnPool: boolean) => {
+  const open = () => new pg.Pool({ stream, user: "postgres", max: 2 })
+  const pool = open().on("error", () => {})
+  const ofLayer = hasOwnPool ? open() : pool
+  // All processes run in one, so a writer would wait for the layers of all. It takes this pair for two names of one pool.
+  perProcess("Transaction/1/proxies", () => new WeakMap()).set(pool, [pool, ofLayer])
+  return { driver: Outbox.driver(pool), ofLayer }
+}
 
 /** The pool, or in a transaction its client. */
 export class Driver extends Context.Tag("model/Driver")<Driver, pg.Pool | pg.PoolClient>() {}

@@ -281,6 +281,7 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
   const stores = several(3, (at) => storePlan(random, shareOfRules, at === 2))
   const kinds = Random.make(seed, "kinds")
   const drivers = Random.make(seed, "drivers")
+  const pools = Random.make(seed, "pools")
   const shareOfSecrets = kinds.pick([0, 0.5, 0.5, 1])
   const setting: Program = {
     seed,
@@ -290,7 +291,8 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
       ...several(random.pick([1, 2, 2, 2, 3]), () => ({
         ...processPlan(random, stores),
         ...flag(kinds, shareOfSecrets, "hasSecret"),
-        ...flag(drivers, 0.3, "hasDriver")
+        ...flag(drivers, 0.3, "hasDriver"),
+        ...flag(pools, 0.6, "hasOwnPool")
       })),
       ...(seed % 10 === 0
         ? [{ pollInterval: 1000, isNeighbour: true, ...flag(random, 0.4, "namesSchema") } as const]

@@ -99,10 +99,10 @@ export const layer = (plan: ProcessPlan, { rules }: Service, cache: Cache, strea
   const Database = pool(stream).pipe(Transactions.track(SqlClient.SqlClient, { singleWrites: !lacksSingleWrites }))
   const options = pollInterval === undefined ? {} : { pollInterval: `${pollInterval} millis` as const, listen: false }
   if (plan.hasDriver) {
-    const driver = Driver.poolOf(stream)
+    const { driver, ofLayer } = Driver.poolsOf(stream, plan.hasOwnPool === true)
     // The SQL client gets no statement, and only gives all processes one type.
     const services = Layer.mergeAll(Driver.layer(driver), Database, Cache)
-    return Layer.provideMerge(Outbox.layer(rules, { ...options, driver }), services)
+    return Layer.provideMerge(Outbox.layer(rules, { ...options, driver: ofLayer }), services)
   }
   return Outbox.layer(rules, options).pipe(Layer.provideMerge(Database), Layer.provideMerge(Cache))
 }
