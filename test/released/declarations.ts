@@ -1,4 +1,4 @@
-/** What effect-ghostdb 0.5.0 offers. Written by recordDeclarations.ts; README.md explains it. */
+/** What effect-ghostdb 0.6.0 offers. Written by recordDeclarations.ts; README.md explains it. */
 import type * as Cause from "effect/Cause"
 import type * as Config from "effect/Config"
 import type * as ConfigError from "effect/ConfigError"
@@ -67,7 +67,7 @@ export { layer as ghostdbKeyValueStore_layer, make as ghostdbKeyValueStore_make,
 export { layer as ghostdbPersistence_layer, layerResult as ghostdbPersistence_layerResult, make as ghostdbPersistence_make, type PersistenceOptions as ghostdbPersistence_PersistenceOptions } from "effect-ghostdb/Persistence"
 export { layer as ghostdbRateLimiter_layer, layerStore as ghostdbRateLimiter_layerStore, type RateLimiterOptions as ghostdbRateLimiter_RateLimiterOptions } from "effect-ghostdb/RateLimiter"
 export { cached as ghostdbResolver_cached, forCallers as ghostdbResolver_forCallers, type CachedOptions as ghostdbResolver_CachedOptions } from "effect-ghostdb/Resolver"
-export { NotApplied as ghostdbOutbox_NotApplied, NotMigrated as ghostdbOutbox_NotMigrated, awaitApplied as ghostdbOutbox_awaitApplied, layer as ghostdbOutbox_layer, migration as ghostdbOutbox_migration, reads as ghostdbOutbox_reads, removal as ghostdbOutbox_removal, rule as ghostdbOutbox_rule, table as ghostdbOutbox_table, type Columns as ghostdbOutbox_Columns, type Entries as ghostdbOutbox_Entries, type Key as ghostdbOutbox_Key, type Kind as ghostdbOutbox_Kind, type LayerOptions as ghostdbOutbox_LayerOptions, type OutboxOptions as ghostdbOutbox_OutboxOptions, type Row as ghostdbOutbox_Row, type Rows as ghostdbOutbox_Rows, type Rule as ghostdbOutbox_Rule, type RuleOptions as ghostdbOutbox_RuleOptions, type Table as ghostdbOutbox_Table, type TableColumns as ghostdbOutbox_TableColumns, type TableOptions as ghostdbOutbox_TableOptions, type Target as ghostdbOutbox_Target, type Values as ghostdbOutbox_Values, type Where as ghostdbOutbox_Where } from "effect-ghostdb/Outbox"
+export { DriverError as ghostdbOutbox_DriverError, NotApplied as ghostdbOutbox_NotApplied, NotMigrated as ghostdbOutbox_NotMigrated, awaitApplied as ghostdbOutbox_awaitApplied, driver as ghostdbOutbox_driver, layer as ghostdbOutbox_layer, migration as ghostdbOutbox_migration, reads as ghostdbOutbox_reads, removal as ghostdbOutbox_removal, rule as ghostdbOutbox_rule, table as ghostdbOutbox_table, type Columns as ghostdbOutbox_Columns, type Driver as ghostdbOutbox_Driver, type DriverOptions as ghostdbOutbox_DriverOptions, type Entries as ghostdbOutbox_Entries, type Key as ghostdbOutbox_Key, type Kind as ghostdbOutbox_Kind, type LayerOptions as ghostdbOutbox_LayerOptions, type OutboxOptions as ghostdbOutbox_OutboxOptions, type Row as ghostdbOutbox_Row, type Rows as ghostdbOutbox_Rows, type Rule as ghostdbOutbox_Rule, type RuleOptions as ghostdbOutbox_RuleOptions, type Table as ghostdbOutbox_Table, type TableColumns as ghostdbOutbox_TableColumns, type TableOptions as ghostdbOutbox_TableOptions, type Target as ghostdbOutbox_Target, type Values as ghostdbOutbox_Values, type Where as ghostdbOutbox_Where } from "effect-ghostdb/Outbox"
 export { make as ghostdbGateway_make, type Gateway as ghostdbGateway_Gateway, type GatewayOptions as ghostdbGateway_GatewayOptions } from "effect-ghostdb/Gateway"
 export { belongsToCluster as ghostdbRedis_belongsToCluster, invalidations as ghostdbRedis_invalidations, layer as ghostdbRedis_layer, layerConfig as ghostdbRedis_layerConfig, make as ghostdbRedis_make, problemOf as ghostdbRedis_problemOf, type RedisOptions as ghostdbRedis_RedisOptions, type Renewed as ghostdbRedis_Renewed } from "effect-ghostdb/Redis"
 export { inProcess as ghostdbInvalidations_inProcess, throughNodes as ghostdbInvalidations_throughNodes, type Invalidation as ghostdbInvalidations_Invalidation, type Invalidations as ghostdbInvalidations_Invalidations } from "effect-ghostdb/Invalidations"
@@ -77,6 +77,10 @@ export interface Released {
   "Resolver.cached": Gives<{ <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends ghostdb.Expiry, G = never, K = string>(options: ghostdb.Resolver.CachedOptions<Req, E, R, X, G, K>): (self: RequestResolver.RequestResolver<Req>) => Effect.Effect<RequestResolver.RequestResolver<Req>, never, ghostdb.GhostDB | R>; <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends ghostdb.Expiry, G = never, K = string>(self: RequestResolver.RequestResolver<Req>, options: ghostdb.Resolver.CachedOptions<Req, E, R, X, G, K>): Effect.Effect<RequestResolver.RequestResolver<Req>, never, ghostdb.GhostDB | R>; }, typeof ghostdb.Resolver.cached>
   "Resolver.forCallers": Calls<<Req, R>(self: RequestResolver.RequestResolver<Req, R>) => RequestResolver.RequestResolver<Req, R>, typeof ghostdb.Resolver.forCallers, 1>
   "Stats.layer": Calls<(options?: ghostdb.Stats.StatsOptions) => Layer.Layer<never, never, ghostdb.GhostDB>, typeof ghostdb.Stats.layer, 0 | 1>
+  "Invalidations.throughNodes": Gives<Effect.Effect<ghostdb.Invalidations.Invalidations, never, ghostdb.GhostDB | Scope.Scope>, typeof ghostdb.Invalidations.throughNodes>
+  "Invalidations.inProcess": Gives<Effect.Effect<ghostdb.Invalidations.Invalidations>, typeof ghostdb.Invalidations.inProcess>
+  "NearCache": Gives<Context.TagClass<ghostdb.NearCache, "effect-ghostdb/NearCache", ghostdb.NearCacheService>, typeof ghostdb.NearCache>
+  "NearCache.layer": Calls<(options: ghostdb.NearCacheLayerOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.NearCache, never, ghostdb.GhostDB>, (typeof ghostdb.NearCache)["layer"], 1>
   "LoadTimeout, made by new": Takes<ConstructorParameters<typeof ghostdb.LoadTimeout>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"LoadTimeout">; } & { key: typeof Schema.String; waited: typeof Schema.Number; }>>
   "LoadTimeout._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"LoadTimeout">; }>, Pick<ghostdb.LoadTimeout, "_tag">>
   "LoadTimeout.key": Gives<Schema.Struct.Type<{ key: typeof Schema.String; }>, Pick<ghostdb.LoadTimeout, "key">>
@@ -92,6 +96,84 @@ export interface Released {
   "NodesFile.readFile": Calls<(file: string) => Effect.Effect<ghostdb.NodesFile.Parsed, ghostdb.NodesFileError, FileSystem.FileSystem>, typeof ghostdb.NodesFile.readFile, 1>
   "NodesFile.watchFile": Calls<(file: string, options?: ghostdb.NodesFile.WatchFileOptions) => Effect.Effect<ghostdb.NodesFile.Watched, ghostdb.NodesFileError, FileSystem.FileSystem | Path.Path>, typeof ghostdb.NodesFile.watchFile, 1 | 2>
   "NodesFile.watchUrl": Calls<(url: string, options?: ghostdb.NodesFile.WatchUrlOptions) => Effect.Effect<ghostdb.NodesFile.Watched, ghostdb.NodesFileError, HttpClient.HttpClient>, typeof ghostdb.NodesFile.watchUrl, 1 | 2>
+  "Monitor.placement": Calls<(_0: ghostdb.Monitor.MonitorState) => ghostdb.Placement, typeof ghostdb.Monitor.placement, 1>
+  "Monitor.quantile": Calls<(values: ReadonlyArray<number>, q: number) => number, typeof ghostdb.Monitor.quantile, 2>
+  "Monitor.roundTripSummary": Calls<(_0: ghostdb.Monitor.NodeView) => { readonly min: number; readonly median: number; readonly p99: number; }, typeof ghostdb.Monitor.roundTripSummary, 1>
+  "Monitor.totals": Calls<(self: ghostdb.Monitor.MonitorState, now: number) => ghostdb.Monitor.Totals, typeof ghostdb.Monitor.totals, 2>
+  "Monitor.Rates.between": Calls<(before: ghostdb.Monitor.Rates.Row, after: ghostdb.Monitor.Rates.Row) => number, typeof ghostdb.Monitor.Rates.between, 2>
+  "Monitor.Rates.rates": Calls<<R extends ghostdb.Monitor.Rates.Row>(all: ReadonlyArray<R>, counter: (row: R) => number) => ReadonlyArray<number>, typeof ghostdb.Monitor.Rates.rates, 2>
+  "Monitor.Rates.requests": Calls<(row: ghostdb.WatchdogMetrics) => number, typeof ghostdb.Monitor.Rates.requests, 1>
+  "Monitor.Rates.hitRate": Calls<(rows: ReadonlyArray<ghostdb.WatchdogMetrics>) => number, typeof ghostdb.Monitor.Rates.hitRate, 1>
+  "Monitor.Rates.period": Calls<(rows: ReadonlyArray<ghostdb.Monitor.Rates.Row>) => number, typeof ghostdb.Monitor.Rates.period, 1>
+  "Monitor.Rates.age": Calls<(rows: ReadonlyArray<ghostdb.Monitor.Rates.Row>, now: number) => number, typeof ghostdb.Monitor.Rates.age, 2>
+  "Monitor.make": Calls<(args_0: ghostdb.Monitor.MonitorOptions) => Effect.Effect<ghostdb.Monitor.Monitor, never, Scope.Scope | ghostdb.Transport.Transport>, typeof ghostdb.Monitor.make, 1>
+  "Probe.make": Calls<(args_0?: ghostdb.Probe.ProbeOptions | undefined) => Effect.Effect<ghostdb.Probe.Probe, never, Scope.Scope | ghostdb.Transport.Transport>, typeof ghostdb.Probe.make, 0 | 1>
+  "RingPlan.compare": Calls<(before: ghostdb.Ring.Ring, after: ghostdb.Ring.Ring) => ghostdb.RingPlan.Change, typeof ghostdb.RingPlan.compare, 2>
+  "RingPlan.imbalance": Calls<(ring: ghostdb.Ring.Ring) => number, typeof ghostdb.RingPlan.imbalance, 1>
+  "RingPlan.deaths": Calls<(ring: ghostdb.Ring.Ring) => ReadonlyArray<ghostdb.RingPlan.Death>, typeof ghostdb.RingPlan.deaths, 1>
+  "RingPlan.death": Calls<(ring: ghostdb.Ring.Ring, node: string) => ghostdb.RingPlan.Death, typeof ghostdb.RingPlan.death, 2>
+  "RingPlan.evenness": Calls<(nodes: ReadonlyArray<string>, replicas: ReadonlyArray<number>) => ReadonlyArray<ghostdb.RingPlan.Evenness>, typeof ghostdb.RingPlan.evenness, 2>
+  "FetchTransport.layerWith": Calls<(options: ghostdb.FetchTransport.FetchTransportOptions) => Layer.Layer<ghostdb.Transport.Transport>, typeof ghostdb.FetchTransport.layerWith, 1>
+  "FetchTransport.layer": Gives<Layer.Layer<ghostdb.Transport.Transport>, typeof ghostdb.FetchTransport.layer>
+  "HttpClientTransport.layerWith": Calls<(_0: ghostdb.HttpClientTransport.HttpClientTransportOptions) => Layer.Layer<ghostdb.Transport.Transport, never, HttpClient.HttpClient>, typeof ghostdb.HttpClientTransport.layerWith, 1>
+  "HttpClientTransport.layer": Gives<Layer.Layer<ghostdb.Transport.Transport, never, HttpClient.HttpClient>, typeof ghostdb.HttpClientTransport.layer>
+  "SocketTransport.connect": Calls<(settings: ghostdb.Transport.TransportSettings, onDisconnect?: ((node: string, isIdle?: boolean) => void) | undefined) => Effect.Effect<ghostdb.Transport.Connections, never, import("effect/Scope").Scope>, typeof ghostdb.SocketTransport.connect, 1 | 2>
+  "SocketTransport.layer": Gives<Layer.Layer<ghostdb.Transport.Transport>, typeof ghostdb.SocketTransport.layer>
+  "Transport.textOf": Calls<(body: ghostdb.Transport.Body) => ghostdb.Transport.JsonText | undefined, typeof ghostdb.Transport.textOf, 1>
+  "Transport.withheld": Gives<ghostdb.Transport.Reply, typeof ghostdb.Transport.withheld>
+  "Transport.Transport": Gives<Context.TagClass<ghostdb.Transport.Transport, "effect-ghostdb/Transport", { readonly connect: (settings: ghostdb.Transport.TransportSettings, onDisconnect?: (node: string, isIdle?: boolean) => void) => Effect.Effect<ghostdb.Transport.Connections, never, Scope.Scope>; }>, typeof ghostdb.Transport.Transport>
+  "Dialect": Takes<ghostdb.Dialect, ["v1", "v2", "raft"][number]>
+  "GhostDBConfig.defaults": Gives<ghostdb.GhostDBConfig.Settings, typeof ghostdb.GhostDBConfig.defaults>
+  "GhostDBConfig.resolve": Calls<(options: ghostdb.GhostDBOptions) => Either.Either<ghostdb.GhostDBConfig.Settings, string>, typeof ghostdb.GhostDBConfig.resolve, 1>
+  "GhostDBConfig.resolveOrDie": Calls<(options: ghostdb.GhostDBOptions) => Effect.Effect<ghostdb.GhostDBConfig.Settings>, typeof ghostdb.GhostDBConfig.resolveOrDie, 1>
+  "FailureReason": Takes<ghostdb.FailureReason, ["Refused", "Unreachable", "UnknownHost", "ConnectTimeout", "Reset", "AttemptTimeout", "BadReply", "NotLeader", "Deadline", "ReplyTooLarge", "QueueTimeout", "Overloaded"][number]>
+  "KeyError, made by new": Takes<ConstructorParameters<typeof ghostdb.KeyError>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"KeyError">; } & { key: typeof Schema.Unknown; reason: Schema.Literal<["NotAString", "NotWellFormed", "Empty"]>; }>>
+  "KeyError._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"KeyError">; }>, Pick<ghostdb.KeyError, "_tag">>
+  "KeyError.key": Gives<Schema.Struct.Type<{ key: typeof Schema.Unknown; }>, Pick<ghostdb.KeyError, "key">>
+  "KeyError.reason": Takes<Pick<ghostdb.KeyError, "reason">, Schema.Struct.Type<{ reason: Schema.Literal<["NotAString", "NotWellFormed", "Empty"]>; }>>
+  "NodeFailure": Gives<Schema.Struct<{ node: typeof Schema.String; reason: typeof ghostdb.FailureReason; detail: typeof Schema.String; status: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; }>, typeof ghostdb.NodeFailure>
+  "NodesFileError, made by new": Takes<ConstructorParameters<typeof ghostdb.NodesFileError>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"NodesFileError">; } & { file: typeof Schema.String; line: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; text: Schema.optionalWith<typeof Schema.String, { exact: true; }>; reason: typeof Schema.String; }>>
+  "NodesFileError._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"NodesFileError">; }>, Pick<ghostdb.NodesFileError, "_tag">>
+  "NodesFileError.file": Gives<Schema.Struct.Type<{ file: typeof Schema.String; }>, Pick<ghostdb.NodesFileError, "file">>
+  "NodesFileError.line": Gives<Schema.Struct.Type<{ line: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; }>, Pick<ghostdb.NodesFileError, "line">>
+  "NodesFileError.text": Gives<Schema.Struct.Type<{ text: Schema.optionalWith<typeof Schema.String, { exact: true; }>; }>, Pick<ghostdb.NodesFileError, "text">>
+  "NodesFileError.reason": Gives<Schema.Struct.Type<{ reason: typeof Schema.String; }>, Pick<ghostdb.NodesFileError, "reason">>
+  "NoMoreServers, made by new": Takes<ConstructorParameters<typeof ghostdb.NoMoreServers>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"NoMoreServers">; } & { failures: Schema.Array$<Schema.Struct<{ node: typeof Schema.String; reason: typeof ghostdb.FailureReason; detail: typeof Schema.String; status: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; }>>; }>>
+  "NoMoreServers._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"NoMoreServers">; }>, Pick<ghostdb.NoMoreServers, "_tag">>
+  "NoMoreServers.failures": Gives<Schema.Struct.Type<{ failures: Schema.Array$<Schema.Struct<{ node: typeof Schema.String; reason: typeof ghostdb.FailureReason; detail: typeof Schema.String; status: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; }>>; }>, Pick<ghostdb.NoMoreServers, "failures">>
+  "SnitchMetrics": Gives<Schema.Class<ghostdb.SnitchMetrics, { Timestamp: Schema.optionalWith<typeof Schema.String, { default: () => string; nullable: true; }>; Alloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; TotalAlloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Sys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Lookups: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Mallocs: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Frees: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; LiveObjects: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapAlloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapIdle: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapInuse: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapReleased: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; StackInuse: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; StackSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; GCSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NextGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; LastGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; PauseTotalNs: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NumGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NumGoroutine: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; }, Schema.Struct.Encoded<{ Timestamp: Schema.optionalWith<typeof Schema.String, { default: () => string; nullable: true; }>; Alloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; TotalAlloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Sys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Lookups: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Mallocs: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Frees: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; LiveObjects: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapAlloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapIdle: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapInuse: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapReleased: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; StackInuse: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; StackSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; GCSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NextGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; LastGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; PauseTotalNs: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NumGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NumGoroutine: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; }>, never, { readonly Alloc?: number; } & { readonly Frees?: number; } & { readonly GCSys?: number; } & { readonly HeapAlloc?: number; } & { readonly HeapIdle?: number; } & { readonly HeapInuse?: number; } & { readonly HeapReleased?: number; } & { readonly HeapSys?: number; } & { readonly LastGC?: number; } & { readonly LiveObjects?: number; } & { readonly Lookups?: number; } & { readonly Mallocs?: number; } & { readonly NextGC?: number; } & { readonly NumGC?: number; } & { readonly NumGoroutine?: number; } & { readonly PauseTotalNs?: number; } & { readonly StackInuse?: number; } & { readonly StackSys?: number; } & { readonly Sys?: number; } & { readonly Timestamp?: string; } & { readonly TotalAlloc?: number; }, {}, {}>, typeof ghostdb.SnitchMetrics>
+  "WatchdogMetrics": Gives<Schema.Class<ghostdb.WatchdogMetrics, { Timestamp: Schema.optionalWith<typeof Schema.String, { default: () => string; nullable: true; }>; TotalRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; GetRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; PutRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; AddRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; DeleteRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; FlushRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; CacheMiss: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Stored: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NotStored: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Removed: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NotFound: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Flushed: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; ErrFlush: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; }, Schema.Struct.Encoded<{ Timestamp: Schema.optionalWith<typeof Schema.String, { default: () => string; nullable: true; }>; TotalRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; GetRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; PutRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; AddRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; DeleteRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; FlushRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; CacheMiss: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Stored: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NotStored: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Removed: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NotFound: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Flushed: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; ErrFlush: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; }>, never, { readonly AddRequests?: number; } & { readonly CacheMiss?: number; } & { readonly DeleteRequests?: number; } & { readonly ErrFlush?: number; } & { readonly FlushRequests?: number; } & { readonly Flushed?: number; } & { readonly GetRequests?: number; } & { readonly NotFound?: number; } & { readonly NotStored?: number; } & { readonly PutRequests?: number; } & { readonly Removed?: number; } & { readonly Stored?: number; } & { readonly Timestamp?: string; } & { readonly TotalRequests?: number; }, {}, {}>, typeof ghostdb.WatchdogMetrics>
+  "Ring.make": Calls<(nodes: Iterable<string>, options?: { readonly replicas?: number | undefined; }) => ghostdb.Ring.Ring, typeof ghostdb.Ring.make, 1 | 2>
+  "Ring.add": Gives<{ (node: string): (self: ghostdb.Ring.Ring) => ghostdb.Ring.Ring; (self: ghostdb.Ring.Ring, node: string): ghostdb.Ring.Ring; }, typeof ghostdb.Ring.add>
+  "Ring.remove": Gives<{ (node: string): (self: ghostdb.Ring.Ring) => ghostdb.Ring.Ring; (self: ghostdb.Ring.Ring, node: string): ghostdb.Ring.Ring; }, typeof ghostdb.Ring.remove>
+  "Ring.nodes": Calls<(self: ghostdb.Ring.Ring) => ReadonlyArray<string>, typeof ghostdb.Ring.nodes, 1>
+  "Ring.owner": Calls<(self: ghostdb.Ring.Ring, key: string) => string | undefined, typeof ghostdb.Ring.owner, 2>
+  "Ring.lookup": Gives<{ (key: string): (self: ghostdb.Ring.Ring) => Option.Option<string>; (self: ghostdb.Ring.Ring, key: string): Option.Option<string>; }, typeof ghostdb.Ring.lookup>
+  "Ring.owners": Gives<{ (key: string): (self: ghostdb.Ring.Ring) => ReadonlyArray<string>; (self: ghostdb.Ring.Ring, key: string): ReadonlyArray<string>; }, typeof ghostdb.Ring.owners>
+  "Ring.shares": Calls<(self: ghostdb.Ring.Ring) => ReadonlyMap<string, number>, typeof ghostdb.Ring.shares, 1>
+  "ClientMetrics.operationDuration": Calls<(operation: ghostdb.ClientMetrics.Operation | `BATCH ${ghostdb.ClientMetrics.Operation}`, errorType?: string) => Metric.Metric.Histogram<number>, typeof ghostdb.ClientMetrics.operationDuration, 1 | 2>
+  "ClientMetrics.operations": Calls<(operation: ghostdb.ClientMetrics.Operation, outcome: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.operations, 2>
+  "ClientMetrics.failedOperations": Calls<(operation: ghostdb.ClientMetrics.Operation, errorType: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.failedOperations, 2>
+  "ClientMetrics.attempts": Calls<(node: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.attempts, 1>
+  "ClientMetrics.attemptFailures": Calls<(node: string, reason: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.attemptFailures, 2>
+  "ClientMetrics.failovers": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.failovers>
+  "ClientMetrics.nodes": Calls<(state: "live" | "dead") => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.nodes, 1>
+  "ClientMetrics.networkIo": Calls<(direction: "transmit" | "receive") => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.networkIo, 1>
+  "ClientMetrics.cacheAsideHits": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideHits>
+  "ClientMetrics.cacheAsideStaleHits": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideStaleHits>
+  "ClientMetrics.cacheAsideNegativeHits": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideNegativeHits>
+  "ClientMetrics.cacheAsideMisses": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideMisses>
+  "ClientMetrics.cacheAsideShared": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideShared>
+  "ClientMetrics.store": Calls<(name: string) => ghostdb.ClientMetrics.StoreMetrics, typeof ghostdb.ClientMetrics.store, 1>
+  "ClientMetrics.storeGets": Calls<(store: string, outcome: "hit" | "miss") => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.storeGets, 2>
+  "ClientMetrics.storeMissReasons": Calls<(store: string, reason: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.storeMissReasons, 2>
+  "ClientMetrics.storeNotStored": Calls<(store: string, reason: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.storeNotStored, 2>
+  "ClientMetrics.storeFailedAudits": Calls<(store: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.storeFailedAudits, 1>
+  "ClientMetrics.outages": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.outages>
+  "ClientMetrics.pendingRemovals": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.pendingRemovals>
+  "ClientMetrics.droppedRemovals": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.droppedRemovals>
+  "ClientMetrics.nearCacheHits": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.nearCacheHits>
+  "ClientMetrics.nearCacheMisses": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.nearCacheMisses>
   "Gateway.make": Calls<(options?: ghostdb.Gateway.GatewayOptions) => Effect.Effect<ghostdb.Gateway.Gateway, ghostdb.NodeServer.ServeError, ghostdb.GhostDB | Scope.Scope>, typeof ghostdb.Gateway.make, 0 | 1>
   "GhostDB": Gives<Context.TagClass<ghostdb.GhostDB, "effect-ghostdb/GhostDB", ghostdb.GhostDBService>, typeof ghostdb.GhostDB>
   "GhostDB.get": Calls<(key: string) => Effect.Effect<Option.Option<ghostdb.Json>, ghostdb.NoMoreServers | ghostdb.KeyError, ghostdb.GhostDB>, (typeof ghostdb.GhostDB)["get"], 1>
@@ -135,56 +217,6 @@ export interface Released {
   "GhostDBTest": Gives<Layer.Layer<ghostdb.GhostDB>, typeof ghostdb.GhostDBTest>
   "TestCluster": Gives<Context.TagClass<ghostdb.TestCluster, "effect-ghostdb/TestCluster", ghostdb.TestClusterService>, typeof ghostdb.TestCluster>
   "TestCluster.layer": Calls<(_0?: ghostdb.TestClusterOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.TestCluster>, (typeof ghostdb.TestCluster)["layer"], 0 | 1>
-  "Dialect": Takes<ghostdb.Dialect, ["v1", "v2", "raft"][number]>
-  "GhostDBConfig.defaults": Gives<ghostdb.GhostDBConfig.Settings, typeof ghostdb.GhostDBConfig.defaults>
-  "GhostDBConfig.resolve": Calls<(options: ghostdb.GhostDBOptions) => Either.Either<ghostdb.GhostDBConfig.Settings, string>, typeof ghostdb.GhostDBConfig.resolve, 1>
-  "GhostDBConfig.resolveOrDie": Calls<(options: ghostdb.GhostDBOptions) => Effect.Effect<ghostdb.GhostDBConfig.Settings>, typeof ghostdb.GhostDBConfig.resolveOrDie, 1>
-  "FailureReason": Takes<ghostdb.FailureReason, ["Refused", "Unreachable", "UnknownHost", "ConnectTimeout", "Reset", "AttemptTimeout", "BadReply", "NotLeader", "Deadline", "ReplyTooLarge", "QueueTimeout", "Overloaded"][number]>
-  "KeyError, made by new": Takes<ConstructorParameters<typeof ghostdb.KeyError>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"KeyError">; } & { key: typeof Schema.Unknown; reason: Schema.Literal<["NotAString", "NotWellFormed", "Empty"]>; }>>
-  "KeyError._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"KeyError">; }>, Pick<ghostdb.KeyError, "_tag">>
-  "KeyError.key": Gives<Schema.Struct.Type<{ key: typeof Schema.Unknown; }>, Pick<ghostdb.KeyError, "key">>
-  "KeyError.reason": Takes<Pick<ghostdb.KeyError, "reason">, Schema.Struct.Type<{ reason: Schema.Literal<["NotAString", "NotWellFormed", "Empty"]>; }>>
-  "NodeFailure": Gives<Schema.Struct<{ node: typeof Schema.String; reason: typeof ghostdb.FailureReason; detail: typeof Schema.String; status: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; }>, typeof ghostdb.NodeFailure>
-  "NodesFileError, made by new": Takes<ConstructorParameters<typeof ghostdb.NodesFileError>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"NodesFileError">; } & { file: typeof Schema.String; line: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; text: Schema.optionalWith<typeof Schema.String, { exact: true; }>; reason: typeof Schema.String; }>>
-  "NodesFileError._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"NodesFileError">; }>, Pick<ghostdb.NodesFileError, "_tag">>
-  "NodesFileError.file": Gives<Schema.Struct.Type<{ file: typeof Schema.String; }>, Pick<ghostdb.NodesFileError, "file">>
-  "NodesFileError.line": Gives<Schema.Struct.Type<{ line: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; }>, Pick<ghostdb.NodesFileError, "line">>
-  "NodesFileError.text": Gives<Schema.Struct.Type<{ text: Schema.optionalWith<typeof Schema.String, { exact: true; }>; }>, Pick<ghostdb.NodesFileError, "text">>
-  "NodesFileError.reason": Gives<Schema.Struct.Type<{ reason: typeof Schema.String; }>, Pick<ghostdb.NodesFileError, "reason">>
-  "NoMoreServers, made by new": Takes<ConstructorParameters<typeof ghostdb.NoMoreServers>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"NoMoreServers">; } & { failures: Schema.Array$<Schema.Struct<{ node: typeof Schema.String; reason: typeof ghostdb.FailureReason; detail: typeof Schema.String; status: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; }>>; }>>
-  "NoMoreServers._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"NoMoreServers">; }>, Pick<ghostdb.NoMoreServers, "_tag">>
-  "NoMoreServers.failures": Gives<Schema.Struct.Type<{ failures: Schema.Array$<Schema.Struct<{ node: typeof Schema.String; reason: typeof ghostdb.FailureReason; detail: typeof Schema.String; status: Schema.optionalWith<typeof Schema.Number, { exact: true; }>; }>>; }>, Pick<ghostdb.NoMoreServers, "failures">>
-  "SnitchMetrics": Gives<Schema.Class<ghostdb.SnitchMetrics, { Timestamp: Schema.optionalWith<typeof Schema.String, { default: () => string; nullable: true; }>; Alloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; TotalAlloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Sys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Lookups: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Mallocs: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Frees: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; LiveObjects: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapAlloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapIdle: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapInuse: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapReleased: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; StackInuse: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; StackSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; GCSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NextGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; LastGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; PauseTotalNs: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NumGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NumGoroutine: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; }, Schema.Struct.Encoded<{ Timestamp: Schema.optionalWith<typeof Schema.String, { default: () => string; nullable: true; }>; Alloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; TotalAlloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Sys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Lookups: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Mallocs: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Frees: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; LiveObjects: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapAlloc: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapIdle: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapInuse: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; HeapReleased: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; StackInuse: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; StackSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; GCSys: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NextGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; LastGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; PauseTotalNs: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NumGC: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NumGoroutine: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; }>, never, { readonly Alloc?: number; } & { readonly Frees?: number; } & { readonly GCSys?: number; } & { readonly HeapAlloc?: number; } & { readonly HeapIdle?: number; } & { readonly HeapInuse?: number; } & { readonly HeapReleased?: number; } & { readonly HeapSys?: number; } & { readonly LastGC?: number; } & { readonly LiveObjects?: number; } & { readonly Lookups?: number; } & { readonly Mallocs?: number; } & { readonly NextGC?: number; } & { readonly NumGC?: number; } & { readonly NumGoroutine?: number; } & { readonly PauseTotalNs?: number; } & { readonly StackInuse?: number; } & { readonly StackSys?: number; } & { readonly Sys?: number; } & { readonly Timestamp?: string; } & { readonly TotalAlloc?: number; }, {}, {}>, typeof ghostdb.SnitchMetrics>
-  "WatchdogMetrics": Gives<Schema.Class<ghostdb.WatchdogMetrics, { Timestamp: Schema.optionalWith<typeof Schema.String, { default: () => string; nullable: true; }>; TotalRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; GetRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; PutRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; AddRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; DeleteRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; FlushRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; CacheMiss: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Stored: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NotStored: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Removed: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NotFound: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Flushed: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; ErrFlush: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; }, Schema.Struct.Encoded<{ Timestamp: Schema.optionalWith<typeof Schema.String, { default: () => string; nullable: true; }>; TotalRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; GetRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; PutRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; AddRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; DeleteRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; FlushRequests: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; CacheMiss: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Stored: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NotStored: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Removed: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; NotFound: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; Flushed: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; ErrFlush: Schema.optionalWith<typeof Schema.Number, { default: () => number; nullable: true; }>; }>, never, { readonly AddRequests?: number; } & { readonly CacheMiss?: number; } & { readonly DeleteRequests?: number; } & { readonly ErrFlush?: number; } & { readonly FlushRequests?: number; } & { readonly Flushed?: number; } & { readonly GetRequests?: number; } & { readonly NotFound?: number; } & { readonly NotStored?: number; } & { readonly PutRequests?: number; } & { readonly Removed?: number; } & { readonly Stored?: number; } & { readonly Timestamp?: string; } & { readonly TotalRequests?: number; }, {}, {}>, typeof ghostdb.WatchdogMetrics>
-  "Invalidations.throughNodes": Gives<Effect.Effect<ghostdb.Invalidations.Invalidations, never, ghostdb.GhostDB | Scope.Scope>, typeof ghostdb.Invalidations.throughNodes>
-  "Invalidations.inProcess": Gives<Effect.Effect<ghostdb.Invalidations.Invalidations>, typeof ghostdb.Invalidations.inProcess>
-  "NearCache": Gives<Context.TagClass<ghostdb.NearCache, "effect-ghostdb/NearCache", ghostdb.NearCacheService>, typeof ghostdb.NearCache>
-  "NearCache.layer": Calls<(options: ghostdb.NearCacheLayerOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.NearCache, never, ghostdb.GhostDB>, (typeof ghostdb.NearCache)["layer"], 1>
-  "Monitor.placement": Calls<(_0: ghostdb.Monitor.MonitorState) => ghostdb.Placement, typeof ghostdb.Monitor.placement, 1>
-  "Monitor.quantile": Calls<(values: ReadonlyArray<number>, q: number) => number, typeof ghostdb.Monitor.quantile, 2>
-  "Monitor.roundTripSummary": Calls<(_0: ghostdb.Monitor.NodeView) => { readonly min: number; readonly median: number; readonly p99: number; }, typeof ghostdb.Monitor.roundTripSummary, 1>
-  "Monitor.totals": Calls<(self: ghostdb.Monitor.MonitorState, now: number) => ghostdb.Monitor.Totals, typeof ghostdb.Monitor.totals, 2>
-  "Monitor.Rates.between": Calls<(before: ghostdb.Monitor.Rates.Row, after: ghostdb.Monitor.Rates.Row) => number, typeof ghostdb.Monitor.Rates.between, 2>
-  "Monitor.Rates.rates": Calls<<R extends ghostdb.Monitor.Rates.Row>(all: ReadonlyArray<R>, counter: (row: R) => number) => ReadonlyArray<number>, typeof ghostdb.Monitor.Rates.rates, 2>
-  "Monitor.Rates.requests": Calls<(row: ghostdb.WatchdogMetrics) => number, typeof ghostdb.Monitor.Rates.requests, 1>
-  "Monitor.Rates.hitRate": Calls<(rows: ReadonlyArray<ghostdb.WatchdogMetrics>) => number, typeof ghostdb.Monitor.Rates.hitRate, 1>
-  "Monitor.Rates.period": Calls<(rows: ReadonlyArray<ghostdb.Monitor.Rates.Row>) => number, typeof ghostdb.Monitor.Rates.period, 1>
-  "Monitor.Rates.age": Calls<(rows: ReadonlyArray<ghostdb.Monitor.Rates.Row>, now: number) => number, typeof ghostdb.Monitor.Rates.age, 2>
-  "Monitor.make": Calls<(args_0: ghostdb.Monitor.MonitorOptions) => Effect.Effect<ghostdb.Monitor.Monitor, never, Scope.Scope | ghostdb.Transport.Transport>, typeof ghostdb.Monitor.make, 1>
-  "Probe.make": Calls<(args_0?: ghostdb.Probe.ProbeOptions | undefined) => Effect.Effect<ghostdb.Probe.Probe, never, Scope.Scope | ghostdb.Transport.Transport>, typeof ghostdb.Probe.make, 0 | 1>
-  "RingPlan.compare": Calls<(before: ghostdb.Ring.Ring, after: ghostdb.Ring.Ring) => ghostdb.RingPlan.Change, typeof ghostdb.RingPlan.compare, 2>
-  "RingPlan.imbalance": Calls<(ring: ghostdb.Ring.Ring) => number, typeof ghostdb.RingPlan.imbalance, 1>
-  "RingPlan.deaths": Calls<(ring: ghostdb.Ring.Ring) => ReadonlyArray<ghostdb.RingPlan.Death>, typeof ghostdb.RingPlan.deaths, 1>
-  "RingPlan.death": Calls<(ring: ghostdb.Ring.Ring, node: string) => ghostdb.RingPlan.Death, typeof ghostdb.RingPlan.death, 2>
-  "RingPlan.evenness": Calls<(nodes: ReadonlyArray<string>, replicas: ReadonlyArray<number>) => ReadonlyArray<ghostdb.RingPlan.Evenness>, typeof ghostdb.RingPlan.evenness, 2>
-  "Ring.make": Calls<(nodes: Iterable<string>, options?: { readonly replicas?: number | undefined; }) => ghostdb.Ring.Ring, typeof ghostdb.Ring.make, 1 | 2>
-  "Ring.add": Gives<{ (node: string): (self: ghostdb.Ring.Ring) => ghostdb.Ring.Ring; (self: ghostdb.Ring.Ring, node: string): ghostdb.Ring.Ring; }, typeof ghostdb.Ring.add>
-  "Ring.remove": Gives<{ (node: string): (self: ghostdb.Ring.Ring) => ghostdb.Ring.Ring; (self: ghostdb.Ring.Ring, node: string): ghostdb.Ring.Ring; }, typeof ghostdb.Ring.remove>
-  "Ring.nodes": Calls<(self: ghostdb.Ring.Ring) => ReadonlyArray<string>, typeof ghostdb.Ring.nodes, 1>
-  "Ring.owner": Calls<(self: ghostdb.Ring.Ring, key: string) => string | undefined, typeof ghostdb.Ring.owner, 2>
-  "Ring.lookup": Gives<{ (key: string): (self: ghostdb.Ring.Ring) => Option.Option<string>; (self: ghostdb.Ring.Ring, key: string): Option.Option<string>; }, typeof ghostdb.Ring.lookup>
-  "Ring.owners": Gives<{ (key: string): (self: ghostdb.Ring.Ring) => ReadonlyArray<string>; (self: ghostdb.Ring.Ring, key: string): ReadonlyArray<string>; }, typeof ghostdb.Ring.owners>
-  "Ring.shares": Calls<(self: ghostdb.Ring.Ring) => ReadonlyMap<string, number>, typeof ghostdb.Ring.shares, 1>
   "CacheNode.make": Calls<(options?: ghostdb.CacheNode.CacheNodeOptions) => Effect.Effect<ghostdb.CacheNode.CacheNode>, typeof ghostdb.CacheNode.make, 0 | 1>
   "NodeServer.ServeError, made by new": Takes<ConstructorParameters<typeof ghostdb.NodeServer.ServeError>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"ServeError">; } & { host: typeof Schema.String; port: typeof Schema.Number; cause: typeof Schema.Defect; }>>
   "NodeServer.ServeError._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"ServeError">; }>, Pick<ghostdb.NodeServer.ServeError, "_tag">>
@@ -202,38 +234,6 @@ export interface Released {
   "Transactions.drizzle": Calls<<Tx, Config>(db: { transaction<A>(callback: (tx: Tx) => Promise<A>, config?: Config): PromiseLike<A>; }, config?: NoInfer<Config>) => ghostdb.Transactions.WithTransaction<Tx>, typeof ghostdb.Transactions.drizzle, 1 | 2>
   "Transactions.prisma": Calls<<Tx, Options>(db: { $transaction<A>(callback: (tx: Tx) => Promise<A>, options?: Options): PromiseLike<A>; }, options?: NoInfer<Options>) => ghostdb.Transactions.WithTransaction<Tx>, typeof ghostdb.Transactions.prisma, 1 | 2>
   "Transactions.outside": Calls<<A, E, R>(self: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>, typeof ghostdb.Transactions.outside, 1>
-  "ClientMetrics.operationDuration": Calls<(operation: ghostdb.ClientMetrics.Operation | `BATCH ${ghostdb.ClientMetrics.Operation}`, errorType?: string) => Metric.Metric.Histogram<number>, typeof ghostdb.ClientMetrics.operationDuration, 1 | 2>
-  "ClientMetrics.operations": Calls<(operation: ghostdb.ClientMetrics.Operation, outcome: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.operations, 2>
-  "ClientMetrics.failedOperations": Calls<(operation: ghostdb.ClientMetrics.Operation, errorType: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.failedOperations, 2>
-  "ClientMetrics.attempts": Calls<(node: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.attempts, 1>
-  "ClientMetrics.attemptFailures": Calls<(node: string, reason: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.attemptFailures, 2>
-  "ClientMetrics.failovers": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.failovers>
-  "ClientMetrics.nodes": Calls<(state: "live" | "dead") => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.nodes, 1>
-  "ClientMetrics.networkIo": Calls<(direction: "transmit" | "receive") => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.networkIo, 1>
-  "ClientMetrics.cacheAsideHits": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideHits>
-  "ClientMetrics.cacheAsideStaleHits": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideStaleHits>
-  "ClientMetrics.cacheAsideNegativeHits": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideNegativeHits>
-  "ClientMetrics.cacheAsideMisses": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideMisses>
-  "ClientMetrics.cacheAsideShared": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.cacheAsideShared>
-  "ClientMetrics.store": Calls<(name: string) => ghostdb.ClientMetrics.StoreMetrics, typeof ghostdb.ClientMetrics.store, 1>
-  "ClientMetrics.storeGets": Calls<(store: string, outcome: "hit" | "miss") => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.storeGets, 2>
-  "ClientMetrics.storeMissReasons": Calls<(store: string, reason: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.storeMissReasons, 2>
-  "ClientMetrics.storeNotStored": Calls<(store: string, reason: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.storeNotStored, 2>
-  "ClientMetrics.storeFailedAudits": Calls<(store: string) => Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.storeFailedAudits, 1>
-  "ClientMetrics.outages": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.outages>
-  "ClientMetrics.pendingRemovals": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.pendingRemovals>
-  "ClientMetrics.droppedRemovals": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.droppedRemovals>
-  "ClientMetrics.nearCacheHits": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.nearCacheHits>
-  "ClientMetrics.nearCacheMisses": Gives<Metric.Metric.Counter<number>, typeof ghostdb.ClientMetrics.nearCacheMisses>
-  "FetchTransport.layerWith": Calls<(options: ghostdb.FetchTransport.FetchTransportOptions) => Layer.Layer<ghostdb.Transport.Transport>, typeof ghostdb.FetchTransport.layerWith, 1>
-  "FetchTransport.layer": Gives<Layer.Layer<ghostdb.Transport.Transport>, typeof ghostdb.FetchTransport.layer>
-  "HttpClientTransport.layerWith": Calls<(_0: ghostdb.HttpClientTransport.HttpClientTransportOptions) => Layer.Layer<ghostdb.Transport.Transport, never, HttpClient.HttpClient>, typeof ghostdb.HttpClientTransport.layerWith, 1>
-  "HttpClientTransport.layer": Gives<Layer.Layer<ghostdb.Transport.Transport, never, HttpClient.HttpClient>, typeof ghostdb.HttpClientTransport.layer>
-  "SocketTransport.connect": Calls<(settings: ghostdb.Transport.TransportSettings, onDisconnect?: ((node: string, isIdle?: boolean) => void) | undefined) => Effect.Effect<ghostdb.Transport.Connections, never, import("effect/Scope").Scope>, typeof ghostdb.SocketTransport.connect, 1 | 2>
-  "SocketTransport.layer": Gives<Layer.Layer<ghostdb.Transport.Transport>, typeof ghostdb.SocketTransport.layer>
-  "Transport.textOf": Calls<(body: ghostdb.Transport.Body) => ghostdb.Transport.JsonText | undefined, typeof ghostdb.Transport.textOf, 1>
-  "Transport.withheld": Gives<ghostdb.Transport.Reply, typeof ghostdb.Transport.withheld>
-  "Transport.Transport": Gives<Context.TagClass<ghostdb.Transport.Transport, "effect-ghostdb/Transport", { readonly connect: (settings: ghostdb.Transport.TransportSettings, onDisconnect?: (node: string, isIdle?: boolean) => void) => Effect.Effect<ghostdb.Transport.Connections, never, Scope.Scope>; }>, typeof ghostdb.Transport.Transport>
   "GhostDB/get": Gives<typeof ghostdb.GhostDB.get, typeof ghostdbGhostDB.get>
   "GhostDB/put": Gives<typeof ghostdb.GhostDB.put, typeof ghostdbGhostDB.put>
   "GhostDB/add": Gives<typeof ghostdb.GhostDB.add, typeof ghostdbGhostDB.add>
@@ -275,6 +275,9 @@ export interface Released {
   "Persistence/layerResult": Calls<(options?: ghostdbPersistence.PersistenceOptions) => Layer.Layer<Persistence.ResultPersistence, never, ghostdb.GhostDB>, typeof ghostdbPersistence.layerResult, 0 | 1>
   "RateLimiter/layerStore": Calls<(_0?: ghostdbRateLimiter.RateLimiterOptions) => Layer.Layer<RateLimiter.RateLimiterStore, never, ghostdb.GhostDB>, typeof ghostdbRateLimiter.layerStore, 0 | 1>
   "RateLimiter/layer": Calls<(options?: ghostdbRateLimiter.RateLimiterOptions) => Layer.Layer<RateLimiter.RateLimiter, never, ghostdb.GhostDB>, typeof ghostdbRateLimiter.layer, 0 | 1>
+  "Outbox/DriverError, made by new": Takes<ConstructorParameters<typeof ghostdbOutbox.DriverError>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"DriverError">; } & { cause: typeof Schema.Unknown; }>>
+  "Outbox/DriverError._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"DriverError">; }>, Pick<ghostdbOutbox.DriverError, "_tag">>
+  "Outbox/DriverError.cause": Gives<Schema.Struct.Type<{ cause: typeof Schema.Unknown; }>, Pick<ghostdbOutbox.DriverError, "cause">>
   "Outbox/NotMigrated, made by new": Takes<ConstructorParameters<typeof ghostdbOutbox.NotMigrated>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"NotMigrated">; } & { rules: Schema.Array$<typeof Schema.String>; }>>
   "Outbox/NotMigrated._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"NotMigrated">; }>, Pick<ghostdbOutbox.NotMigrated, "_tag">>
   "Outbox/NotMigrated.rules": Gives<Schema.Struct.Type<{ rules: Schema.Array$<typeof Schema.String>; }>, Pick<ghostdbOutbox.NotMigrated, "rules">>
@@ -284,9 +287,10 @@ export interface Released {
   "Outbox/rule": Calls<<C extends ghostdbOutbox.Columns = Record<never, never>, K = never>(options: ghostdbOutbox.RuleOptions<C, K>) => ghostdbOutbox.Rule, typeof ghostdbOutbox.rule, 1>
   "Outbox/table": Calls<<const C extends ghostdbOutbox.TableColumns = Record<never, never>>(name: string, columns?: C, options?: ghostdbOutbox.TableOptions) => ghostdbOutbox.Table<C>, typeof ghostdbOutbox.table, 1 | 2 | 3>
   "Outbox/reads": Gives<(...rows: ReadonlyArray<ghostdbOutbox.Rows>) => Effect.Effect<void>, typeof ghostdbOutbox.reads>
+  "Outbox/driver": Calls<<D extends ghostdbOutbox.Driver>(self: D) => D, typeof ghostdbOutbox.driver, 1>
   "Outbox/migration": Calls<(rules: ReadonlyArray<ghostdbOutbox.Rule>, options?: ghostdbOutbox.OutboxOptions) => string, typeof ghostdbOutbox.migration, 1 | 2>
   "Outbox/removal": Calls<(name: string, options?: ghostdbOutbox.OutboxOptions) => string, typeof ghostdbOutbox.removal, 1 | 2>
-  "Outbox/layer": Calls<(given: ReadonlyArray<ghostdbOutbox.Rule>, options?: ghostdbOutbox.LayerOptions) => Layer.Layer<never, ghostdbOutbox.NotMigrated | SqlError.SqlError, ghostdb.GhostDB | SqlClient.SqlClient>, typeof ghostdbOutbox.layer, 1 | 2>
+  "Outbox/layer": Gives<{ (rules: ReadonlyArray<ghostdbOutbox.Rule>, options: ghostdbOutbox.DriverOptions): Layer.Layer<never, ghostdbOutbox.NotMigrated | ghostdbOutbox.DriverError, ghostdb.GhostDB>; (rules: ReadonlyArray<ghostdbOutbox.Rule>, options?: ghostdbOutbox.LayerOptions): Layer.Layer<never, ghostdbOutbox.NotMigrated | SqlError.SqlError, ghostdb.GhostDB | SqlClient.SqlClient>; }, typeof ghostdbOutbox.layer>
   "Outbox/awaitApplied": Gives<Effect.Effect<void, ghostdbOutbox.NotApplied>, typeof ghostdbOutbox.awaitApplied>
   "Redis/problemOf": Calls<(options: ghostdbRedis.RedisOptions) => string | undefined, typeof ghostdbRedis.problemOf, 1>
   "Redis/make": Calls<(options: ghostdbRedis.RedisOptions) => Effect.Effect<ghostdb.GhostDBService, never, Scope.Scope>, typeof ghostdbRedis.make, 1>
@@ -300,8 +304,6 @@ export interface Released {
   "Resolver.CachedOptions needs no more": <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends ghostdb.Expiry, G = never, K = string>() => Takes<ghostdb.Resolver.CachedOptions<Req, E, R, X, G, K>, Pick<ghostdb.Resolver.CachedOptions<Req, E, R, X, G, K>, "store" | "key">>
   "Stats.StatsOptions.interval": Takes<Pick<ghostdb.Stats.StatsOptions, "interval">, { readonly interval?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
   "Stats.StatsOptions needs no more": Takes<ghostdb.Stats.StatsOptions, Pick<ghostdb.Stats.StatsOptions, never>>
-  "KeyResult, given": <A>() => Gives<Either.Either<A, ghostdb.NoMoreServers | ghostdb.KeyError>, ghostdb.KeyResult<A>>
-  "KeyResult, taken": <A>() => Takes<ghostdb.KeyResult<A>, Either.Either<A, ghostdb.NoMoreServers | ghostdb.KeyError>>
   "LockOptions.lease": Takes<Pick<ghostdb.LockOptions, "lease">, { readonly lease?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
   "LockOptions.wait": Takes<Pick<ghostdb.LockOptions, "wait">, { readonly wait?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
   "LockOptions.poll": Takes<Pick<ghostdb.LockOptions, "poll">, { readonly poll?: Schedule.Schedule<unknown> | undefined }>
@@ -312,6 +314,28 @@ export interface Released {
   "LookupResult.timeLeft": <A>() => Gives<Option.Option<Duration.Duration>, ghostdb.LookupResult<A>["timeLeft"]>
   "LookupResult.reason": <A>() => Gives<(ghostdb.MissReason | undefined) | undefined, ghostdb.LookupResult<A>["reason"]>
   "LookupResult.notStored": <A>() => Gives<(ghostdb.NotStoredReason | undefined) | undefined, ghostdb.LookupResult<A>["notStored"]>
+  "Invalidation, given": Gives<{ readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined; }, ghostdb.Invalidation>
+  "Invalidation, taken": Takes<ghostdb.Invalidation, { readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined; }>
+  "Invalidations.Invalidations.publish": Calls<(invalidation: ghostdb.Invalidation) => Effect.Effect<void>, ghostdb.Invalidations.Invalidations["publish"], 1>
+  "Invalidations.Invalidations.publish, taken": Takes<Pick<ghostdb.Invalidations.Invalidations, "publish">, { readonly publish: (invalidation: ghostdb.Invalidation) => Effect.Effect<void> }>
+  "Invalidations.Invalidations.stream": Gives<Stream.Stream<ghostdb.Invalidation>, ghostdb.Invalidations.Invalidations["stream"]>
+  "Invalidations.Invalidations.stream, taken": Takes<Pick<ghostdb.Invalidations.Invalidations, "stream">, { readonly stream: Stream.Stream<ghostdb.Invalidation> }>
+  "Invalidations.Invalidations needs no more": Takes<ghostdb.Invalidations.Invalidations, Pick<ghostdb.Invalidations.Invalidations, "publish" | "stream">>
+  "NearCacheLayerOptions.invalidations": Takes<Pick<ghostdb.NearCacheLayerOptions, "invalidations">, { readonly invalidations?: ghostdb.Invalidations.Invalidations | Effect.Effect<ghostdb.Invalidations.Invalidations, never, ghostdb.GhostDB | Scope.Scope> | undefined }>
+  "NearCacheLayerOptions needs no more": Takes<ghostdb.NearCacheLayerOptions, Pick<ghostdb.NearCacheLayerOptions, never> & Omit<ghostdb.NearCacheOptions, "invalidations">>
+  "NearCacheOptions.capacity": Takes<Pick<ghostdb.NearCacheOptions, "capacity">, { readonly capacity: number }>
+  "NearCacheOptions.maxBytes": Takes<Pick<ghostdb.NearCacheOptions, "maxBytes">, { readonly maxBytes?: number | undefined }>
+  "NearCacheOptions.ttl": Takes<Pick<ghostdb.NearCacheOptions, "ttl">, { readonly ttl: ghostdb.Ttl | ghostdb.ShortText }>
+  "NearCacheOptions.absenceTtl": Takes<Pick<ghostdb.NearCacheOptions, "absenceTtl">, { readonly absenceTtl?: ghostdb.Ttl | ghostdb.ShortText | undefined }>
+  "NearCacheOptions.shareValues": Takes<Pick<ghostdb.NearCacheOptions, "shareValues">, { readonly shareValues?: boolean | undefined }>
+  "NearCacheOptions.invalidations": Takes<Pick<ghostdb.NearCacheOptions, "invalidations">, { readonly invalidations?: ghostdb.Invalidations.Invalidations | undefined }>
+  "NearCacheOptions needs no more": Takes<ghostdb.NearCacheOptions, Pick<ghostdb.NearCacheOptions, "capacity" | "ttl">>
+  "NearCacheService.stats": Gives<Effect.Effect<ghostdb.NearCacheStats>, ghostdb.NearCacheService["stats"]>
+  "NearCacheService.bytes": Gives<Effect.Effect<number>, ghostdb.NearCacheService["bytes"]>
+  "NearCacheService.clear": Gives<Effect.Effect<void>, ghostdb.NearCacheService["clear"]>
+  "NearCacheStats.hits": Gives<number, ghostdb.NearCacheStats["hits"]>
+  "NearCacheStats.misses": Gives<number, ghostdb.NearCacheStats["misses"]>
+  "NearCacheStats.size": Gives<number, ghostdb.NearCacheStats["size"]>
   "AuditOptions.share": <A>() => Takes<Pick<ghostdb.AuditOptions<A>, "share">, { readonly share?: number | undefined }>
   "AuditOptions.equivalence": <A>() => Takes<Pick<ghostdb.AuditOptions<A>, "equivalence">, { readonly equivalence?: Equivalence.Equivalence<A> | undefined }>
   "AuditOptions.grace": <A>() => Takes<Pick<ghostdb.AuditOptions<A>, "grace">, { readonly grace?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
@@ -447,47 +471,122 @@ export interface Released {
   "NodesFile.Warning.line": Gives<number, ghostdb.NodesFile.Warning["line"]>
   "NodesFile.Warning.text": Gives<string, ghostdb.NodesFile.Warning["text"]>
   "NodesFile.Warning.reason": Gives<string, ghostdb.NodesFile.Warning["reason"]>
+  "NodesFile.WatchUrlOptions.poll": Takes<Pick<ghostdb.NodesFile.WatchUrlOptions, "poll">, { readonly poll?: Schedule.Schedule<unknown> | undefined }>
+  "NodesFile.WatchUrlOptions.timeout": Takes<Pick<ghostdb.NodesFile.WatchUrlOptions, "timeout">, { readonly timeout?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
+  "NodesFile.WatchUrlOptions needs no more": Takes<ghostdb.NodesFile.WatchUrlOptions, Pick<ghostdb.NodesFile.WatchUrlOptions, never> & ghostdb.NodesFile.RemovalOptions>
   "NodesFile.RemovalOptions.confirmRemovals": Takes<Pick<ghostdb.NodesFile.RemovalOptions, "confirmRemovals">, { readonly confirmRemovals?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
   "NodesFile.RemovalOptions needs no more": Takes<ghostdb.NodesFile.RemovalOptions, Pick<ghostdb.NodesFile.RemovalOptions, never>>
   "NodesFile.Watched.nodes": Gives<ghostdb.NodesFile.NodeList, ghostdb.NodesFile.Watched["nodes"]>
   "NodesFile.Watched.changes": Gives<Stream.Stream<ghostdb.NodesFile.NodeList>, ghostdb.NodesFile.Watched["changes"]>
-  "NodesFile.WatchUrlOptions.poll": Takes<Pick<ghostdb.NodesFile.WatchUrlOptions, "poll">, { readonly poll?: Schedule.Schedule<unknown> | undefined }>
-  "NodesFile.WatchUrlOptions.timeout": Takes<Pick<ghostdb.NodesFile.WatchUrlOptions, "timeout">, { readonly timeout?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
-  "NodesFile.WatchUrlOptions needs no more": Takes<ghostdb.NodesFile.WatchUrlOptions, Pick<ghostdb.NodesFile.WatchUrlOptions, never> & ghostdb.NodesFile.RemovalOptions>
-  "Gateway.GatewayOptions.token": Takes<Pick<ghostdb.Gateway.GatewayOptions, "token">, { readonly token?: string | ReadonlyArray<string> | undefined }>
-  "Gateway.GatewayOptions.healthOfStore": Takes<Pick<ghostdb.Gateway.GatewayOptions, "healthOfStore">, { readonly healthOfStore?: boolean | undefined }>
-  "Gateway.GatewayOptions needs no more": Takes<ghostdb.Gateway.GatewayOptions, Pick<ghostdb.Gateway.GatewayOptions, never> & Pick<ghostdb.NodeServer.NodeServerOptions, "host" | "port" | "tls">>
-  "Gateway.Gateway.address": Gives<string, ghostdb.Gateway.Gateway["address"]>
-  "Gateway.Gateway.port": Gives<number, ghostdb.Gateway.Gateway["port"]>
-  "BoundStore, taken": <A, K = string, E = never, R = never, W extends ghostdb.Written = ghostdb.Written>() => Takes<ghostdb.BoundStore<A, K, E, R, W>, ghostdb.StoreOf<never, A, never, R, "exact", E, W, K, never, never>>
-  "Memoized, given": <P extends ReadonlyArray<unknown>, A, E = never, R = never, G = E>() => Gives<ghostdb.CachedFunction<ghostdb.GhostDB, P, A, E, R, G>, ghostdb.Memoized<P, A, E, R, G>>
-  "Memoized, taken": <P extends ReadonlyArray<unknown>, A, E = never, R = never, G = E>() => Takes<ghostdb.Memoized<P, A, E, R, G>, ghostdb.CachedFunction<ghostdb.GhostDB, P, A, E, R, G>>
-  "NamedStore, given": <A, K = string, E = never, R = never, W extends ghostdb.Written = ghostdb.Written>() => Gives<ghostdb.Store<A, never, R, "exact", E, W, K, never, never>, ghostdb.NamedStore<A, K, E, R, W>>
-  "NamedStore, taken": <A, K = string, E = never, R = never, W extends ghostdb.Written = ghostdb.Written>() => Takes<ghostdb.NamedStore<A, K, E, R, W>, ghostdb.Store<A, never, R, "exact", E, W, K, never, never>>
-  "MemoryOptions.maxBytes": Takes<Pick<ghostdb.MemoryOptions, "maxBytes">, { readonly maxBytes?: number | undefined }>
-  "MemoryOptions needs no more": Takes<ghostdb.MemoryOptions, Pick<ghostdb.MemoryOptions, never>>
-  "InjectedFault.heal": Gives<Effect.Effect<void>, ghostdb.InjectedFault["heal"]>
-  "InjectOptions.command": Takes<Pick<ghostdb.InjectOptions, "command">, { readonly command?: ghostdb.CacheNode.NodeCommand | ReadonlyArray<ghostdb.CacheNode.NodeCommand> | undefined }>
-  "InjectOptions.times": Takes<Pick<ghostdb.InjectOptions, "times">, { readonly times?: number | undefined }>
-  "InjectOptions needs no more": Takes<ghostdb.InjectOptions, Pick<ghostdb.InjectOptions, never>>
-  "NodeFault, taken": Takes<ghostdb.NodeFault, "refuse" | "hang" | "reset" | "loseReply" | "resetReply" | { readonly reply: string; readonly status?: number | undefined; } | { readonly latency: ghostdb.DurationLike; }>
-  "TestClusterOptions.nodes": Takes<Pick<ghostdb.TestClusterOptions, "nodes">, { readonly nodes?: number | ReadonlyArray<string> | undefined }>
-  "TestClusterOptions.client": Takes<Pick<ghostdb.TestClusterOptions, "client">, { readonly client?: ghostdb.GhostDBOptions | undefined }>
-  "TestClusterOptions needs no more": Takes<ghostdb.TestClusterOptions, Pick<ghostdb.TestClusterOptions, never> & Omit<ghostdb.CacheNode.CacheNodeOptions, "raftGroup" | "raftHost"> & ghostdb.RaftGroup.RaftGroupOptions>
-  "TestClusterService.nodes": Gives<ReadonlyArray<string>, ghostdb.TestClusterService["nodes"]>
-  "TestClusterService.stop": Calls<(node: string) => Effect.Effect<void>, ghostdb.TestClusterService["stop"], 1>
-  "TestClusterService.start": Calls<(node: string, options?: { readonly keep?: boolean | undefined; readonly dialect?: ghostdb.Dialect | undefined; }) => Effect.Effect<void>, ghostdb.TestClusterService["start"], 1 | 2>
-  "TestClusterService.inject": Calls<(node: string, fault: ghostdb.NodeFault, options?: ghostdb.InjectOptions) => Effect.Effect<ghostdb.InjectedFault>, ghostdb.TestClusterService["inject"], 2 | 3>
-  "TestClusterService.injectScoped": Calls<(node: string, fault: ghostdb.NodeFault, options?: ghostdb.InjectOptions) => Effect.Effect<void, never, Scope.Scope>, ghostdb.TestClusterService["injectScoped"], 2 | 3>
-  "TestClusterService.heal": Calls<(node?: string) => Effect.Effect<void>, ghostdb.TestClusterService["heal"], 0 | 1>
-  "TestClusterService.cut": Calls<(from: string, to: string) => Effect.Effect<void>, ghostdb.TestClusterService["cut"], 2>
-  "TestClusterService.partition": Calls<(nodes: ReadonlyArray<string>) => Effect.Effect<void>, ghostdb.TestClusterService["partition"], 1>
-  "TestClusterService.bootstrap": Calls<(node: string, duration: ghostdb.DurationLike) => Effect.Effect<void>, ghostdb.TestClusterService["bootstrap"], 2>
-  "TestClusterService.lag": Calls<(node: string, delay: ghostdb.DurationLike) => Effect.Effect<void>, ghostdb.TestClusterService["lag"], 2>
-  "TestClusterService.node": Calls<(node: string) => Effect.Effect<ghostdb.CacheNode.CacheNode>, ghostdb.TestClusterService["node"], 1>
-  "TestClusterService.leader": Gives<Effect.Effect<Option.Option<string>>, ghostdb.TestClusterService["leader"]>
-  "TestClusterService.stepDown": Gives<Effect.Effect<void>, ghostdb.TestClusterService["stepDown"]>
-  "TestClusterService.client": Calls<(options?: ghostdb.GhostDBOptions) => Effect.Effect<ghostdb.GhostDBService, never, Scope.Scope>, ghostdb.TestClusterService["client"], 0 | 1>
+  "Monitor.MonitorEvent.at": Gives<number, ghostdb.Monitor.MonitorEvent["at"]>
+  "Monitor.MonitorEvent.node": Gives<string, ghostdb.Monitor.MonitorEvent["node"]>
+  "Monitor.MonitorEvent.kind": Takes<Pick<ghostdb.Monitor.MonitorEvent, "kind">, { readonly kind: "live" | "dead" | "dialect" | "leader" | "joined" | "left" }>
+  "Monitor.MonitorEvent.detail": Gives<string, ghostdb.Monitor.MonitorEvent["detail"]>
+  "Monitor.MonitorState.nodes": Gives<ReadonlyMap<string, ghostdb.Monitor.NodeView>, ghostdb.Monitor.MonitorState["nodes"]>
+  "Monitor.MonitorState.events": Gives<ReadonlyArray<ghostdb.Monitor.MonitorEvent>, ghostdb.Monitor.MonitorState["events"]>
+  "Monitor.MonitorState.totals": Gives<ReadonlyArray<ghostdb.Monitor.Totals>, ghostdb.Monitor.MonitorState["totals"]>
+  "Monitor.NodeView.node": Gives<string, ghostdb.Monitor.NodeView["node"]>
+  "Monitor.NodeView.status": Gives<"unknown" | "live" | "dead", ghostdb.Monitor.NodeView["status"]>
+  "Monitor.NodeView.since": Gives<number, ghostdb.Monitor.NodeView["since"]>
+  "Monitor.NodeView.dialect": Gives<Option.Option<ghostdb.Dialect>, ghostdb.Monitor.NodeView["dialect"]>
+  "Monitor.NodeView.failure": Gives<Option.Option<ghostdb.Fault>, ghostdb.Monitor.NodeView["failure"]>
+  "Monitor.NodeView.leads": Gives<boolean, ghostdb.Monitor.NodeView["leads"]>
+  "Monitor.NodeView.roundTrips": Gives<ReadonlyArray<ghostdb.Monitor.RoundTrip>, ghostdb.Monitor.NodeView["roundTrips"]>
+  "Monitor.NodeView.pings": Gives<number, ghostdb.Monitor.NodeView["pings"]>
+  "Monitor.NodeView.lost": Gives<number, ghostdb.Monitor.NodeView["lost"]>
+  "Monitor.NodeView.entries": Gives<Option.Option<number>, ghostdb.Monitor.NodeView["entries"]>
+  "Monitor.NodeView.snitch": Gives<ReadonlyArray<ghostdb.SnitchMetrics>, ghostdb.Monitor.NodeView["snitch"]>
+  "Monitor.NodeView.watchdog": Gives<ReadonlyArray<ghostdb.WatchdogMetrics>, ghostdb.Monitor.NodeView["watchdog"]>
+  "Monitor.NodeView.rowsDue": Gives<number, ghostdb.Monitor.NodeView["rowsDue"]>
+  "Monitor.RoundTrip.at": Gives<number, ghostdb.Monitor.RoundTrip["at"]>
+  "Monitor.RoundTrip.millis": Gives<number, ghostdb.Monitor.RoundTrip["millis"]>
+  "Monitor.Totals.at": Gives<number, ghostdb.Monitor.Totals["at"]>
+  "Monitor.Totals.live": Gives<number, ghostdb.Monitor.Totals["live"]>
+  "Monitor.Totals.millis": Gives<number, ghostdb.Monitor.Totals["millis"]>
+  "Monitor.Totals.entries": Gives<number, ghostdb.Monitor.Totals["entries"]>
+  "Monitor.Totals.requests": Gives<number, ghostdb.Monitor.Totals["requests"]>
+  "Monitor.Rates.Row.Timestamp": Gives<string, ghostdb.Monitor.Rates.Row["Timestamp"]>
+  "Monitor.MonitorOptions.nodes": Takes<Pick<ghostdb.Monitor.MonitorOptions, "nodes">, { readonly nodes: ReadonlyArray<string> }>
+  "Monitor.MonitorOptions.changes": Takes<Pick<ghostdb.Monitor.MonitorOptions, "changes">, { readonly changes?: Stream.Stream<ReadonlyArray<string>> | undefined }>
+  "Monitor.MonitorOptions.interval": Takes<Pick<ghostdb.Monitor.MonitorOptions, "interval">, { readonly interval?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
+  "Monitor.MonitorOptions.metrics": Takes<Pick<ghostdb.Monitor.MonitorOptions, "metrics">, { readonly metrics?: boolean | undefined }>
+  "Monitor.MonitorOptions needs no more": Takes<ghostdb.Monitor.MonitorOptions, Pick<ghostdb.Monitor.MonitorOptions, "nodes"> & ghostdb.Probe.ProbeOptions>
+  "Monitor.Monitor.state": Gives<Effect.Effect<ghostdb.Monitor.MonitorState>, ghostdb.Monitor.Monitor["state"]>
+  "Monitor.Monitor.changes": Gives<Stream.Stream<ghostdb.Monitor.MonitorState>, ghostdb.Monitor.Monitor["changes"]>
+  "Probe.ProbeOptions.timeout": Takes<Pick<ghostdb.Probe.ProbeOptions, "timeout">, { readonly timeout?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
+  "Probe.ProbeOptions needs no more": Takes<ghostdb.Probe.ProbeOptions, Pick<ghostdb.Probe.ProbeOptions, never> & Pick<ghostdb.GhostDBOptions, "port" | "protocol" | "headers" | "tls" | "maxReplyBytes">>
+  "Probe.Pong.dialect": Gives<ghostdb.Dialect, ghostdb.Probe.Pong["dialect"]>
+  "Probe.Pong.millis": Gives<number, ghostdb.Probe.Pong["millis"]>
+  "Probe.Probe.ping": Calls<(node: string) => Effect.Effect<ghostdb.Probe.Pong, ghostdb.Fault>, ghostdb.Probe.Probe["ping"], 1>
+  "Probe.Probe.nodeSize": Calls<(node: string, dialect: ghostdb.Dialect) => Effect.Effect<Option.Option<number>, ghostdb.Fault>, ghostdb.Probe.Probe["nodeSize"], 2>
+  "Probe.Probe.flush": Calls<(node: string, dialect: ghostdb.Dialect) => Effect.Effect<ghostdb.FlushResult, ghostdb.Fault>, ghostdb.Probe.Probe["flush"], 2>
+  "Probe.Probe.snitchMetrics": Calls<(node: string, dialect: ghostdb.Dialect) => Effect.Effect<ReadonlyArray<ghostdb.SnitchMetrics>, ghostdb.Fault>, ghostdb.Probe.Probe["snitchMetrics"], 2>
+  "Probe.Probe.watchdogMetrics": Calls<(node: string, dialect: ghostdb.Dialect) => Effect.Effect<ReadonlyArray<ghostdb.WatchdogMetrics>, ghostdb.Fault>, ghostdb.Probe.Probe["watchdogMetrics"], 2>
+  "Probe.Probe.get": Calls<(node: string, dialect: ghostdb.Dialect, key: string) => Effect.Effect<Option.Option<ghostdb.Json>, ghostdb.Fault>, ghostdb.Probe.Probe["get"], 3>
+  "Probe.Probe.release": Calls<(node: string) => Effect.Effect<void>, ghostdb.Probe.Probe["release"], 1>
+  "RingPlan.Move.from": Gives<string, ghostdb.RingPlan.Move["from"]>
+  "RingPlan.Move.to": Gives<string, ghostdb.RingPlan.Move["to"]>
+  "RingPlan.Move.share": Gives<number, ghostdb.RingPlan.Move["share"]>
+  "RingPlan.ShareChange.node": Gives<string, ghostdb.RingPlan.ShareChange["node"]>
+  "RingPlan.ShareChange.before": Gives<number, ghostdb.RingPlan.ShareChange["before"]>
+  "RingPlan.ShareChange.after": Gives<number, ghostdb.RingPlan.ShareChange["after"]>
+  "RingPlan.Change.shares": Gives<ReadonlyArray<ghostdb.RingPlan.ShareChange>, ghostdb.RingPlan.Change["shares"]>
+  "RingPlan.Change.moves": Gives<ReadonlyArray<ghostdb.RingPlan.Move>, ghostdb.RingPlan.Change["moves"]>
+  "RingPlan.Change.moved": Gives<number, ghostdb.RingPlan.Change["moved"]>
+  "RingPlan.Death.node": Gives<string, ghostdb.RingPlan.Death["node"]>
+  "RingPlan.Death.heirs": Gives<ReadonlyArray<{ readonly node: string; readonly share: number; }>, ghostdb.RingPlan.Death["heirs"]>
+  "RingPlan.Death.busiest": Gives<{ readonly node: string; readonly share: number; } | undefined, ghostdb.RingPlan.Death["busiest"]>
+  "RingPlan.Evenness.replicas": Gives<number, ghostdb.RingPlan.Evenness["replicas"]>
+  "RingPlan.Evenness.smallest": Gives<number, ghostdb.RingPlan.Evenness["smallest"]>
+  "RingPlan.Evenness.largest": Gives<number, ghostdb.RingPlan.Evenness["largest"]>
+  "RingPlan.Evenness.imbalance": Gives<number, ghostdb.RingPlan.Evenness["imbalance"]>
+  "FetchTransport.FetchTransportOptions.fetch": Takes<Pick<ghostdb.FetchTransport.FetchTransportOptions, "fetch">, { readonly fetch?: typeof globalThis.fetch | undefined }>
+  "FetchTransport.FetchTransportOptions.concurrency": Takes<Pick<ghostdb.FetchTransport.FetchTransportOptions, "concurrency">, { readonly concurrency?: number | undefined }>
+  "FetchTransport.FetchTransportOptions.connect": Takes<Pick<ghostdb.FetchTransport.FetchTransportOptions, "connect">, { readonly connect?: ((address: { readonly hostname: string; readonly port: number; }) => { readonly opened: Promise<unknown>; readonly close: () => Promise<unknown>; }) | undefined }>
+  "FetchTransport.FetchTransportOptions.isolatesCallers": Takes<Pick<ghostdb.FetchTransport.FetchTransportOptions, "isolatesCallers">, { readonly isolatesCallers?: boolean | undefined }>
+  "FetchTransport.FetchTransportOptions needs no more": Takes<ghostdb.FetchTransport.FetchTransportOptions, Pick<ghostdb.FetchTransport.FetchTransportOptions, never>>
+  "HttpClientTransport.HttpClientTransportOptions.concurrency": Takes<Pick<ghostdb.HttpClientTransport.HttpClientTransportOptions, "concurrency">, { readonly concurrency?: number | undefined }>
+  "HttpClientTransport.HttpClientTransportOptions needs no more": Takes<ghostdb.HttpClientTransport.HttpClientTransportOptions, Pick<ghostdb.HttpClientTransport.HttpClientTransportOptions, never>>
+  "Transport.Body, given": Gives<ghostdb.Transport.JsonText | (() => ghostdb.Transport.JsonText | undefined), ghostdb.Transport.Body>
+  "Transport.Body, taken": Takes<ghostdb.Transport.Body, ghostdb.Transport.JsonText | (() => ghostdb.Transport.JsonText | undefined)>
+  "Transport.JsonText, given": Gives<string | Uint8Array, ghostdb.Transport.JsonText>
+  "Transport.JsonText, taken": Takes<ghostdb.Transport.JsonText, string | Uint8Array>
+  "Transport.Reply.status": Gives<number, ghostdb.Transport.Reply["status"]>
+  "Transport.Reply.body": Gives<string, ghostdb.Transport.Reply["body"]>
+  "Transport.Caller, given": Gives<Fiber.RuntimeFiber<unknown, unknown> | undefined, ghostdb.Transport.Caller>
+  "Transport.Caller, taken": Takes<ghostdb.Transport.Caller, Fiber.RuntimeFiber<unknown, unknown> | undefined>
+  "Transport.TransportSettings, given": Gives<Pick<ghostdb.GhostDBConfig.Settings, "port" | "protocol" | "attemptTimeout" | "connections" | "idleTimeout" | "pipelining" | "headers" | "tls" | "maxReplyBytes">, ghostdb.Transport.TransportSettings>
+  "Transport.TransportSettings, taken": Takes<ghostdb.Transport.TransportSettings, Pick<ghostdb.GhostDBConfig.Settings, "port" | "protocol" | "attemptTimeout" | "connections" | "idleTimeout" | "pipelining" | "headers" | "tls" | "maxReplyBytes">>
+  "Transport.EarlierRequest.command": Gives<string, ghostdb.Transport.EarlierRequest["command"]>
+  "Transport.EarlierRequest.encode": Calls<() => ghostdb.Transport.JsonText, ghostdb.Transport.EarlierRequest["encode"], 0>
+  "Transport.Exchange.body": <A, E>() => Calls<() => ghostdb.Transport.JsonText | undefined, ghostdb.Transport.Exchange<A, E>["body"], 0>
+  "Transport.Exchange.earlier": <A, E>() => Gives<(ReadonlyArray<ghostdb.Transport.EarlierRequest> | undefined) | undefined, ghostdb.Transport.Exchange<A, E>["earlier"]>
+  "Transport.Exchange.onReply": <A, E>() => Calls<(reply: ghostdb.Transport.Reply) => Effect.Effect<A, E>, ghostdb.Transport.Exchange<A, E>["onReply"], 1>
+  "Transport.Exchange.onFault": <A, E>() => Calls<(fault: ghostdb.Fault) => Effect.Effect<A, E>, ghostdb.Transport.Exchange<A, E>["onFault"], 1>
+  "Transport.Exchanges.size": Gives<number, ghostdb.Transport.Exchanges["size"]>
+  "Transport.Exchanges.body": Calls<(index: number) => ghostdb.Transport.JsonText | undefined, ghostdb.Transport.Exchanges["body"], 1>
+  "Transport.Exchanges.earlier": Gives<(((index: number) => ReadonlyArray<ghostdb.Transport.EarlierRequest> | undefined) | undefined) | undefined, ghostdb.Transport.Exchanges["earlier"]>
+  "Transport.Exchanges.onReply": Calls<(index: number, reply: ghostdb.Transport.Reply) => void, ghostdb.Transport.Exchanges["onReply"], 2>
+  "Transport.Exchanges.onFault": Calls<(index: number, fault: ghostdb.Fault) => void, ghostdb.Transport.Exchanges["onFault"], 2>
+  "Transport.Connections.isolatesCallers": Gives<(boolean | undefined) | undefined, ghostdb.Transport.Connections["isolatesCallers"]>
+  "Transport.Connections.isolatesCallers, taken": Takes<Pick<ghostdb.Transport.Connections, "isolatesCallers">, { readonly isolatesCallers?: boolean | undefined }>
+  "Transport.Connections.post": Calls<(node: string, command: string, body: ghostdb.Transport.Body, deadline?: number, options?: { readonly urgent?: boolean; }) => Effect.Effect<ghostdb.Transport.Reply, ghostdb.Fault>, ghostdb.Transport.Connections["post"], 3 | 4 | 5>
+  "Transport.Connections.post, taken": Takes<Pick<ghostdb.Transport.Connections, "post">, { readonly post: (node: string, command: string, body: ghostdb.Transport.Body, deadline?: number, options?: { readonly urgent?: boolean; }) => Effect.Effect<ghostdb.Transport.Reply, ghostdb.Fault> }>
+  "Transport.Connections.exchange": Gives<((<A, E>(node: string, command: string, exchange: ghostdb.Transport.Exchange<A, E>, deadline: number, caller: ghostdb.Transport.Caller) => Effect.Effect<A, E>) | undefined) | undefined, ghostdb.Transport.Connections["exchange"]>
+  "Transport.Connections.exchange, taken": Takes<Pick<ghostdb.Transport.Connections, "exchange">, { readonly exchange?: (<A, E>(node: string, command: string, exchange: ghostdb.Transport.Exchange<A, E>, deadline: number, caller: ghostdb.Transport.Caller) => Effect.Effect<A, E>) | undefined }>
+  "Transport.Connections.handlesEarlier": Gives<(boolean | undefined) | undefined, ghostdb.Transport.Connections["handlesEarlier"]>
+  "Transport.Connections.handlesEarlier, taken": Takes<Pick<ghostdb.Transport.Connections, "handlesEarlier">, { readonly handlesEarlier?: boolean | undefined }>
+  "Transport.Connections.postMany": Gives<(((node: string, command: string, exchanges: ghostdb.Transport.Exchanges, deadline: number) => Effect.Effect<() => void>) | undefined) | undefined, ghostdb.Transport.Connections["postMany"]>
+  "Transport.Connections.postMany, taken": Takes<Pick<ghostdb.Transport.Connections, "postMany">, { readonly postMany?: ((node: string, command: string, exchanges: ghostdb.Transport.Exchanges, deadline: number) => Effect.Effect<() => void>) | undefined }>
+  "Transport.Connections.replyCount": Gives<(((node: string) => number) | undefined) | undefined, ghostdb.Transport.Connections["replyCount"]>
+  "Transport.Connections.replyCount, taken": Takes<Pick<ghostdb.Transport.Connections, "replyCount">, { readonly replyCount?: ((node: string) => number) | undefined }>
+  "Transport.Connections.interrupt": Calls<(node: string) => Effect.Effect<void>, ghostdb.Transport.Connections["interrupt"], 1>
+  "Transport.Connections.interrupt, taken": Takes<Pick<ghostdb.Transport.Connections, "interrupt">, { readonly interrupt: (node: string) => Effect.Effect<void> }>
+  "Transport.Connections.release": Calls<(node: string) => Effect.Effect<void>, ghostdb.Transport.Connections["release"], 1>
+  "Transport.Connections.release, taken": Takes<Pick<ghostdb.Transport.Connections, "release">, { readonly release: (node: string) => Effect.Effect<void> }>
+  "Transport.Connections needs no more": Takes<ghostdb.Transport.Connections, Pick<ghostdb.Transport.Connections, "post" | "interrupt" | "release">>
+  "KeyResult, given": <A>() => Gives<Either.Either<A, ghostdb.NoMoreServers | ghostdb.KeyError>, ghostdb.KeyResult<A>>
+  "KeyResult, taken": <A>() => Takes<ghostdb.KeyResult<A>, Either.Either<A, ghostdb.NoMoreServers | ghostdb.KeyError>>
   "GhostDBOptions.port": Takes<Pick<ghostdb.GhostDBOptions, "port">, { readonly port?: number | undefined }>
   "GhostDBOptions.protocol": Takes<Pick<ghostdb.GhostDBOptions, "protocol">, { readonly protocol?: "http" | "https" | undefined }>
   "GhostDBOptions.replicas": Takes<Pick<ghostdb.GhostDBOptions, "replicas">, { readonly replicas?: number | undefined }>
@@ -607,93 +706,52 @@ export interface Released {
   "ShortText, taken": Takes<ghostdb.ShortText, `${number}ms` | `${number}s` | `${number}m` | `${number}h` | `${number}d`>
   "Ttl, given": Gives<number | ghostdb.DurationLike, ghostdb.Ttl>
   "Ttl, taken": Takes<ghostdb.Ttl, number | ghostdb.DurationLike>
-  "Invalidation, given": Gives<{ readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined; }, ghostdb.Invalidation>
-  "Invalidation, taken": Takes<ghostdb.Invalidation, { readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined; }>
-  "Invalidations.Invalidations.publish": Calls<(invalidation: ghostdb.Invalidation) => Effect.Effect<void>, ghostdb.Invalidations.Invalidations["publish"], 1>
-  "Invalidations.Invalidations.publish, taken": Takes<Pick<ghostdb.Invalidations.Invalidations, "publish">, { readonly publish: (invalidation: ghostdb.Invalidation) => Effect.Effect<void> }>
-  "Invalidations.Invalidations.stream": Gives<Stream.Stream<ghostdb.Invalidation>, ghostdb.Invalidations.Invalidations["stream"]>
-  "Invalidations.Invalidations.stream, taken": Takes<Pick<ghostdb.Invalidations.Invalidations, "stream">, { readonly stream: Stream.Stream<ghostdb.Invalidation> }>
-  "Invalidations.Invalidations needs no more": Takes<ghostdb.Invalidations.Invalidations, Pick<ghostdb.Invalidations.Invalidations, "publish" | "stream">>
-  "NearCacheLayerOptions.invalidations": Takes<Pick<ghostdb.NearCacheLayerOptions, "invalidations">, { readonly invalidations?: ghostdb.Invalidations.Invalidations | Effect.Effect<ghostdb.Invalidations.Invalidations, never, ghostdb.GhostDB | Scope.Scope> | undefined }>
-  "NearCacheLayerOptions needs no more": Takes<ghostdb.NearCacheLayerOptions, Pick<ghostdb.NearCacheLayerOptions, never> & Omit<ghostdb.NearCacheOptions, "invalidations">>
-  "NearCacheOptions.capacity": Takes<Pick<ghostdb.NearCacheOptions, "capacity">, { readonly capacity: number }>
-  "NearCacheOptions.maxBytes": Takes<Pick<ghostdb.NearCacheOptions, "maxBytes">, { readonly maxBytes?: number | undefined }>
-  "NearCacheOptions.ttl": Takes<Pick<ghostdb.NearCacheOptions, "ttl">, { readonly ttl: ghostdb.Ttl | ghostdb.ShortText }>
-  "NearCacheOptions.absenceTtl": Takes<Pick<ghostdb.NearCacheOptions, "absenceTtl">, { readonly absenceTtl?: ghostdb.Ttl | ghostdb.ShortText | undefined }>
-  "NearCacheOptions.shareValues": Takes<Pick<ghostdb.NearCacheOptions, "shareValues">, { readonly shareValues?: boolean | undefined }>
-  "NearCacheOptions.invalidations": Takes<Pick<ghostdb.NearCacheOptions, "invalidations">, { readonly invalidations?: ghostdb.Invalidations.Invalidations | undefined }>
-  "NearCacheOptions needs no more": Takes<ghostdb.NearCacheOptions, Pick<ghostdb.NearCacheOptions, "capacity" | "ttl">>
-  "NearCacheService.stats": Gives<Effect.Effect<ghostdb.NearCacheStats>, ghostdb.NearCacheService["stats"]>
-  "NearCacheService.bytes": Gives<Effect.Effect<number>, ghostdb.NearCacheService["bytes"]>
-  "NearCacheService.clear": Gives<Effect.Effect<void>, ghostdb.NearCacheService["clear"]>
-  "NearCacheStats.hits": Gives<number, ghostdb.NearCacheStats["hits"]>
-  "NearCacheStats.misses": Gives<number, ghostdb.NearCacheStats["misses"]>
-  "NearCacheStats.size": Gives<number, ghostdb.NearCacheStats["size"]>
-  "Monitor.MonitorEvent.at": Gives<number, ghostdb.Monitor.MonitorEvent["at"]>
-  "Monitor.MonitorEvent.node": Gives<string, ghostdb.Monitor.MonitorEvent["node"]>
-  "Monitor.MonitorEvent.kind": Takes<Pick<ghostdb.Monitor.MonitorEvent, "kind">, { readonly kind: "live" | "dead" | "dialect" | "leader" | "joined" | "left" }>
-  "Monitor.MonitorEvent.detail": Gives<string, ghostdb.Monitor.MonitorEvent["detail"]>
-  "Monitor.MonitorState.nodes": Gives<ReadonlyMap<string, ghostdb.Monitor.NodeView>, ghostdb.Monitor.MonitorState["nodes"]>
-  "Monitor.MonitorState.events": Gives<ReadonlyArray<ghostdb.Monitor.MonitorEvent>, ghostdb.Monitor.MonitorState["events"]>
-  "Monitor.MonitorState.totals": Gives<ReadonlyArray<ghostdb.Monitor.Totals>, ghostdb.Monitor.MonitorState["totals"]>
-  "Monitor.NodeView.node": Gives<string, ghostdb.Monitor.NodeView["node"]>
-  "Monitor.NodeView.status": Gives<"unknown" | "live" | "dead", ghostdb.Monitor.NodeView["status"]>
-  "Monitor.NodeView.since": Gives<number, ghostdb.Monitor.NodeView["since"]>
-  "Monitor.NodeView.dialect": Gives<Option.Option<ghostdb.Dialect>, ghostdb.Monitor.NodeView["dialect"]>
-  "Monitor.NodeView.failure": Gives<Option.Option<ghostdb.Fault>, ghostdb.Monitor.NodeView["failure"]>
-  "Monitor.NodeView.leads": Gives<boolean, ghostdb.Monitor.NodeView["leads"]>
-  "Monitor.NodeView.roundTrips": Gives<ReadonlyArray<ghostdb.Monitor.RoundTrip>, ghostdb.Monitor.NodeView["roundTrips"]>
-  "Monitor.NodeView.pings": Gives<number, ghostdb.Monitor.NodeView["pings"]>
-  "Monitor.NodeView.lost": Gives<number, ghostdb.Monitor.NodeView["lost"]>
-  "Monitor.NodeView.entries": Gives<Option.Option<number>, ghostdb.Monitor.NodeView["entries"]>
-  "Monitor.NodeView.snitch": Gives<ReadonlyArray<ghostdb.SnitchMetrics>, ghostdb.Monitor.NodeView["snitch"]>
-  "Monitor.NodeView.watchdog": Gives<ReadonlyArray<ghostdb.WatchdogMetrics>, ghostdb.Monitor.NodeView["watchdog"]>
-  "Monitor.NodeView.rowsDue": Gives<number, ghostdb.Monitor.NodeView["rowsDue"]>
-  "Monitor.RoundTrip.at": Gives<number, ghostdb.Monitor.RoundTrip["at"]>
-  "Monitor.RoundTrip.millis": Gives<number, ghostdb.Monitor.RoundTrip["millis"]>
-  "Monitor.Totals.at": Gives<number, ghostdb.Monitor.Totals["at"]>
-  "Monitor.Totals.live": Gives<number, ghostdb.Monitor.Totals["live"]>
-  "Monitor.Totals.millis": Gives<number, ghostdb.Monitor.Totals["millis"]>
-  "Monitor.Totals.entries": Gives<number, ghostdb.Monitor.Totals["entries"]>
-  "Monitor.Totals.requests": Gives<number, ghostdb.Monitor.Totals["requests"]>
-  "Monitor.Rates.Row.Timestamp": Gives<string, ghostdb.Monitor.Rates.Row["Timestamp"]>
-  "Monitor.MonitorOptions.nodes": Takes<Pick<ghostdb.Monitor.MonitorOptions, "nodes">, { readonly nodes: ReadonlyArray<string> }>
-  "Monitor.MonitorOptions.changes": Takes<Pick<ghostdb.Monitor.MonitorOptions, "changes">, { readonly changes?: Stream.Stream<ReadonlyArray<string>> | undefined }>
-  "Monitor.MonitorOptions.interval": Takes<Pick<ghostdb.Monitor.MonitorOptions, "interval">, { readonly interval?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
-  "Monitor.MonitorOptions.metrics": Takes<Pick<ghostdb.Monitor.MonitorOptions, "metrics">, { readonly metrics?: boolean | undefined }>
-  "Monitor.MonitorOptions needs no more": Takes<ghostdb.Monitor.MonitorOptions, Pick<ghostdb.Monitor.MonitorOptions, "nodes"> & ghostdb.Probe.ProbeOptions>
-  "Monitor.Monitor.state": Gives<Effect.Effect<ghostdb.Monitor.MonitorState>, ghostdb.Monitor.Monitor["state"]>
-  "Monitor.Monitor.changes": Gives<Stream.Stream<ghostdb.Monitor.MonitorState>, ghostdb.Monitor.Monitor["changes"]>
-  "Probe.ProbeOptions.timeout": Takes<Pick<ghostdb.Probe.ProbeOptions, "timeout">, { readonly timeout?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
-  "Probe.ProbeOptions needs no more": Takes<ghostdb.Probe.ProbeOptions, Pick<ghostdb.Probe.ProbeOptions, never> & Pick<ghostdb.GhostDBOptions, "port" | "protocol" | "headers" | "tls" | "maxReplyBytes">>
-  "Probe.Pong.dialect": Gives<ghostdb.Dialect, ghostdb.Probe.Pong["dialect"]>
-  "Probe.Pong.millis": Gives<number, ghostdb.Probe.Pong["millis"]>
-  "Probe.Probe.ping": Calls<(node: string) => Effect.Effect<ghostdb.Probe.Pong, ghostdb.Fault>, ghostdb.Probe.Probe["ping"], 1>
-  "Probe.Probe.nodeSize": Calls<(node: string, dialect: ghostdb.Dialect) => Effect.Effect<Option.Option<number>, ghostdb.Fault>, ghostdb.Probe.Probe["nodeSize"], 2>
-  "Probe.Probe.flush": Calls<(node: string, dialect: ghostdb.Dialect) => Effect.Effect<ghostdb.FlushResult, ghostdb.Fault>, ghostdb.Probe.Probe["flush"], 2>
-  "Probe.Probe.snitchMetrics": Calls<(node: string, dialect: ghostdb.Dialect) => Effect.Effect<ReadonlyArray<ghostdb.SnitchMetrics>, ghostdb.Fault>, ghostdb.Probe.Probe["snitchMetrics"], 2>
-  "Probe.Probe.watchdogMetrics": Calls<(node: string, dialect: ghostdb.Dialect) => Effect.Effect<ReadonlyArray<ghostdb.WatchdogMetrics>, ghostdb.Fault>, ghostdb.Probe.Probe["watchdogMetrics"], 2>
-  "Probe.Probe.get": Calls<(node: string, dialect: ghostdb.Dialect, key: string) => Effect.Effect<Option.Option<ghostdb.Json>, ghostdb.Fault>, ghostdb.Probe.Probe["get"], 3>
-  "Probe.Probe.release": Calls<(node: string) => Effect.Effect<void>, ghostdb.Probe.Probe["release"], 1>
-  "RingPlan.Move.from": Gives<string, ghostdb.RingPlan.Move["from"]>
-  "RingPlan.Move.to": Gives<string, ghostdb.RingPlan.Move["to"]>
-  "RingPlan.Move.share": Gives<number, ghostdb.RingPlan.Move["share"]>
-  "RingPlan.ShareChange.node": Gives<string, ghostdb.RingPlan.ShareChange["node"]>
-  "RingPlan.ShareChange.before": Gives<number, ghostdb.RingPlan.ShareChange["before"]>
-  "RingPlan.ShareChange.after": Gives<number, ghostdb.RingPlan.ShareChange["after"]>
-  "RingPlan.Change.shares": Gives<ReadonlyArray<ghostdb.RingPlan.ShareChange>, ghostdb.RingPlan.Change["shares"]>
-  "RingPlan.Change.moves": Gives<ReadonlyArray<ghostdb.RingPlan.Move>, ghostdb.RingPlan.Change["moves"]>
-  "RingPlan.Change.moved": Gives<number, ghostdb.RingPlan.Change["moved"]>
-  "RingPlan.Death.node": Gives<string, ghostdb.RingPlan.Death["node"]>
-  "RingPlan.Death.heirs": Gives<ReadonlyArray<{ readonly node: string; readonly share: number; }>, ghostdb.RingPlan.Death["heirs"]>
-  "RingPlan.Death.busiest": Gives<{ readonly node: string; readonly share: number; } | undefined, ghostdb.RingPlan.Death["busiest"]>
-  "RingPlan.Evenness.replicas": Gives<number, ghostdb.RingPlan.Evenness["replicas"]>
-  "RingPlan.Evenness.smallest": Gives<number, ghostdb.RingPlan.Evenness["smallest"]>
-  "RingPlan.Evenness.largest": Gives<number, ghostdb.RingPlan.Evenness["largest"]>
-  "RingPlan.Evenness.imbalance": Gives<number, ghostdb.RingPlan.Evenness["imbalance"]>
   "Ring.Ring.replicas": Gives<number, ghostdb.Ring.Ring["replicas"]>
+  "CacheEvent.type": Takes<Pick<ghostdb.CacheEvent, "type">, { readonly type: "Hit" | "Stale" | "NegativeHit" | "Miss" | "Shared" | "Stored" | "NotStored" | "Refreshed" | "RefreshFailed" | "TimedOut" | "Outage" }>
+  "CacheEvent.key": Gives<string, ghostdb.CacheEvent["key"]>
+  "CacheEvent.store": Gives<string, ghostdb.CacheEvent["store"]>
+  "CacheEvent.at": Gives<number, ghostdb.CacheEvent["at"]>
+  "CacheEvent.saved": Gives<(number | undefined) | undefined, ghostdb.CacheEvent["saved"]>
+  "CacheEvent.took": Gives<(number | undefined) | undefined, ghostdb.CacheEvent["took"]>
+  "CacheEvent.isUnchanged": Gives<(boolean | undefined) | undefined, ghostdb.CacheEvent["isUnchanged"]>
+  "ClientMetrics.Operation, taken": Takes<ghostdb.ClientMetrics.Operation, "flush" | "nodeSize" | "getSnitchMetrics" | "getWatchdogMetrics" | "get" | "put" | "add" | "delete" | "count">
+  "ClientMetrics.StoreMetrics, given": Gives<Readonly<Record<"hits" | "misses" | "loads" | "loadTime" | "timeSaved" | "reloads" | "unchanged" | "audited" | "outdated", Metric.Metric.Counter<number>>>, ghostdb.ClientMetrics.StoreMetrics>
+  "Gateway.GatewayOptions.token": Takes<Pick<ghostdb.Gateway.GatewayOptions, "token">, { readonly token?: string | ReadonlyArray<string> | undefined }>
+  "Gateway.GatewayOptions.healthOfStore": Takes<Pick<ghostdb.Gateway.GatewayOptions, "healthOfStore">, { readonly healthOfStore?: boolean | undefined }>
+  "Gateway.GatewayOptions needs no more": Takes<ghostdb.Gateway.GatewayOptions, Pick<ghostdb.Gateway.GatewayOptions, never> & Pick<ghostdb.NodeServer.NodeServerOptions, "host" | "port" | "tls">>
+  "Gateway.Gateway.address": Gives<string, ghostdb.Gateway.Gateway["address"]>
+  "Gateway.Gateway.port": Gives<number, ghostdb.Gateway.Gateway["port"]>
+  "BoundStore, taken": <A, K = string, E = never, R = never, W extends ghostdb.Written = ghostdb.Written>() => Takes<ghostdb.BoundStore<A, K, E, R, W>, ghostdb.StoreOf<never, A, never, R, "exact", E, W, K, never, never>>
+  "Memoized, given": <P extends ReadonlyArray<unknown>, A, E = never, R = never, G = E>() => Gives<ghostdb.CachedFunction<ghostdb.GhostDB, P, A, E, R, G>, ghostdb.Memoized<P, A, E, R, G>>
+  "Memoized, taken": <P extends ReadonlyArray<unknown>, A, E = never, R = never, G = E>() => Takes<ghostdb.Memoized<P, A, E, R, G>, ghostdb.CachedFunction<ghostdb.GhostDB, P, A, E, R, G>>
+  "NamedStore, given": <A, K = string, E = never, R = never, W extends ghostdb.Written = ghostdb.Written>() => Gives<ghostdb.Store<A, never, R, "exact", E, W, K, never, never>, ghostdb.NamedStore<A, K, E, R, W>>
+  "NamedStore, taken": <A, K = string, E = never, R = never, W extends ghostdb.Written = ghostdb.Written>() => Takes<ghostdb.NamedStore<A, K, E, R, W>, ghostdb.Store<A, never, R, "exact", E, W, K, never, never>>
+  "MemoryOptions.maxBytes": Takes<Pick<ghostdb.MemoryOptions, "maxBytes">, { readonly maxBytes?: number | undefined }>
+  "MemoryOptions needs no more": Takes<ghostdb.MemoryOptions, Pick<ghostdb.MemoryOptions, never>>
+  "InjectedFault.heal": Gives<Effect.Effect<void>, ghostdb.InjectedFault["heal"]>
+  "InjectOptions.command": Takes<Pick<ghostdb.InjectOptions, "command">, { readonly command?: ghostdb.CacheNode.NodeCommand | ReadonlyArray<ghostdb.CacheNode.NodeCommand> | undefined }>
+  "InjectOptions.times": Takes<Pick<ghostdb.InjectOptions, "times">, { readonly times?: number | undefined }>
+  "InjectOptions needs no more": Takes<ghostdb.InjectOptions, Pick<ghostdb.InjectOptions, never>>
+  "NodeFault, taken": Takes<ghostdb.NodeFault, "refuse" | "hang" | "reset" | "loseReply" | "resetReply" | { readonly reply: string; readonly status?: number | undefined; } | { readonly latency: ghostdb.DurationLike; }>
+  "TestClusterOptions.nodes": Takes<Pick<ghostdb.TestClusterOptions, "nodes">, { readonly nodes?: number | ReadonlyArray<string> | undefined }>
+  "TestClusterOptions.client": Takes<Pick<ghostdb.TestClusterOptions, "client">, { readonly client?: ghostdb.GhostDBOptions | undefined }>
+  "TestClusterOptions needs no more": Takes<ghostdb.TestClusterOptions, Pick<ghostdb.TestClusterOptions, never> & Omit<ghostdb.CacheNode.CacheNodeOptions, "raftGroup" | "raftHost"> & ghostdb.RaftGroup.RaftGroupOptions>
+  "TestClusterService.nodes": Gives<ReadonlyArray<string>, ghostdb.TestClusterService["nodes"]>
+  "TestClusterService.stop": Calls<(node: string) => Effect.Effect<void>, ghostdb.TestClusterService["stop"], 1>
+  "TestClusterService.start": Calls<(node: string, options?: { readonly keep?: boolean | undefined; readonly dialect?: ghostdb.Dialect | undefined; }) => Effect.Effect<void>, ghostdb.TestClusterService["start"], 1 | 2>
+  "TestClusterService.inject": Calls<(node: string, fault: ghostdb.NodeFault, options?: ghostdb.InjectOptions) => Effect.Effect<ghostdb.InjectedFault>, ghostdb.TestClusterService["inject"], 2 | 3>
+  "TestClusterService.injectScoped": Calls<(node: string, fault: ghostdb.NodeFault, options?: ghostdb.InjectOptions) => Effect.Effect<void, never, Scope.Scope>, ghostdb.TestClusterService["injectScoped"], 2 | 3>
+  "TestClusterService.heal": Calls<(node?: string) => Effect.Effect<void>, ghostdb.TestClusterService["heal"], 0 | 1>
+  "TestClusterService.cut": Calls<(from: string, to: string) => Effect.Effect<void>, ghostdb.TestClusterService["cut"], 2>
+  "TestClusterService.partition": Calls<(nodes: ReadonlyArray<string>) => Effect.Effect<void>, ghostdb.TestClusterService["partition"], 1>
+  "TestClusterService.bootstrap": Calls<(node: string, duration: ghostdb.DurationLike) => Effect.Effect<void>, ghostdb.TestClusterService["bootstrap"], 2>
+  "TestClusterService.lag": Calls<(node: string, delay: ghostdb.DurationLike) => Effect.Effect<void>, ghostdb.TestClusterService["lag"], 2>
+  "TestClusterService.node": Calls<(node: string) => Effect.Effect<ghostdb.CacheNode.CacheNode>, ghostdb.TestClusterService["node"], 1>
+  "TestClusterService.leader": Gives<Effect.Effect<Option.Option<string>>, ghostdb.TestClusterService["leader"]>
+  "TestClusterService.stepDown": Gives<Effect.Effect<void>, ghostdb.TestClusterService["stepDown"]>
+  "TestClusterService.client": Calls<(options?: ghostdb.GhostDBOptions) => Effect.Effect<ghostdb.GhostDBService, never, Scope.Scope>, ghostdb.TestClusterService["client"], 0 | 1>
   "CacheNode.CommandCounts, given": Gives<{ readonly [Command in ghostdb.CacheNode.NodeCommand | "unknown"]: number; }, ghostdb.CacheNode.CommandCounts>
-  "CacheNode.NodeCommand, taken": Takes<ghostdb.CacheNode.NodeCommand, "get" | "put" | "add" | "delete" | "flush" | "ping" | "nodeSize" | "systemMetrics" | "applicationMetrics" | "getLeader">
+  "CacheNode.NodeCommand, taken": Takes<ghostdb.CacheNode.NodeCommand, "flush" | "ping" | "nodeSize" | "get" | "put" | "add" | "delete" | "systemMetrics" | "applicationMetrics" | "getLeader">
   "CacheNode.NodeReply.status": Gives<number, ghostdb.CacheNode.NodeReply["status"]>
   "CacheNode.NodeReply.contentType": Gives<string | undefined, ghostdb.CacheNode.NodeReply["contentType"]>
   "CacheNode.NodeReply.body": Gives<string, ghostdb.CacheNode.NodeReply["body"]>
@@ -754,60 +812,6 @@ export interface Released {
   "Transactions.TrackOptions.singleWrites": Takes<Pick<ghostdb.Transactions.TrackOptions, "singleWrites">, { readonly singleWrites?: boolean | undefined }>
   "Transactions.TrackOptions needs no more": Takes<ghostdb.Transactions.TrackOptions, Pick<ghostdb.Transactions.TrackOptions, never>>
   "Transactions.WithTransaction, given": <Tx>() => Gives<<A, E, R>(body: (tx: Tx) => Effect.Effect<A, E, R>) => Effect.Effect<A, E | Cause.UnknownException, R>, ghostdb.Transactions.WithTransaction<Tx>>
-  "CacheEvent.type": Takes<Pick<ghostdb.CacheEvent, "type">, { readonly type: "Hit" | "Stale" | "NegativeHit" | "Miss" | "Shared" | "Stored" | "NotStored" | "Refreshed" | "RefreshFailed" | "TimedOut" | "Outage" }>
-  "CacheEvent.key": Gives<string, ghostdb.CacheEvent["key"]>
-  "CacheEvent.store": Gives<string, ghostdb.CacheEvent["store"]>
-  "CacheEvent.at": Gives<number, ghostdb.CacheEvent["at"]>
-  "CacheEvent.saved": Gives<(number | undefined) | undefined, ghostdb.CacheEvent["saved"]>
-  "CacheEvent.took": Gives<(number | undefined) | undefined, ghostdb.CacheEvent["took"]>
-  "CacheEvent.isUnchanged": Gives<(boolean | undefined) | undefined, ghostdb.CacheEvent["isUnchanged"]>
-  "ClientMetrics.Operation, taken": Takes<ghostdb.ClientMetrics.Operation, "get" | "put" | "add" | "delete" | "flush" | "nodeSize" | "getSnitchMetrics" | "getWatchdogMetrics" | "count">
-  "ClientMetrics.StoreMetrics, given": Gives<Readonly<Record<"hits" | "misses" | "loads" | "loadTime" | "timeSaved" | "reloads" | "unchanged" | "audited" | "outdated", Metric.Metric.Counter<number>>>, ghostdb.ClientMetrics.StoreMetrics>
-  "FetchTransport.FetchTransportOptions.fetch": Takes<Pick<ghostdb.FetchTransport.FetchTransportOptions, "fetch">, { readonly fetch?: typeof globalThis.fetch | undefined }>
-  "FetchTransport.FetchTransportOptions.concurrency": Takes<Pick<ghostdb.FetchTransport.FetchTransportOptions, "concurrency">, { readonly concurrency?: number | undefined }>
-  "FetchTransport.FetchTransportOptions.connect": Takes<Pick<ghostdb.FetchTransport.FetchTransportOptions, "connect">, { readonly connect?: ((address: { readonly hostname: string; readonly port: number; }) => { readonly opened: Promise<unknown>; readonly close: () => Promise<unknown>; }) | undefined }>
-  "FetchTransport.FetchTransportOptions.isolatesCallers": Takes<Pick<ghostdb.FetchTransport.FetchTransportOptions, "isolatesCallers">, { readonly isolatesCallers?: boolean | undefined }>
-  "FetchTransport.FetchTransportOptions needs no more": Takes<ghostdb.FetchTransport.FetchTransportOptions, Pick<ghostdb.FetchTransport.FetchTransportOptions, never>>
-  "HttpClientTransport.HttpClientTransportOptions.concurrency": Takes<Pick<ghostdb.HttpClientTransport.HttpClientTransportOptions, "concurrency">, { readonly concurrency?: number | undefined }>
-  "HttpClientTransport.HttpClientTransportOptions needs no more": Takes<ghostdb.HttpClientTransport.HttpClientTransportOptions, Pick<ghostdb.HttpClientTransport.HttpClientTransportOptions, never>>
-  "Transport.Body, given": Gives<ghostdb.Transport.JsonText | (() => ghostdb.Transport.JsonText | undefined), ghostdb.Transport.Body>
-  "Transport.Body, taken": Takes<ghostdb.Transport.Body, ghostdb.Transport.JsonText | (() => ghostdb.Transport.JsonText | undefined)>
-  "Transport.JsonText, given": Gives<string | Uint8Array, ghostdb.Transport.JsonText>
-  "Transport.JsonText, taken": Takes<ghostdb.Transport.JsonText, string | Uint8Array>
-  "Transport.Reply.status": Gives<number, ghostdb.Transport.Reply["status"]>
-  "Transport.Reply.body": Gives<string, ghostdb.Transport.Reply["body"]>
-  "Transport.Caller, given": Gives<Fiber.RuntimeFiber<unknown, unknown> | undefined, ghostdb.Transport.Caller>
-  "Transport.Caller, taken": Takes<ghostdb.Transport.Caller, Fiber.RuntimeFiber<unknown, unknown> | undefined>
-  "Transport.TransportSettings, given": Gives<Pick<ghostdb.GhostDBConfig.Settings, "port" | "protocol" | "attemptTimeout" | "connections" | "idleTimeout" | "pipelining" | "headers" | "tls" | "maxReplyBytes">, ghostdb.Transport.TransportSettings>
-  "Transport.TransportSettings, taken": Takes<ghostdb.Transport.TransportSettings, Pick<ghostdb.GhostDBConfig.Settings, "port" | "protocol" | "attemptTimeout" | "connections" | "idleTimeout" | "pipelining" | "headers" | "tls" | "maxReplyBytes">>
-  "Transport.EarlierRequest.command": Gives<string, ghostdb.Transport.EarlierRequest["command"]>
-  "Transport.EarlierRequest.encode": Calls<() => ghostdb.Transport.JsonText, ghostdb.Transport.EarlierRequest["encode"], 0>
-  "Transport.Exchange.body": <A, E>() => Calls<() => ghostdb.Transport.JsonText | undefined, ghostdb.Transport.Exchange<A, E>["body"], 0>
-  "Transport.Exchange.earlier": <A, E>() => Gives<(ReadonlyArray<ghostdb.Transport.EarlierRequest> | undefined) | undefined, ghostdb.Transport.Exchange<A, E>["earlier"]>
-  "Transport.Exchange.onReply": <A, E>() => Calls<(reply: ghostdb.Transport.Reply) => Effect.Effect<A, E>, ghostdb.Transport.Exchange<A, E>["onReply"], 1>
-  "Transport.Exchange.onFault": <A, E>() => Calls<(fault: ghostdb.Fault) => Effect.Effect<A, E>, ghostdb.Transport.Exchange<A, E>["onFault"], 1>
-  "Transport.Exchanges.size": Gives<number, ghostdb.Transport.Exchanges["size"]>
-  "Transport.Exchanges.body": Calls<(index: number) => ghostdb.Transport.JsonText | undefined, ghostdb.Transport.Exchanges["body"], 1>
-  "Transport.Exchanges.earlier": Gives<(((index: number) => ReadonlyArray<ghostdb.Transport.EarlierRequest> | undefined) | undefined) | undefined, ghostdb.Transport.Exchanges["earlier"]>
-  "Transport.Exchanges.onReply": Calls<(index: number, reply: ghostdb.Transport.Reply) => void, ghostdb.Transport.Exchanges["onReply"], 2>
-  "Transport.Exchanges.onFault": Calls<(index: number, fault: ghostdb.Fault) => void, ghostdb.Transport.Exchanges["onFault"], 2>
-  "Transport.Connections.isolatesCallers": Gives<(boolean | undefined) | undefined, ghostdb.Transport.Connections["isolatesCallers"]>
-  "Transport.Connections.isolatesCallers, taken": Takes<Pick<ghostdb.Transport.Connections, "isolatesCallers">, { readonly isolatesCallers?: boolean | undefined }>
-  "Transport.Connections.post": Calls<(node: string, command: string, body: ghostdb.Transport.Body, deadline?: number, options?: { readonly urgent?: boolean; }) => Effect.Effect<ghostdb.Transport.Reply, ghostdb.Fault>, ghostdb.Transport.Connections["post"], 3 | 4 | 5>
-  "Transport.Connections.post, taken": Takes<Pick<ghostdb.Transport.Connections, "post">, { readonly post: (node: string, command: string, body: ghostdb.Transport.Body, deadline?: number, options?: { readonly urgent?: boolean; }) => Effect.Effect<ghostdb.Transport.Reply, ghostdb.Fault> }>
-  "Transport.Connections.exchange": Gives<((<A, E>(node: string, command: string, exchange: ghostdb.Transport.Exchange<A, E>, deadline: number, caller: ghostdb.Transport.Caller) => Effect.Effect<A, E>) | undefined) | undefined, ghostdb.Transport.Connections["exchange"]>
-  "Transport.Connections.exchange, taken": Takes<Pick<ghostdb.Transport.Connections, "exchange">, { readonly exchange?: (<A, E>(node: string, command: string, exchange: ghostdb.Transport.Exchange<A, E>, deadline: number, caller: ghostdb.Transport.Caller) => Effect.Effect<A, E>) | undefined }>
-  "Transport.Connections.handlesEarlier": Gives<(boolean | undefined) | undefined, ghostdb.Transport.Connections["handlesEarlier"]>
-  "Transport.Connections.handlesEarlier, taken": Takes<Pick<ghostdb.Transport.Connections, "handlesEarlier">, { readonly handlesEarlier?: boolean | undefined }>
-  "Transport.Connections.postMany": Gives<(((node: string, command: string, exchanges: ghostdb.Transport.Exchanges, deadline: number) => Effect.Effect<() => void>) | undefined) | undefined, ghostdb.Transport.Connections["postMany"]>
-  "Transport.Connections.postMany, taken": Takes<Pick<ghostdb.Transport.Connections, "postMany">, { readonly postMany?: ((node: string, command: string, exchanges: ghostdb.Transport.Exchanges, deadline: number) => Effect.Effect<() => void>) | undefined }>
-  "Transport.Connections.replyCount": Gives<(((node: string) => number) | undefined) | undefined, ghostdb.Transport.Connections["replyCount"]>
-  "Transport.Connections.replyCount, taken": Takes<Pick<ghostdb.Transport.Connections, "replyCount">, { readonly replyCount?: ((node: string) => number) | undefined }>
-  "Transport.Connections.interrupt": Calls<(node: string) => Effect.Effect<void>, ghostdb.Transport.Connections["interrupt"], 1>
-  "Transport.Connections.interrupt, taken": Takes<Pick<ghostdb.Transport.Connections, "interrupt">, { readonly interrupt: (node: string) => Effect.Effect<void> }>
-  "Transport.Connections.release": Calls<(node: string) => Effect.Effect<void>, ghostdb.Transport.Connections["release"], 1>
-  "Transport.Connections.release, taken": Takes<Pick<ghostdb.Transport.Connections, "release">, { readonly release: (node: string) => Effect.Effect<void> }>
-  "Transport.Connections needs no more": Takes<ghostdb.Transport.Connections, Pick<ghostdb.Transport.Connections, "post" | "interrupt" | "release">>
   "KeyValueStore/KeyValueStoreOptions.prefix": Takes<Pick<ghostdbKeyValueStore.KeyValueStoreOptions, "prefix">, { readonly prefix: string }>
   "KeyValueStore/KeyValueStoreOptions.ttl": Takes<Pick<ghostdbKeyValueStore.KeyValueStoreOptions, "ttl">, { readonly ttl?: ghostdb.Ttl | ghostdb.ShortText | undefined }>
   "KeyValueStore/KeyValueStoreOptions needs no more": Takes<ghostdbKeyValueStore.KeyValueStoreOptions, Pick<ghostdbKeyValueStore.KeyValueStoreOptions, "prefix">>
@@ -815,6 +819,11 @@ export interface Released {
   "Persistence/PersistenceOptions needs no more": Takes<ghostdbPersistence.PersistenceOptions, Pick<ghostdbPersistence.PersistenceOptions, never>>
   "RateLimiter/RateLimiterOptions.prefix": Takes<Pick<ghostdbRateLimiter.RateLimiterOptions, "prefix">, { readonly prefix?: string | undefined }>
   "RateLimiter/RateLimiterOptions needs no more": Takes<ghostdbRateLimiter.RateLimiterOptions, Pick<ghostdbRateLimiter.RateLimiterOptions, never>>
+  "Outbox/Kind, taken": Takes<ghostdbOutbox.Kind, "integer" | "uuid" | "text" | "secret">
+  "Outbox/Values.integer": Gives<number | bigint | string, ghostdbOutbox.Values["integer"]>
+  "Outbox/Values.uuid": Gives<string, ghostdbOutbox.Values["uuid"]>
+  "Outbox/Values.text": Gives<string, ghostdbOutbox.Values["text"]>
+  "Outbox/Values.secret": Gives<string | Redacted.Redacted<string>, ghostdbOutbox.Values["secret"]>
   "Outbox/Rows._tag": Gives<"Rows", ghostdbOutbox.Rows["_tag"]>
   "Outbox/Rows.table": Gives<string, ghostdbOutbox.Rows["table"]>
   "Outbox/Rows.tagsFor": Calls<(columns: ReadonlySet<string>) => ReadonlyArray<string>, ghostdbOutbox.Rows["tagsFor"], 1>
@@ -823,10 +832,6 @@ export interface Released {
   "Outbox/TableOptions.schema": Takes<Pick<ghostdbOutbox.TableOptions, "schema">, { readonly schema?: string | undefined }>
   "Outbox/TableOptions.cache": Takes<Pick<ghostdbOutbox.TableOptions, "cache">, { readonly cache?: string | undefined }>
   "Outbox/TableOptions needs no more": Takes<ghostdbOutbox.TableOptions, Pick<ghostdbOutbox.TableOptions, never>>
-  "Outbox/Kind, taken": Takes<ghostdbOutbox.Kind, "integer" | "uuid" | "text">
-  "Outbox/Values.integer": Gives<number | bigint | string, ghostdbOutbox.Values["integer"]>
-  "Outbox/Values.uuid": Gives<string, ghostdbOutbox.Values["uuid"]>
-  "Outbox/Values.text": Gives<string, ghostdbOutbox.Values["text"]>
   "Outbox/Columns, taken": Takes<ghostdbOutbox.Columns, Readonly<Record<string, { readonly Type: unknown; readonly Encoded: string | null; }>>>
   "Outbox/Entries.keys": Gives<ReadonlyArray<string>, ghostdbOutbox.Entries["keys"]>
   "Outbox/Entries.tags": Gives<ReadonlyArray<string>, ghostdbOutbox.Entries["tags"]>
@@ -852,12 +857,16 @@ export interface Released {
   "Outbox/RuleOptions.namespace": <C extends ghostdbOutbox.Columns, K>() => Takes<Pick<ghostdbOutbox.RuleOptions<C, K>, "namespace">, { readonly namespace?: ((row: ghostdbOutbox.Row<C>) => string | number | bigint | null) | undefined }>
   "Outbox/RuleOptions needs no more": <C extends ghostdbOutbox.Columns, K>() => Takes<ghostdbOutbox.RuleOptions<C, K>, Pick<ghostdbOutbox.RuleOptions<C, K>, "name" | "table">>
   "Outbox/Target, taken": <K>() => Takes<ghostdbOutbox.Target<K>, { readonly deleteMany: (keys: Iterable<K>) => unknown; } | ({ readonly bound: unknown; } & ((...args: K & ReadonlyArray<unknown>) => unknown))>
+  "Outbox/Driver, taken": Takes<ghostdbOutbox.Driver, { readonly query: ((...parts: never) => unknown); readonly connect: ((...parts: never) => unknown); } | { readonly unsafe: ((...parts: never) => unknown); readonly begin: ((...parts: never) => unknown); } | { readonly query: ((...parts: never) => unknown); readonly exec: ((...parts: never) => unknown); readonly transaction: ((...parts: never) => unknown); }>
   "Outbox/OutboxOptions.schema": Takes<Pick<ghostdbOutbox.OutboxOptions, "schema">, { readonly schema?: string | undefined }>
   "Outbox/OutboxOptions.listen": Takes<Pick<ghostdbOutbox.OutboxOptions, "listen">, { readonly listen?: boolean | undefined }>
   "Outbox/OutboxOptions needs no more": Takes<ghostdbOutbox.OutboxOptions, Pick<ghostdbOutbox.OutboxOptions, never>>
   "Outbox/LayerOptions.pollInterval": Takes<Pick<ghostdbOutbox.LayerOptions, "pollInterval">, { readonly pollInterval?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
   "Outbox/LayerOptions.replicas": Takes<Pick<ghostdbOutbox.LayerOptions, "replicas">, { readonly replicas?: ReadonlyArray<SqlClient.SqlClient> | undefined }>
   "Outbox/LayerOptions needs no more": Takes<ghostdbOutbox.LayerOptions, Pick<ghostdbOutbox.LayerOptions, never> & ghostdbOutbox.OutboxOptions>
+  "Outbox/DriverOptions.driver": Takes<Pick<ghostdbOutbox.DriverOptions, "driver">, { readonly driver: ghostdbOutbox.Driver }>
+  "Outbox/DriverOptions.replicas": Takes<Pick<ghostdbOutbox.DriverOptions, "replicas">, { readonly replicas?: ReadonlyArray<ghostdbOutbox.Driver> | undefined }>
+  "Outbox/DriverOptions needs no more": Takes<ghostdbOutbox.DriverOptions, Pick<ghostdbOutbox.DriverOptions, "driver"> & Omit<ghostdbOutbox.LayerOptions, "replicas">>
   "Redis/RedisOptions.url": Takes<Pick<ghostdbRedis.RedisOptions, "url">, { readonly url?: string | Redacted.Redacted<string> | ReadonlyArray<string | Redacted.Redacted<string>> | undefined }>
   "Redis/RedisOptions.cluster": Takes<Pick<ghostdbRedis.RedisOptions, "cluster">, { readonly cluster?: boolean | undefined }>
   "Redis/RedisOptions.sentinel": Takes<Pick<ghostdbRedis.RedisOptions, "sentinel">, { readonly sentinel?: string | undefined }>
