@@ -77,7 +77,9 @@ export const accepted: ReadonlyArray<string> = [
   ...["get a", "put a 1", "add a 1", "delete a", "expire a", "clear a", "stores", "ui"].flatMap((command) => [
     `${command} --store redis://localhost:6379 --prefix shop:`,
     `${command} --store redis://10.0.0.1:26379 --sentinel main`
-  ])
+  ]),
+  // Since 0.6.0.
+  "expire outbox-table:todos outbox-table:shop:todos/org_id=7 outbox-table:sessions/sha256(token)"
 ]
 
 /** Parses a command line, up to where the command would begin its work. */

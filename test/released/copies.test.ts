@@ -20,6 +20,7 @@ const fourth = await load("0.2.0-8f2ed6e")
 const fifth = await load("0.3.0-7b125c3")
 const sixth = await load("0.4.0-65f182a")
 const seventh = await load("0.5.0-1e3acdd")
+const eighth = await load("0.6.0-f53ebfb")
 
 describe.each([
   { name: "0.1.0-61ab8d7, on its client", before: oldest, client: oldest },
@@ -34,7 +35,9 @@ describe.each([
   { name: "0.4.0-65f182a, on its client", before: sixth, client: sixth },
   { name: "0.4.0-65f182a, on the sources' client", before: sixth, client: sources },
   { name: "0.5.0-1e3acdd, on its client", before: seventh, client: seventh },
-  { name: "0.5.0-1e3acdd, on the sources' client", before: seventh, client: sources }
+  { name: "0.5.0-1e3acdd, on the sources' client", before: seventh, client: sources },
+  { name: "0.6.0-f53ebfb, on its client", before: eighth, client: eighth },
+  { name: "0.6.0-f53ebfb, on the sources' client", before: eighth, client: sources }
 ])("the sources beside $name", ({ before, client }) => {
   const [one, other] = [storeOf(before), storeOf(sources)]
 
@@ -77,7 +80,8 @@ it.effect.each([
   { name: "0.2.0-8f2ed6e", before: fourth },
   { name: "0.3.0-7b125c3", before: fifth },
   { name: "0.4.0-65f182a", before: sixth },
-  { name: "0.5.0-1e3acdd", before: seventh }
+  { name: "0.5.0-1e3acdd", before: seventh },
+  { name: "0.6.0-f53ebfb", before: eighth }
 ])("a load of the sources, on their client, replaces nothing that $name writes meanwhile", ({ before }) =>
   Effect.gen(function* () {
     const [one, other] = [storeOf(before), storeOf(sources)]
@@ -125,7 +129,9 @@ describe.each([
   { name: "0.4.0-65f182a and the sources, on its client", release: sixth, client: sixth },
   { name: "0.4.0-65f182a and the sources, on the sources' client", release: sixth, client: sources },
   { name: "0.5.0-1e3acdd and the sources, on its client", release: seventh, client: seventh },
-  { name: "0.5.0-1e3acdd and the sources, on the sources' client", release: seventh, client: sources }
+  { name: "0.5.0-1e3acdd and the sources, on the sources' client", release: seventh, client: sources },
+  { name: "0.6.0-f53ebfb and the sources, on its client", release: eighth, client: eighth },
+  { name: "0.6.0-f53ebfb and the sources, on the sources' client", release: eighth, client: sources }
 ])("$name", ({ client, release }) => {
   for (const [who, mine, theirs] of [
     ["the release", release, sources],
@@ -169,7 +175,9 @@ describe.each([
   { name: "0.4.0 in one of the sources", outer: sources, inner: sixth },
   { name: "the sources in one of 0.4.0", outer: sixth, inner: sources },
   { name: "0.5.0 in one of the sources", outer: sources, inner: seventh },
-  { name: "the sources in one of 0.5.0", outer: seventh, inner: sources }
+  { name: "the sources in one of 0.5.0", outer: seventh, inner: sources },
+  { name: "0.6.0 in one of the sources", outer: sources, inner: eighth },
+  { name: "the sources in one of 0.6.0", outer: eighth, inner: sources }
 ])("a transaction of $name", ({ inner, outer }) => {
   it.effect("leaves its removals to the outer one", () =>
     Effect.gen(function* () {
@@ -190,7 +198,9 @@ it.effect.each([
   { name: "the sources on a client of 0.4.0", own: sources, client: sixth },
   { name: "0.4.0 on a client of the sources", own: sixth, client: sources },
   { name: "the sources on a client of 0.5.0", own: sources, client: seventh },
-  { name: "0.5.0 on a client of the sources", own: seventh, client: sources }
+  { name: "0.5.0 on a client of the sources", own: seventh, client: sources },
+  { name: "the sources on a client of 0.6.0", own: sources, client: eighth },
+  { name: "0.6.0 on a client of the sources", own: eighth, client: sources }
 ])("awaitIdle waits for a reload of $name", ({ client, own }) =>
   Effect.gen(function* () {
     const store = own.GhostDB.forSchema(Schema.Number, { expiry: "exact", staleFor: "1 hour" })
@@ -205,7 +215,9 @@ describe.each([
   { name: "a store of 0.4.0 in an effect of the sources", outer: sources, inner: sixth },
   { name: "a store of the sources in an effect of 0.4.0", outer: sixth, inner: sources },
   { name: "a store of 0.5.0 in an effect of the sources", outer: sources, inner: seventh },
-  { name: "a store of the sources in an effect of 0.5.0", outer: seventh, inner: sources }
+  { name: "a store of the sources in an effect of 0.5.0", outer: seventh, inner: sources },
+  { name: "a store of 0.6.0 in an effect of the sources", outer: sources, inner: eighth },
+  { name: "a store of the sources in an effect of 0.6.0", outer: eighth, inner: sources }
 ])("$name", ({ inner, outer }) => {
   const named = ({ GhostDB }: Release) =>
     GhostDB.store("n", Schema.Number, { ttl: 60, tags: ["n"], namespace: "required" })

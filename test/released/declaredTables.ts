@@ -39,8 +39,9 @@ export const oddText = "a=b/é %\\N"
 /** A tag has only the beginning of this text. */
 export const longText = "x".repeat(201)
 
-interface Reader {
-  readonly rows: (tables: ReturnType<typeof of>) => Rows
+/** What a load reads, and for which tenant. */
+export interface Reader<Tables> {
+  readonly rows: (tables: Tables) => Rows
   readonly tenant?: string
   readonly isCommon?: true
 }
@@ -63,12 +64,10 @@ const readers = {
   orgs: { rows: ({ orgs }) => orgs.all },
   lines: { rows: ({ lines }) => lines.all },
   order: { rows: ({ lines }) => lines.where({ "Order=id": 7 }) }
-} satisfies Record<string, Reader>
+} satisfies Record<string, Reader<ReturnType<typeof of>>>
 
 /** The name of a reader, which is also the key of its entry. */
 export type ReaderName = keyof typeof readers
-
-export const readerNames = Record.keys(readers)
 
 /** Starts a release's own client, pool and outbox, and runs effects with them. The outbox does not poll. */
 export const startLayers = (release: Release, node: string, tables: ReadonlyArray<Rule>) =>
@@ -81,50 +80,80 @@ export const startLayers = (release: Release, node: string, tables: ReadonlyArra
     return <A, E>(effect: Effect.Effect<A, E, GhostDB>) => Effect.provideService(effect, GhostDB, db)
   })
 
-/** Starts a process of a release, which applies notes only in `applyNotes`. */
-export const startProcess = (release: Release, node: string) =>
-  Effect.gen(function* () {
-    const { GhostDB, Outbox } = release
-    const tables = of(release)
-    const inProcess = yield* startLayers(release, node, Object.values(tables))
-
-    const entryOf = (store: string, name: ReaderName) => {
-      const { isCommon, rows, tenant }: Reader = readers[name]
-      const own = GhostDB.store(store, Schema.String, { ...patient, namespace: isCommon ? "common" : "optional" })
-      const within = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
-        inProcess(tenant === undefined ? effect : GhostDB.withNamespace(effect, tenant))
-      return {
-        load: within(own.getOrElse(name, Effect.as(Outbox.reads(rows(tables)), name))),
-        isMissing: Effect.map(within(own.get(name)), Option.isNone)
-      }
-    }
-    const missingIn = (store: string) => Effect.filter(readerNames, (name) => entryOf(store, name).isMissing)
-    const applyNotes = inProcess(Outbox.awaitApplied)
-    yield* applyNotes
-    return {
-      applyNotes,
-      /** The readers that have no valid entry in the store of this name. */
-      missingIn,
-      /** Gives each reader an entry. A layer may invalidate its tables at its start, so this can take several rounds. */
-      fill: (store: string) =>
-        Effect.forEach(readerNames, (name) => entryOf(store, name).load).pipe(
-          Effect.zipRight(missingIn(store)),
-          Effect.repeat({ until: ({ length }) => length === 0 })
-        )
-    }
-  })
-
 export const startNode = sources.NodeServer.make({ host, port: 0 })
 
-/** The tags that a release stores in the entry of each reader. The test's database must have the triggers. */
-export const storedTags = (release: Release) =>
-  Effect.gen(function* () {
-    const { address, node } = yield* startNode
-    yield* (yield* startProcess(release, address)).fill("reader")
-    const entries = yield* node.entries
-    return Record.map(readers, (_, name): ReadonlyArray<string> => {
-      const { value } = entries.find(({ key }) => key.endsWith(`reader:${name}`))!
-      const versions: Record<string, { readonly tags: Array<string> }> = JSON.parse(value).versions
-      return Object.values(versions).flatMap(({ tags }) => tags)
+/** The processes of a program that declares these tables, and has these readers. */
+export const processesOf = <Tables extends Record<string, Rule>, Name extends string>(
+  declare: (release: Release) => Tables,
+  readers: Record<Name, Reader<Tables>>
+) => {
+  const readerNames = Record.keys(readers)
+
+  /** The SQL that installs the tables' triggers. */
+  const migration = (release: Release) => release.Outbox.migration(Object.values(declare(release)))
+
+  /** Starts a process of a release, which applies notes only in `applyNotes`. */
+  const startProcess = (release: Release, node: string) =>
+    Effect.gen(function* () {
+      const { GhostDB, Outbox } = release
+      const tables = declare(release)
+      const inProcess = yield* startLayers(release, node, Object.values(tables))
+
+      const entryOf = (store: string, name: Name) => {
+        const { isCommon, rows, tenant } = readers[name]
+        const own = GhostDB.store(store, Schema.String, { ...patient, namespace: isCommon ? "common" : "optional" })
+        const within = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
+          inProcess(tenant === undefined ? effect : GhostDB.withNamespace(effect, tenant))
+        return {
+          load: within(own.getOrElse(name, Effect.as(Outbox.reads(rows(tables)), name))),
+          isMissing: Effect.map(within(own.get(name)), Option.isNone)
+        }
+      }
+      const missingIn = (store: string) => Effect.filter(readerNames, (name) => entryOf(store, name).isMissing)
+      const applyNotes = inProcess(Outbox.awaitApplied)
+      yield* applyNotes
+      return {
+        applyNotes,
+        /** The readers that have no valid entry in the store of this name. */
+        missingIn,
+        /**
+         * Gives each reader an entry. A layer may invalidate its tables at its start, so this can take several rounds.
+         */
+        fill: (store: string) =>
+          Effect.forEach(readerNames, (name) => entryOf(store, name).load).pipe(
+            Effect.zipRight(missingIn(store)),
+            Effect.repeat({ until: ({ length }) => length === 0 })
+          )
+      }
     })
-  })
+
+  /** The entries that a process of a release leaves on a node of its own. The test's database must have the triggers. */
+  const storedEntries = (release: Release) =>
+    Effect.gen(function* () {
+      const { address, node } = yield* startNode
+      yield* (yield* startProcess(release, address)).fill("reader")
+      return yield* node.entries
+    })
+
+  /** The tags that a release stores in the entry of each reader. */
+  const storedTags = (release: Release) =>
+    Effect.map(storedEntries(release), (entries) =>
+      Record.map(readers, (_, name): ReadonlyArray<string> => {
+        const { value } = entries.find(({ key }) => key.endsWith(`reader:${name}`))!
+        const versions: Record<string, { readonly tags: Array<string> }> = JSON.parse(value).versions
+        return Object.values(versions).flatMap(({ tags }) => tags)
+      })
+    )
+
+  /** The marks that a release stores for the tables, by their keys. */
+  const storedMarks = (release: Release) =>
+    Effect.map(storedEntries(release), (entries) =>
+      Object.fromEntries(
+        entries.filter(({ key }) => key.startsWith("\u0001outbox:")).map(({ key, value }) => [key, value])
+      )
+    )
+
+  return { migration, readerNames, startProcess, storedMarks, storedTags }
+}
+
+export const { migration, readerNames, startProcess, storedMarks, storedTags } = processesOf(of, readers)

@@ -594,6 +594,21 @@ const since1e3acdd: Kinds = {
   }
 }
 
+const sinceF53ebfb: Kinds = {
+  // The load that has made a version may shorten it while it has the member `new`. So another process removes that.
+  "a provisional tag version, which the entry of another process confirms": {
+    write: (from) => texts(from, "provisional").getOrElse("first", Effect.succeed("first")),
+    read: (from) =>
+      Effect.gen(function* () {
+        yield* texts(from, "provisional").getOrElse("second", Effect.succeed("second"))
+        yield* from.GhostDB.awaitIdle
+        const version = Option.getOrNull(yield* (yield* from.GhostDB).get("\u0001tag:provisional"))
+        return [hasUntil(version) && !("new" in version), yield* texts(from, "provisional").get("first")]
+      }),
+    expected: [true, Option.some("first")]
+  }
+}
+
 /** The kinds of entries that a release stores, by its folder. */
 export const kindsOf = (release: string): Kinds => ({
   ...ofAllReleases,
@@ -601,5 +616,6 @@ export const kindsOf = (release: string): Kinds => ({
   ...(isSince("0.2.0-8f2ed6e", release) ? since8f2ed6e : {}),
   ...(isSince("0.3.0-7b125c3", release) ? since7b125c3 : {}),
   ...(isSince("0.4.0-65f182a", release) ? since65f182a : {}),
-  ...(isSince("0.5.0-1e3acdd", release) ? since1e3acdd : {})
+  ...(isSince("0.5.0-1e3acdd", release) ? since1e3acdd : {}),
+  ...(isSince("0.6.0-f53ebfb", release) ? sinceF53ebfb : {})
 })

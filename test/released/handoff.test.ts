@@ -11,6 +11,7 @@ for (const [name, earlier] of [
   ["0.3.0-7b125c3", "client"],
   ["0.4.0-65f182a", "client"],
   ["0.5.0-1e3acdd", "client"],
+  ["0.6.0-f53ebfb", "client"],
   [previous, "owner"],
   [previous, "stand-in"]
 ] as const) {

@@ -8,14 +8,16 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
+import type { SqlClient } from "@effect/sql"
 import { Effect, Schema, type Scope, TestClock, TestContext } from "effect"
 import { build } from "esbuild"
-import { isolated, run, serverLayer } from "../cache/outbox/support.js"
+import { isolated, run, type Server, serverLayer } from "../cache/outbox/support.js"
 import { inProcess } from "../support/clusters.js"
 import * as DeclaredTables from "./declaredTables.js"
 import { editions } from "./editions.js"
 import { kindsOf } from "./entries.js"
 import { isSince, load, nodesOf, type Place, redis } from "./releases.js"
+import * as SecretColumns from "./secretColumns.js"
 import { ofTenants } from "./tenantRules.js"
 
 const folder = resolve(process.argv[2] ?? ".")
@@ -83,6 +85,21 @@ const stored = {
 }
 writeFileSync(join(out, "entries.json"), `${JSON.stringify(stored, undefined, 1)}\n`)
 
+/** Runs statements in a new database, and writes what an effect then finds into a file of the record. */
+const writeJson = async (
+  file: string,
+  statements: ReadonlyArray<string>,
+  find: Effect.Effect<unknown, unknown, Scope.Scope | Server | SqlClient.SqlClient>
+) => {
+  const found = await run(...statements).pipe(
+    Effect.zipRight(find),
+    isolated(),
+    Effect.provide(serverLayer),
+    Effect.runPromise
+  )
+  writeFileSync(join(out, file), `${JSON.stringify(found, undefined, 2)}\n`)
+}
+
 if ("Outbox" in release) {
   const columns = { id: Schema.NumberFromString, team: Schema.NullOr(Schema.String) }
   const sql = release.Outbox.migration([
@@ -97,15 +114,30 @@ if (hasNamedStores) {
   writeFileSync(join(out, "outbox-namespaces.sql"), `-- ${about}\n${sql}\n`)
 }
 if (isSince("0.5.0-1e3acdd", name)) {
-  const sql = release.Outbox.migration(Object.values(DeclaredTables.of(release)))
+  const sql = DeclaredTables.migration(release)
   const about = `What Outbox.migration of release ${version} gives for the tables of declaredTables.ts, be they plain or partitioned.`
   writeFileSync(join(out, "tables.sql"), `-- ${about}\n${sql}\n`)
-  const tags = await run(...DeclaredTables.schemas.plain, sql).pipe(
-    Effect.zipRight(DeclaredTables.storedTags(release)),
-    isolated(),
-    Effect.provide(serverLayer),
-    Effect.runPromise
+  await writeJson("tables.json", [...DeclaredTables.schemas.plain, sql], DeclaredTables.storedTags(release))
+}
+if (isSince("0.6.0-f53ebfb", name)) {
+  const sql = SecretColumns.migration(release)
+  const about = `What Outbox.migration of release ${version} gives for the table of secretColumns.ts, be it plain or partitioned.`
+  writeFileSync(join(out, "secrets.sql"), `-- ${about}\n${sql}\n`)
+  await writeJson(
+    "secrets.json",
+    [...SecretColumns.schemas.plain, sql],
+    Effect.all({
+      notes: SecretColumns.writtenNotes,
+      tags: SecretColumns.storedTags(release)
+    })
   )
-  writeFileSync(join(out, "tables.json"), `${JSON.stringify(tags, undefined, 2)}\n`)
+  // The values of marks depend on the database, so only their keys are on record.
+  const keysOf = ({ storedMarks }: typeof DeclaredTables | typeof SecretColumns) =>
+    Effect.map(storedMarks(release), (marks) => Object.keys(marks).sort())
+  await writeJson(
+    "marks.json",
+    [...DeclaredTables.schemas.plain, DeclaredTables.migration(release), ...SecretColumns.schemas.plain, sql],
+    Effect.all({ tables: keysOf(DeclaredTables), secrets: keysOf(SecretColumns) })
+  )
 }
 console.log(`${out}: ${["index", ...others.map(([as]) => as)].join(", ")}`)

@@ -33,7 +33,8 @@ export const releases = [
   "0.2.0-8f2ed6e",
   "0.3.0-7b125c3",
   "0.4.0-65f182a",
-  "0.5.0-1e3acdd"
+  "0.5.0-1e3acdd",
+  "0.6.0-f53ebfb"
 ] as const
 
 /** The folder of a release on record. */

@@ -283,7 +283,12 @@ export const outputs: ReadonlyArray<Output> = [
   ],
   ["expire users --namespace acme --json", ['"tags":[{', '"tag":"users"', '"result":"EXPIRED"']],
   ["clear page --json", ['"store":"page"', '"result":"CLEARED"']],
-  ["ring user:7 --namespace acme --json", members("key", "owner", "next")]
+  ["ring user:7 --namespace acme --json", members("key", "owner", "next")],
+  // Since 0.6.0.
+  ["stores --prometheus", ['reason="invalidated"} 0\n', 'reason="overtaken"} 0\n']],
+  ["get plan:1 --explain --json", ['"state":"fresh"']],
+  ["expire outbox-table:plans --json", ['"tag":"outbox-table:plans"', '"result":"EXPIRED"']],
+  ["get plan:1 --explain --json", ['"state":"ended"']]
 ]
 
 /** What is wrong with the answer, or undefined. Reads no more than it needs: a stream of events does not end. */
@@ -358,7 +363,7 @@ const start = (main: string, args: ReadonlyArray<string>, env = {}): Effect.Effe
 
 /**
  * Starts a node, and gives its address. A program has left two entries with an expired tag there, one of them a
- * tenant's, an entry of a clearable store, and a report.
+ * tenant's, an entry of a clearable store, one with the tag of a declared table's `where`, and a report.
  */
 const usedNode = Effect.gen(function* () {
   const { address } = yield* NodeServer.make({ port: 0 })
@@ -369,6 +374,7 @@ const usedNode = Effect.gen(function* () {
     yield* GhostDB.withNamespace(users.getOrElse("7", Effect.succeed("Bea")), "acme")
     yield* GhostDB.expireTags(["users"])
     yield* GhostDB.store("page", Schema.String, { ttl: "1 hour", clearable: true }).put("home", "Welcome")
+    yield* GhostDB.store("plan", Schema.String, { ttl: "1 hour", tags: ["outbox-table:plans/"] }).put("1", "Free")
     const isReported = Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) => reports.length > 0)
     yield* isReported.pipe(
       Effect.repeat({ until: (is) => is, schedule: Schedule.spaced("20 millis") }),

@@ -22,7 +22,7 @@ const recorded = await Promise.all(
     })
 )
 
-const currentSql = sources.Outbox.migration(Object.values(DeclaredTables.of(sources)))
+const currentSql = DeclaredTables.migration(sources)
 
 const ofAnyTodo = ["all", "doubtful"] as const
 const ofFirstOrg = ["number", "tenant", "common"] as const

@@ -1,6 +1,6 @@
 /** Tags beside the previous release, and the entries of 0.2.0, to which a missing tag version means "never expired". */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Layer, Option, Schema, type Scope } from "effect"
+import { Context, Effect, Layer, Option, Schedule, Schema, type Scope } from "effect"
 import * as Current from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
@@ -39,6 +39,10 @@ const processOf = ({ GhostDB }: Package, db: Current.GhostDBService) => {
     db,
     run,
     load: (key: string) => run(store.getOrElse(key, Effect.succeed(key))),
+    /** Runs a load that fails when this effect has ended. */
+    failAfter: (meanwhile: Effect.Effect<unknown, unknown>) =>
+      Effect.flip(run(store.getOrElse("failing", Effect.zipRight(Effect.orDie(meanwhile), Effect.fail("down"))))),
+    awaitIdle: Effect.suspend(() => run(GhostDB.awaitIdle)),
     expire: (keepStale = false) => run(GhostDB.expireTags(["a"], { keepStale })),
     valid: (...keys: Array<string>) => Effect.map(run(store.getSomes(keys)), (found) => [...found.keys()]),
     served: (key: string) => Effect.isSuccess(run(store.getOrElse(key, Effect.fail("down"))))
@@ -108,6 +112,32 @@ for (const [name, server, isSkipped] of [
             expect(yield* valid).toEqual([[], []])
           }
         })
+      )
+
+      it.scopedLive(
+        `a load of ${who} that stores nothing shortens its tag version, unless the other's entry has it`,
+        () =>
+          Effect.gen(function* () {
+            const sides = yield* both
+            const [own, other] = writer === 0 ? sides : [sides[1], sides[0]]
+            const minutesLeftAfter = (meanwhile: Effect.Effect<unknown, unknown>) =>
+              Effect.gen(function* () {
+                yield* own.db.delete(ReservedKeys.tag("a"))
+                yield* Effect.zipRight(own.failAfter(meanwhile), own.awaitIdle)
+                const { until } = Option.getOrThrow(yield* own.db.get(ReservedKeys.tag("a"))) as { until: number }
+                return (until - Date.now()) / 60_000
+              })
+            // A load need not wait for the version that it makes.
+            const isMade = Effect.repeat(other.db.get(ReservedKeys.tag("a")), {
+              until: Option.isSome,
+              schedule: Schedule.upTo(Schedule.spaced(5), "1 minute")
+            })
+            expect(yield* minutesLeftAfter(isMade)).toBeLessThan(60)
+            expect(yield* minutesLeftAfter(Effect.all([isMade, other.load("kept"), other.awaitIdle]))).toBeGreaterThan(
+              60
+            )
+            expect(yield* own.valid("kept")).toEqual(["kept"])
+          })
       )
 
       it.scopedLive(`keepStale by ${who} leaves this release's entry stale for both`, () =>

@@ -118,7 +118,8 @@ for (const release of [
   "0.2.0-8f2ed6e",
   "0.3.0-7b125c3",
   "0.4.0-65f182a",
-  "0.5.0-1e3acdd"
+  "0.5.0-1e3acdd",
+  "0.6.0-f53ebfb"
 ]) {
   const program = readFileSync(join(root, "test/released", release, "program.ts"), "utf8")
   const { problems, text } = rewrite("program.ts", program, surface)
