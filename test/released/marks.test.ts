@@ -1,0 +1,101 @@
+/**
+ * The marks of declared tables are a stored format. A layer that starts invalidates each table whose marks it does not
+ * find, so with other keys or values, each start in a deploy would empty the cache.
+ */
+import { readFileSync } from "node:fs"
+import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Record } from "effect"
+import { isolated, notes, run, serverLayer } from "../cache/outbox/support.js"
+import * as Postgres from "../support/postgres.js"
+import * as DeclaredTables from "./declaredTables.js"
+import { isSince, load, previous, type Release, releases, sources } from "./releases.js"
+import * as SecretColumns from "./secretColumns.js"
+
+const programs = { tables: DeclaredTables, secrets: SecretColumns }
+
+const recorded = await Promise.all(
+  releases
+    .filter((name) => isSince("0.6.0-f53ebfb", name))
+    .map(async (name) => {
+      const read = (file: string) => readFileSync(new URL(`./${name}/${file}`, import.meta.url), "utf8")
+      const keys: Record<keyof typeof programs, Array<string>> = JSON.parse(read("marks.json"))
+      return { name, release: await load(name), sql: [read("tables.sql"), read("secrets.sql")], keys }
+    })
+)
+
+const { readerNames } = DeclaredTables
+const ofTodos = readerNames.filter((name) => !["orgs", "lines", "order"].includes(name))
+
+/** What happens while no process runs, and the readers that have no entry after the next start. None leaves a note. */
+const changes: ReadonlyArray<readonly [string, ReadonlyArray<string>, ReadonlyArray<string>]> = [
+  ["a dropped partition", ["drop table first"], ofTodos],
+  ["disabled triggers", ["alter table orgs disable trigger user", "alter table orgs enable trigger user"], ["orgs"]],
+  ["a truncated outbox", [`truncate ${notes}`], readerNames]
+]
+
+/**
+ * Runs a process of a release from its start to its end, and gives the readers whose entries of the process before it
+ * are missing. It stores its own entries first, because every read misses until a layer has compared the marks.
+ */
+const missingFor = (program: (typeof programs)[keyof typeof programs], release: Release, node: string, turn: number) =>
+  Effect.gen(function* () {
+    const process = yield* program.startProcess(release, node)
+    yield* process.fill(`turn ${turn}`)
+    const missing: ReadonlyArray<string> = yield* process.missingIn(`turn ${turn - 1}`)
+    return [...missing]
+  }).pipe(Effect.scoped)
+
+describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
+  layer(serverLayer, { excludeTestServices: true })("the marks", (it) => {
+    describe.each(recorded)("of $name", ({ keys, name, release, sql }) => {
+      // The notes of the migration are deleted, so that only marks can invalidate a table.
+      const migrate = (shape: "plain" | "partitioned") =>
+        run(...DeclaredTables.schemas[shape], ...SecretColumns.schemas[shape], ...sql, `delete from ${notes}`)
+
+      for (const [what, program] of Record.toEntries(programs)) {
+        it.effect(`have the keys that are on record, and the sources store the same values, for the ${what}`, () =>
+          Effect.gen(function* () {
+            yield* migrate("partitioned")
+            const marks = yield* program.storedMarks(release)
+            assert.isNotEmpty(keys[what])
+            assert.sameMembers(Object.keys(marks), keys[what])
+            assert.include(yield* program.storedMarks(sources), marks)
+          }).pipe(isolated())
+        )
+      }
+
+      for (const [who, first, next] of [
+        ["the sources start after the release", release, sources],
+        ["the release starts after the sources", sources, release]
+      ] as const) {
+        // Only a rollback to the previous release is promised.
+        if (next === release && name !== previous) continue
+
+        for (const [what, program] of Record.toEntries(programs)) {
+          it.effect.each(["plain", "partitioned"] as const)(`keep the entries of %s ${what} if ${who}`, (shape) =>
+            Effect.gen(function* () {
+              yield* migrate(shape)
+              const { address } = yield* DeclaredTables.startNode
+              yield* missingFor(program, first, address, 1)
+              assert.isEmpty(yield* missingFor(program, next, address, 2))
+            }).pipe(isolated())
+          )
+        }
+
+        for (const [change, statements, ended] of changes) {
+          it.effect(`end only the entries that ${change} may have outdated if ${who}`, () =>
+            Effect.gen(function* () {
+              yield* migrate("partitioned")
+              const { address } = yield* DeclaredTables.startNode
+              yield* missingFor(DeclaredTables, first, address, 1)
+              yield* run(...statements)
+              assert.sameMembers(yield* missingFor(DeclaredTables, next, address, 2), [...ended])
+              // The new marks have replaced the old ones.
+              assert.isEmpty(yield* missingFor(DeclaredTables, sources, address, 3))
+            }).pipe(isolated())
+          )
+        }
+      }
+    })
+  })
+)

@@ -1,0 +1,78 @@
+/** The triggers, notes and tags of secret columns are a stored format, which releases share with the sources. */
+import { readFileSync } from "node:fs"
+import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Record } from "effect"
+import { isolated, notes, run, serverLayer, value } from "../cache/outbox/support.js"
+import * as Postgres from "../support/postgres.js"
+import { startNode } from "./declaredTables.js"
+import { isSince, load, releases, sources } from "./releases.js"
+import * as SecretColumns from "./secretColumns.js"
+
+const { anySecret, readerNames, schemas, startProcess, storedTags, writes, writtenNotes } = SecretColumns
+
+const recorded = await Promise.all(
+  releases
+    .filter((name) => isSince("0.6.0-f53ebfb", name))
+    .map(async (name) => {
+      const read = (file: string) => readFileSync(new URL(`./${name}/${file}`, import.meta.url), "utf8")
+      const stored: { notes: Array<unknown>; tags: Record<string, Array<string>> } = JSON.parse(read("secrets.json"))
+      return { name, release: await load(name), sql: read("secrets.sql"), stored }
+    })
+)
+
+const currentSql = SecretColumns.migration(sources)
+
+describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
+  layer(serverLayer, { excludeTestServices: true })("secret columns", (it) => {
+    describe.each(recorded)("of $name", ({ release, sql, stored }) => {
+      it.effect("give the sources' readers the tags that are on record", () =>
+        Effect.gen(function* () {
+          yield* run(...schemas.plain, currentSql)
+          const tags = yield* storedTags(sources)
+          assert.sameMembers(Object.keys(stored.tags), [...readerNames])
+          for (const name of readerNames) {
+            assert.isNotEmpty(stored.tags[name], name)
+            assert.includeMembers([...tags[name]], stored.tags[name]!, name)
+          }
+        }).pipe(isolated())
+      )
+
+      it.effect("get the notes that are on record from the sources' triggers", () =>
+        Effect.gen(function* () {
+          yield* run(...schemas.plain, currentSql)
+          assert.deepStrictEqual(yield* writtenNotes, stored.notes)
+        }).pipe(isolated())
+      )
+
+      for (const [shape, schema] of Record.toEntries(schemas)) {
+        for (const [whose, migrations] of [
+          ["the release's migration", [sql]],
+          ["the release's migration and then the sources'", [sql, currentSql]],
+          ["the sources' migration", [currentSql]],
+          ["the sources' migration and then the release's", [currentSql, sql]]
+        ] as const) {
+          it.effect(`either process ends the right entries of both by hashes, on a ${shape} table after ${whose}`, () =>
+            Effect.gen(function* () {
+              yield* run(...schema, ...migrations)
+              const { address, node } = yield* startNode
+              const [earlier, current] = [yield* startProcess(release, address), yield* startProcess(sources, address)]
+              for (const [who, applying] of Record.toEntries({ earlier, current })) {
+                for (const [statement, ended] of writes) {
+                  const step = `${statement.slice(0, 60)}, applied by the ${who} process`
+                  yield* Effect.all([earlier.fill("earlier"), current.fill("current"), run(statement)])
+                  assert.notMatch(yield* value(`select coalesce(json_agg(data), '[]') from ${notes}`), anySecret, step)
+                  yield* applying.applyNotes
+                  // Each process reads the entries that the other has stored.
+                  for (const missing of [yield* current.missingIn("earlier"), yield* earlier.missingIn("current")]) {
+                    assert.sameMembers(missing, [...ended], step)
+                  }
+                }
+              }
+              assert.notMatch(JSON.stringify(yield* node.entries), anySecret)
+            }).pipe(isolated())
+          )
+        }
+      }
+    })
+  })
+)
