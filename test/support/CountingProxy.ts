@@ -7,7 +7,10 @@ export const before = (direct: { readonly port: number; readonly url: string }) 
   Effect.gen(function* () {
     const sockets = new Set<Net.Socket>()
     const counts = { trips: 0, bytes: 0 }
+    const connections = { open: 0, most: 0 }
     const proxy = Net.createServer({ noDelay: true }, (near) => {
+      connections.most = Math.max(connections.most, ++connections.open)
+      near.on("close", () => connections.open--)
       const far = Net.connect({ host: "127.0.0.1", port: direct.port, noDelay: true })
       let isAnswered = true
       near.on("data", ({ length }) => {
@@ -41,5 +44,11 @@ export const before = (direct: { readonly port: number; readonly url: string }) 
           return Effect.map(effect, () => counts[name] - first)
         })
     const server = { port, url: direct.url.replace(`:${direct.port}`, `:${port}`) }
-    return { server, tripsOf: during("trips"), bytesOf: during("bytes") }
+    return {
+      server,
+      tripsOf: during("trips"),
+      bytesOf: during("bytes"),
+      /** The most connections that were open at one time. */
+      mostConnections: () => connections.most
+    }
   })

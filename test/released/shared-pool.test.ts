@@ -1,0 +1,44 @@
+/**
+ * The program of 0.6.0 that shares its pool with the outbox works with the sources, on the connections that it has. A
+ * layer may advise against that set-up, so the log is not judged.
+ */
+import { assert, describe, it, layer } from "@effect/vitest"
+import { Effect, Logger } from "effect"
+import { isolated, Server, serverLayer, value } from "../cache/outbox/support.js"
+import * as CountingProxy from "../support/CountingProxy.js"
+import * as Postgres from "../support/postgres.js"
+import * as SharedPool from "./0.6.0-f53ebfb/sharedPool.js"
+
+const { drizzleOnPgPool, pgClient, pglite, pgPool, postgresJs, program, setUps } = SharedPool
+
+/** The drivers that need a server, with the sizes of their pools. The program has more writers than the largest. */
+const drivers = [
+  ["a Pool of pg", pgPool, [1, 2, 10]],
+  ["Drizzle on a Pool of pg", drizzleOnPgPool, [1, 2]],
+  ["a Client of pg", pgClient, [1]],
+  ["postgres.js", postgresJs, [1, 2]]
+] as const
+
+describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
+  layer(serverLayer, { excludeTestServices: true })("a program of 0.6.0", (it) => {
+    for (const [driver, open, sizes] of drivers) {
+      describe.each(Object.entries(setUps))(`on ${driver}, whose layer has %s,`, (_, optionsOf) => {
+        it.effect.each(sizes)("reads its own writes, and has no more connections than %i", (size) =>
+          Effect.gen(function* () {
+            const { mostConnections, server } = yield* CountingProxy.before(yield* Server)
+            const db = yield* open(server.url.replace(/postgres$/, yield* value("current_database()")), size)
+            yield* program(db, optionsOf(db))
+            assert.isAbove(mostConnections(), 0)
+            assert.isAtMost(mostConnections(), size)
+          }).pipe(isolated())
+        )
+      })
+    }
+  })
+)
+
+for (const [setUp, optionsOf] of Object.entries(setUps)) {
+  it.scopedLive(`a program of 0.6.0 on PGlite, whose layer has ${setUp}, reads its own writes`, () =>
+    Effect.flatMap(pglite, (db) => program(db, optionsOf(db))).pipe(Effect.provide(Logger.remove(Logger.defaultLogger)))
+  )
+}
