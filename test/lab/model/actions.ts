@@ -466,7 +466,6 @@ const pipeline = (
 /** R22, L24: the removal of a failed write is sent again five seconds later, or after one if its client closes. */
 const secondRemoval = (scene: Scene, targets: ReadonlyArray<H.Target>, failedAt: number) => {
   const { by, history, namespace } = scene
-  if (history.program.clients[by.client]?.isReleased) return
   const [began, ended] = [failedAt + (by.isPerRequest ? 1000 : 5000) - 1, scene.moment() + 5050]
   const facts = { isSecond: true, isOwed: true, isDone: false, isInTransaction: true, keepsStale: false, after: [] }
   for (const target of targets.filter(({ entry }) => entry?.options.transactional !== false))

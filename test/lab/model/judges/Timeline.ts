@@ -89,11 +89,6 @@ export class Timeline {
     )
   }
 
-  /** V14: a client of the last release keeps that release's faults. */
-  isReleased({ client }: Caller): boolean {
-    return this.history.program.clients[client]?.isReleased === true
-  }
-
   isCalm(by: Caller, target: Target, from: number, until: number): boolean {
     return this.troubles(by, target, from, until).length === 0
   }

@@ -71,9 +71,7 @@ const patienceOf = (time: Timeline, read: Read): number => {
   const silences = time
     .troubles(by, read, began, ended)
     .reduce((sum, { strikes }) => sum + (program.server.isCluster && strikes === undefined ? 3 : 1), 0)
-  // V14: the last release waits anew if another command's timeout has closed its connection.
-  const waits = time.isReleased(by) && program.server.kind !== "redis" ? 2 : 1
-  return silences === 0 ? Infinity : roundTrips + silences * (waits * readTimeout + retries)
+  return silences === 0 ? Infinity : roundTrips + silences * (readTimeout + retries)
 }
 
 export const unsafeReads = (time: Timeline): ReadonlyArray<Finding> => [
