@@ -37,7 +37,7 @@ export interface Mode extends Options {
   readonly failOpen?: boolean
   /** If it is set, loads read from a replica that is this many milliseconds behind. */
   readonly replicaLag?: number
-  /** Whether the workers' drivers have the hook of `Outbox.driver`, and their layers run on the pool of node-postgres. */
+  /** Whether the workers' drivers have the hook of `Outbox.driver`, and their layers have a second pool of node-postgres. */
   readonly hasHook?: boolean
   /** Whether each worker has a neighbour of the last release, which runs the mode `tables`. */
   readonly hasNeighbours?: boolean

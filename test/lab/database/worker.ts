@@ -62,12 +62,13 @@ const work = Effect.gen(function* () {
     Effect.map(Layer.build(PgClient.layer({ url: Redacted.make(url) })), Context.get(SqlClient.SqlClient))
   )
   const hook = <D extends Outbox.Driver>(driver: D) => (mode.hasHook ? Outbox.driver(driver) : driver)
-  // With the hook, the writers alone fill the pool that the layer needs too.
+  // With the hook, the writers fill their pool.
   const pool = hook(new pg.Pool({ connectionString: assignment.databaseUrl, max: mode.hasHook ? 2 : 10 }))
   const templates = hook(postgres(assignment.databaseUrl, { max: 2 }))
   const repository = yield* Repository.make(mode, below, note, { pool, templates }, replicas[0])
   const rules = assignment.hasOutbox ? Repository.rulesOf(repository.store, mode) : []
-  if (mode.hasHook) yield* Layer.build(Outbox.layer(rules, { driver: pool }))
+  const driver = new pg.Pool({ connectionString: assignment.databaseUrl, max: 2 })
+  if (mode.hasHook) yield* Layer.build(Outbox.layer(rules, { driver }))
   else yield* Layer.build(Outbox.layer(rules, { replicas }))
   const writeRow = mode.write(repository)
 
