@@ -10,8 +10,11 @@ import * as Statements from "./Statements.js"
  */
 export type AfterEnd = (isCommitted: boolean) => Effect.Effect<void>
 
-/** Runs on the transaction's connection, if the body has succeeded. */
-export type Step = Effect.Effect<AfterEnd | undefined>
+/**
+ * Runs on the transaction's connection, if the body has succeeded. It fails only with an error of the SQL client, and the
+ * transaction then fails with that.
+ */
+export type Step = Effect.Effect<AfterEnd | undefined, unknown>
 
 /**
  * The steps of each SQL client. All copies of the package share them, since one copy may track a client and another

@@ -54,6 +54,26 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
 
+    it.effect("fails if the query for its notes is cancelled, since its commit would roll back", () =>
+      Effect.gen(function* () {
+        yield* Effect.all([track, start([ofUsers()], noPolls)])
+        yield* run(`create function txid_current_if_assigned() returns bigint language sql
+          as 'select 0::bigint from pg_cancel_backend(pg_backend_pid()), pg_sleep(3600)'`)
+        const write = run("insert into users values (1)", "set local search_path = public, pg_catalog")
+        assert.strictEqual((yield* Effect.flip(inTransaction(write)))._tag, "SqlError")
+        assert.strictEqual(yield* count("true", "users"), 0)
+      }).pipe(isolated())
+    )
+
+    it.effect("ends as without the outbox if its body has ignored an error", () =>
+      Effect.gen(function* () {
+        const outcome = Effect.map(Effect.exit(inTransaction(Effect.ignore(run("select 1 / 0")))), ({ _tag }) => _tag)
+        const before = yield* outcome
+        yield* Effect.all([track, start([ofUsers()], noPolls)])
+        assert.strictEqual(yield* outcome, before)
+      }).pipe(isolated())
+    )
+
     it.effect("does so for a large statement, for many small ones, and for the writes after them", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, start([ofUsers(), ofUsers("again")], noPolls)])

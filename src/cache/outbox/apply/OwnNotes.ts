@@ -1,6 +1,6 @@
 /**
  * Applies the notes of a tracked transaction before it returns. The triggers list them in a setting of the transaction.
- * Reading that setting before the commit cannot fail, wait, or conflict with another transaction, as a read of the
+ * Reading that setting before the commit cannot wait, or conflict with another transaction, as a read of the
  * table could.
  */
 import type * as SqlClient from "@effect/sql/SqlClient"
@@ -11,6 +11,7 @@ import * as Fibers from "../../../core/runtime/Fibers.js"
 import * as BeforeCommit from "../../transactions/BeforeCommit.js"
 import type { Health } from "../check/Health.js"
 import type { Watch } from "../check/Watch.js"
+import { hasCode } from "../connection/Pool.js"
 import * as Names from "../declare/Names.js"
 import { tooMany } from "../install/TriggerFunction.js"
 import { apply, inOrder, type Target } from "./Apply.js"
@@ -75,10 +76,12 @@ const follow = (sql: SqlClient.SqlClient, follower: Follower) =>
       return (isCommitted: boolean) =>
         Effect.forEach(current, ({ apply }) => apply(lists, xid, isCommitted), { discard: true })
     })
-    // The query fails only in a transaction that has failed already, which its commit reports.
+    // A query that fails, as when it is cancelled, aborts the transaction, whose `COMMIT` would then roll back without an
+    // error. So the caller gets the failure, unless its own statement has aborted the transaction before.
+    const wasAborted = (error: unknown) => hasCode(error, /^25P02$/)
     yield* BeforeCommit.add(
       sql,
-      Effect.orElseSucceed(step, () => undefined)
+      Effect.catchIf(step, wasAborted, () => Effect.succeed(undefined))
     )
   })
 

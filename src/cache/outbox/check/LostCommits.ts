@@ -6,7 +6,7 @@
  * has the same system identifier and timeline, and later writes take its log position past any that was seen before.
  */
 import * as Effect from "effect/Effect"
-import * as Predicate from "effect/Predicate"
+import { hasCode } from "../connection/Pool.js"
 
 const signs = [
   // The server's start time, which changes with a failover and with any restore of the data directory.
@@ -19,10 +19,7 @@ const signs = [
 ]
 
 /** Whether the server has refused a query itself, as for a missing right, and not for a temporary problem. */
-const isRefusal = (error: unknown): boolean =>
-  Predicate.hasProperty(error, "code") && /^(?:42|0A|P0|XX)\w{3}$/.test(String(error.code))
-    ? true
-    : Predicate.hasProperty(error, "cause") && isRefusal(error.cause)
+const isRefusal = (error: unknown): boolean => hasCode(error, /^(?:42|0A|P0|XX)\w{3}$/)
 
 export type Query<E> = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, E>
 

@@ -5,6 +5,7 @@ import type * as SqlClient from "@effect/sql/SqlClient"
 /** @ts-ignore: A program with a driver need not have this package. */
 import type * as SqlError from "@effect/sql/SqlError"
 import * as Effect from "effect/Effect"
+import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import * as SilentConnection from "./SilentConnection.js"
@@ -27,6 +28,11 @@ export class DriverError extends Schema.TaggedError<DriverError>("effect-ghostdb
 }
 
 export type Failure = SqlError.SqlError | DriverError
+
+/** Whether an error or one of its causes has an SQLSTATE that matches. */
+export const hasCode = (error: unknown, codes: RegExp): boolean =>
+  (Predicate.hasProperty(error, "code") && codes.test(String(error.code))) ||
+  (Predicate.hasProperty(error, "cause") && hasCode(error.cause, codes))
 
 export interface Connection {
   /**
