@@ -223,7 +223,8 @@ export const reads = (...rows: ReadonlyArray<Rows>): Effect.Effect<void> =>
  * import pg from "pg"
  *
  * const db = drizzle({ client: Outbox.driver(new pg.Pool()) })
- * const OutboxLive = Outbox.layer([Outbox.table("users")], { driver: new pg.Pool({ max: 2 }) })
+ * const outboxPool = new pg.Pool({ max: 2, connectionTimeoutMillis: 5000 })
+ * const OutboxLive = Outbox.layer([Outbox.table("users")], { driver: outboxPool })
  *
  * @category constructors
  * @since 0.6.0
@@ -306,7 +307,7 @@ const ofClient = (sql: SqlClient.SqlClient): Database => ({
   id: sql,
   address: undefined,
   pool: Pool.ofClient(sql),
-  listen: () => {},
+  onLayer: () => {},
   warnIfShared: Effect.void,
   sql
 })
@@ -353,7 +354,7 @@ export const layer: {
       if (rules.length === 0) return
       const [primary, client] = [yield* databases.primary, yield* tag]
       const { address, id, pool, sql } = primary
-      for (const database of [primary, ...databases.replicas]) database.listen()
+      for (const database of [primary, ...databases.replicas]) database.onLayer()
       yield* primary.warnIfShared
       const names = rules.map(({ name }) => name)
       const read = Installation.reader(schema, rules)

@@ -6,6 +6,7 @@ import * as AsyncContext from "../../../core/runtime/AsyncContext.js"
 import type { Writer } from "../../transactions/Outboxes.js"
 import { signature } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
+import type { Holds } from "./Holds.js"
 import type { Lease, Lendable, Lender } from "./Lender.js"
 import { type Ending, type Sender, type Statement, unlent } from "./Sender.js"
 import * as Steps from "./Steps.js"
@@ -20,6 +21,19 @@ export interface Holding {
   readonly isWanted?: () => boolean
   /** Is told of each wait for notes. */
   readonly onWait?: (wait: Promise<void>) => void
+}
+
+/** What the hook knows of the callers of a pool. */
+export interface Demand {
+  readonly holds: Holds
+  /** Whether a caller is queued for a connection. */
+  readonly hasQueue: () => boolean
+}
+
+/** For a write that is sent now and keeps no connection: whether its caller may hold one that another caller needs. */
+const mayBlock = ({ hasQueue, holds }: Demand): (() => boolean) => {
+  const mayHold = holds.fromBefore()
+  return () => mayHold() && hasQueue()
 }
 
 /** The steps of a statement, which an audit learns too. Gives undefined if they only read. */
@@ -62,8 +76,8 @@ export class Connection implements Sender, Lendable {
     return steps && this.follow(steps)
   }
 
-  /** {@link see} for steps that do more than read. */
-  follow(steps: ReadonlyArray<Steps.Step>): Ending | undefined {
+  /** {@link see} for steps that do more than read. A statement of a pool gives `isWanted`, since it holds no connection. */
+  follow(steps: ReadonlyArray<Steps.Step>, isWanted?: () => boolean): Ending | undefined {
     const [before, holder, lender] = [this.#transaction, this.#holder, this.#holding?.lender]
     const committed = this.#commitsOf(steps)
     const begun = this.#transaction === before ? undefined : this.#transaction
@@ -78,7 +92,7 @@ export class Connection implements Sender, Lendable {
         lender?.serve()
       }
       // A commit that reports an error may still have succeeded, so it waits too.
-      return committed && this.#await(committed, holder)
+      return committed && (this.#holding ? this.#await(this.#holding, committed, holder) : committed.applied(isWanted))
     }
   }
 
@@ -169,9 +183,11 @@ export class Connection implements Sender, Lendable {
     return committed
   }
 
-  #await(writes: Writes, holder: { waiting: number } | undefined): Promise<void> | undefined {
-    if (this.#holding === undefined) return writes.applied()
-    const { isWanted, lender, onWait } = this.#holding
+  #await(
+    { isWanted, lender, onWait }: Holding,
+    writes: Writes,
+    holder?: { waiting: number }
+  ): Promise<void> | undefined {
     const isHeld = () => holder !== undefined && holder === this.#holder
     const applied = writes.applied(isWanted && (() => isHeld() && isWanted()))
     if (applied === undefined || holder === undefined || !isHeld()) return applied
@@ -188,18 +204,18 @@ export class Connection implements Sender, Lendable {
 }
 
 /** The sender of a pool, each of whose statements may get another connection. */
-export const ofPool = (writer: Writer): Sender =>
+export const ofPool = (writer: Writer, demand: Demand): Sender =>
   unlent((statement) => {
     const steps = stepsOf(writer, statement)
-    return steps && new Connection(writer).follow(steps)
+    return steps && new Connection(writer).follow(steps, mayBlock(demand))
   })
 
 /** Runs a transaction that the driver itself begins and ends. `begin` gets the sender for the statements in it. */
-export const inCallback = <A>(writer: Writer, begin: (sender: Sender) => Promise<A>): Promise<A> => {
-  const writes = Writes.fromNow(writer)
+export const inCallback = <A>(writer: Writer, begin: (sender: Sender) => Promise<A>, demand?: Demand): Promise<A> => {
+  const [writes, isWanted] = [Writes.fromNow(writer), demand && mayBlock(demand)]
   const sender = unlent((statement) => {
     for (const step of stepsOf(writer, statement) ?? []) if (step.control === undefined) writes.see(step.text)
     return undefined
   })
-  return begin(sender).finally(() => writes.applied())
+  return begin(sender).finally(() => writes.applied(isWanted))
 }

@@ -82,8 +82,8 @@ export interface Database {
   readonly id: object
   readonly address: (() => string | undefined) | undefined
   readonly pool: Pool
-  /** Keeps the errors of its idle connections from ending the process. */
-  readonly listen: () => void
+  /** Tells the driver's hook that a layer starts on it. */
+  readonly onLayer: () => void
   /** Warns if the application shares the driver, now or before the scope closes, and can lose a write by that. */
   readonly warnIfShared: Effect.Effect<void, never, Scope.Scope>
 }
@@ -130,6 +130,6 @@ export const databaseOf = (given: Driver): Database => {
       return "leave"
     }
   }))
-  const listen = () => found.listen?.(found.isWrapped === true)
-  return { id: driver, address, pool, listen, warnIfShared: warnIfShared(found) }
+  const onLayer = () => found.onLayer?.(found.isWrapped === true)
+  return { id: driver, address, pool, onLayer, warnIfShared: warnIfShared(found) }
 }

@@ -10,8 +10,8 @@ export interface Hooked {
   readonly address?: () => string | undefined
   /** How a write can be lost if a layer shares this driver with the application. It is absent if none can. */
   readonly risk?: string
-  /** Keeps the errors of idle connections from ending the process. A layer calls it when it starts on this driver. */
-  readonly listen?: (isShared: boolean) => void
+  /** A layer calls this when it starts on the driver. On pg, errors of idle connections then no longer end the process. */
+  readonly onLayer?: (isShared: boolean) => void
 }
 
 /** Where a driver connects to. postgres.js has lists of hosts and ports. */

@@ -3,9 +3,9 @@ import type { Writer } from "../../transactions/Outboxes.js"
 import * as Callers from "./Callers.js"
 import { Connection, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
+import { Holds } from "./Holds.js"
 import { addressOf, type Hooked, type Place } from "./Hooked.js"
 import { Lender } from "./Lender.js"
-import * as Events from "./PgEvents.js"
 import * as Leases from "./PgLeases.js"
 import * as Query from "./PgQuery.js"
 import { whenFree } from "./Sender.js"
@@ -18,7 +18,7 @@ interface PoolClient extends Client {
   readonly release: Query.Callback
 }
 
-export interface Pool extends Query.Queryable, Events.Emitter {
+export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off"> {
   readonly connect: {
     (): Promise<PoolClient>
     (callback: (error: unknown, client: PoolClient | undefined, done: unknown) => void): undefined
@@ -65,7 +65,12 @@ export const ofClient = (client: Client): Hooked => {
     end: (...parts: Array<unknown>) => whenFree(connection, () => Object(client).end(...parts))
   })
   // The errors of a shared client are the application's, which may rely on them to end the process.
-  return { proxy, lender, address: writer.address, listen: (isShared) => void (isShared || client.on("error", ignore)) }
+  return {
+    proxy,
+    lender,
+    address: writer.address,
+    onLayer: (isShared) => void (isShared || client.on("error", ignore))
+  }
 }
 
 export const ofPgPool = (pool: Pool): Hooked => {
@@ -80,7 +85,8 @@ export const ofPgPool = (pool: Pool): Hooked => {
 
   /** How many of the pool's queued callers are queries of a layer that shares it. */
   let leasing = 0
-  const isWanted = () => pool.waitingCount - leasing > pool.idleCount
+  const hasQueue = () => pool.waitingCount - leasing > pool.idleCount
+  const holds = new Holds()
   const lender = new Lender({
     isFull: () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0),
     lease: () =>
@@ -95,58 +101,56 @@ export const ofPgPool = (pool: Pool): Hooked => {
       })
   })
 
-  /** Wraps a client, and gives the function to call at each checkout. */
-  const hook = (client: PoolClient) => {
+  /** Wraps a client once, and gives the function to call at each checkout. */
+  const hook = (client: PoolClient): (() => PoolClient) => {
     let discard = ignore
     const lease = async () => Leases.ofBorrowed(client, () => discard())
-    const connection = new Connection(writer, { lender, lease, isWanted, onWait: listeningTo(client) })
+    const connection = new Connection(writer, { lender, lease, isWanted: hasQueue, onWait: listeningTo(client) })
     const members: Facade.Members = { query: Query.hook(client, connection, false) }
     const proxy = Facade.make(client, members)
-    const checkOut = () => {
+    return () => {
       // The pool gives a client a new `release` each time, which throws if it is called twice.
-      const { release } = client
+      const [{ release }, letGo] = [client, holds.begin()]
       let releasedBy: "user" | "outbox" | undefined
-      connection.hold()
-      members.release = (...parts: Array<unknown>) => {
-        if (releasedBy === "user") return release(...parts)
-        if (releasedBy === "outbox") return
-        releasedBy = "user"
+      const releaseBy = (who: "user" | "outbox", parts: ReadonlyArray<unknown>) => {
+        releasedBy = who
+        letGo()
         connection.release(() => release(...parts))
       }
-      // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
-      discard = () => {
-        if (releasedBy !== undefined) return
-        releasedBy = "outbox"
-        connection.release(() => release(true))
+      connection.hold()
+      members.release = (...parts: Array<unknown>) => {
+        if (releasedBy === "user") release(...parts)
+        else if (releasedBy === undefined) releaseBy("user", parts)
       }
+      // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
+      discard = () => void (releasedBy === undefined && releaseBy("outbox", [true]))
       return proxy
     }
-    return { proxy, checkOut }
   }
-  // A client always gets the same proxy, since libraries recognize a connection that they have set up by its identity.
-  const hooks = new WeakMap<Client, ReturnType<typeof hook>>()
-  const hookOf = (client: PoolClient) => {
-    const found = hooks.get(client) ?? hook(client)
-    hooks.set(client, found)
-    return found
+  // A client gets the same proxy at each checkout, since libraries recognize a connection that they have set up by its
+  // identity. The pool's events keep the unwrapped client, because listeners replace its `query` for `pool.query` too.
+  const hooks = new WeakMap<Client, () => PoolClient>()
+  const checkOut = (client: PoolClient): PoolClient => {
+    const handOut = hooks.get(client) ?? hook(client)
+    hooks.set(client, handOut)
+    return handOut()
   }
   const connect = (callback?: Query.Callback) => {
-    if (callback === undefined) return pool.connect().then((client) => hookOf(client).checkOut())
+    if (!Query.isCallback(callback)) return pool.connect().then(checkOut)
     const bound = Callers.bound(callback)
     return pool.connect((error, client, done) => {
-      const proxy = client && hookOf(client).checkOut()
+      const proxy = client && checkOut(client)
       bound(error, proxy, proxy?.release ?? done)
     })
   }
-  const events = Events.hook(pool, (client: PoolClient) => hookOf(client).proxy)
   return {
-    proxy: Facade.make(pool, { ...events, query: Query.hook(pool, ofPool(writer), true), connect }),
+    proxy: Facade.make(pool, { query: Query.hook(pool, ofPool(writer, { holds, hasQueue }), true), connect }),
     lender,
     address: writer.address,
     risk: "come between the statements of a transaction that is sent by pool.query, and lose its writes",
     // The layer's polls keep connections open that the pool would have closed, so their errors are its business too.
-    listen: () => {
-      pool.removeListener("error", ignore)
+    onLayer: () => {
+      pool.off("error", ignore)
       pool.on("error", ignore)
     }
   }

@@ -17,8 +17,9 @@ type Made = (...parts: Array<unknown>) => object
 interface Sql extends Made {
   readonly unsafe: Made
   readonly file: Made
-  /** A method that only version 4 of postgres.js has. */
+  /** Only version 4 of postgres.js has these two. */
   readonly batch: Made
+  readonly identifier: Made
 }
 
 interface Reserved extends Sql {
@@ -69,6 +70,8 @@ const hook = <A extends Sql>(
       return follow(sql[name](first, ...rest), source)
     }
   const batch = (queries: Array<unknown>) => follow(sql.batch(queries), Source.ofBatch(queries))
+  const identifier = (...names: Array<unknown>) =>
+    Source.remember(sql.identifier(...names), { strings: [names.join(".")], values: [], isPlain: true })
   const trap = (_: A, __: unknown, parts: Array<unknown>) => {
     const [made, first, values] = [sql(...parts), parts[0], parts.slice(1)]
     if (isTemplate(first)) {
@@ -78,7 +81,7 @@ const hook = <A extends Sql>(
     const source = sourceOfHelper(first, values)
     return source === undefined ? made : Source.remember(made, source)
   }
-  return Facade.make(sql, { unsafe: plain("unsafe"), file: plain("file"), batch, ...more }, trap)
+  return Facade.make(sql, { unsafe: plain("unsafe"), file: plain("file"), batch, identifier, ...more }, trap)
 }
 
 /**
@@ -118,28 +121,34 @@ export const ofPostgresJs = (client: Client): Hooked => {
   const only = options.max === 1 ? new Connection(writer) : undefined
   /** Whether a query of the outbox would become part of the application's transaction, or abort its `COPY`. */
   const isPaused = () => only?.isInTransaction === true || traffic.isCopyStarting
+  /** Only version 4 closes a connection whose query does not answer a cancellation. The application's must stay open. */
+  let mayCancel = false
   const lender = new Lender({
     isFull: () => traffic.isFull,
     lease: async () => {
       // A query cannot be withdrawn from the pool's queue. So an empty query waits there in place of the outbox's,
       // which leaves the outbox free to borrow a waiting writer's connection meanwhile.
       if (traffic.isFull && !isPaused()) await client.unsafe("select")
-      return Leases.ofPool(client, isPaused)
+      return Leases.ofPool(client, isPaused, mayCancel)
     }
   })
   const hold = () => {
-    const letGo = traffic.hold()
+    const letGo = traffic.holds.begin()
     lender.serve()
     return letGo
   }
 
   const begin = (...parts: Array<unknown>) => {
     let original: object = {}
-    const ended = inCallback(writer, (sender) => {
-      const transaction = client.begin(...withHookedBody(parts, sender))
-      original = transaction
-      return transaction.finally(hold())
-    })
+    const ended = inCallback(
+      writer,
+      (sender) => {
+        const transaction = client.begin(...withHookedBody(parts, sender))
+        original = transaction
+        return transaction.finally(hold())
+      },
+      traffic
+    )
     return cancellable(ended, original)
   }
 
@@ -147,7 +156,7 @@ export const ofPostgresJs = (client: Client): Hooked => {
   const hookReserved = (sql: Reserved, letGo: () => void) => {
     const { guard = <A>(query: A) => query, isClosed } = watch?.() ?? {}
     const lease = async () => ifIdle(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
-    const connection = new Connection(writer, { lender, lease, isWanted: () => traffic.hasQueue }).hold()
+    const connection = new Connection(writer, { lender, lease, isWanted: traffic.hasQueue }).hold()
     const release = () =>
       connection.release(() => {
         letGo()
@@ -169,9 +178,12 @@ export const ofPostgresJs = (client: Client): Hooked => {
     return cancellable(reserved, original)
   }
   return {
-    proxy: hook(client, { sender: only ?? ofPool(writer), traffic }, { begin, reserve }),
+    proxy: hook(client, { sender: only ?? ofPool(writer, traffic), traffic }, { begin, reserve }),
     lender,
     address: writer.address,
-    risk: "enter a transaction that begins unseen, as in a file, or before postgres.js 3.4.10 shift the results of others"
+    risk: "enter a transaction that begins in a file, hang others behind PgBouncer, or before postgres.js 3.4.10 shift their results",
+    onLayer: (isShared) => {
+      mayCancel = !isShared && "batch" in client
+    }
   }
 }

@@ -74,10 +74,17 @@ const pause = 5
 
 /**
  * Makes a `Lease` that sends each query to the pool. It reserves a connection only for a `begin`, which only audits
- * send. Queries wait while `isPaused` holds.
+ * send. Queries wait while `isPaused` holds. With `mayCancel`, a query that gets no answer is cancelled.
  */
-export const ofPool = (client: Client, isPaused: () => boolean): Lease => {
+export const ofPool = (client: Client, isPaused: () => boolean, mayCancel: boolean): Lease => {
   let reserved: Lease | undefined
+  let last: object | undefined
+  const pool: Sql = {
+    unsafe: (text, parameters) => {
+      last = client.unsafe(text, parameters)
+      return last
+    }
+  }
   let isAbandoned = false
   const inTurn = async <A>(run: () => Promise<A>): Promise<A> => {
     while (isPaused()) {
@@ -92,7 +99,7 @@ export const ofPool = (client: Client, isPaused: () => boolean): Lease => {
    * `COPY`.
    */
   const send = (text: string, parameters: ReadonlyArray<unknown>, repeats = 2): ReturnType<Lease["query"]> =>
-    inTurn(() => rowsOf(client, client, text, parameters)).catch((error: unknown) =>
+    inTurn(() => rowsOf(client, pool, text, parameters)).catch((error: unknown) =>
       repeats > 0 && !isAbandoned && (isDisconnection(error) || Object(error).code === "COPY_IN_PROGRESS")
         ? send(text, parameters, repeats - 1)
         : Promise.reject(error)
@@ -108,6 +115,10 @@ export const ofPool = (client: Client, isPaused: () => boolean): Lease => {
     atOnce: send,
     abandon: () => {
       isAbandoned = true
+      if (mayCancel)
+        Object(last)
+          .cancel?.()
+          .catch(() => {})
     },
     release: () => reserved?.release()
   }

@@ -122,6 +122,10 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
     const rows: AsyncIterable<unknown> = Object(inherited(this, "cursor", parts))
     return traffic?.cursor(rows) ?? rows
   },
+  join(given: Iterable<unknown>) {
+    const items = [...given]
+    return follow(Object(inherited(this, "join", [items])), Source.ofJoin(this, items), this[key].route)
+  },
   readable(...parts) {
     return stream(this, "readable", parts)
   },

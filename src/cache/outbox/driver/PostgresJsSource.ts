@@ -54,6 +54,13 @@ export const ofBatch = (queries: ReadonlyArray<unknown>): Source => ({
   isPlain: false
 })
 
+/** The `Source` of `separator.join(items)`, which leaves out the items that are false, null or undefined. */
+export const ofJoin = (separator: object, items: ReadonlyArray<unknown>): Source => {
+  const kept = items.filter((item) => item !== false && item !== null && item !== undefined)
+  const values = kept.flatMap((item, at) => (at === 0 ? [item] : [separator, item]))
+  return { strings: ["", ...values.map(() => "")], values, isPlain: false }
+}
+
 /**
  * Reads from a query's `result` the text that postgres.js sent for the template, which is available nowhere else. If
  * the statement has a different number of parameters than `parameters`, they are all reported as null.

@@ -1,13 +1,15 @@
 /** Counts what the application asks of a pool of postgres.js, since version 3 does not tell. */
+import type { Demand } from "./Connection.js"
+import { Holds } from "./Holds.js"
 
 /** Calls `onEnd` when a query has ended, without sending it, as its own `then` would. */
 const after = (query: Promise<unknown>, onEnd: (outcome: unknown) => void): void =>
   void Promise.prototype.then.call(query, onEnd, onEnd)
 
-export class Traffic {
+export class Traffic implements Demand {
+  /** The calls of `begin` and `reserve` that hold a connection or are waiting for one. */
+  readonly holds = new Holds()
   readonly #max: number
-  /** How many connections the calls of `begin` and `reserve` hold or are waiting for. */
-  #held = 0
   /** How many queries of the pool itself run or are queued. */
   #running = 0
   #startingCopies = 0
@@ -19,13 +21,11 @@ export class Traffic {
 
   /** Whether no connection is left for a query of the pool. */
   get isFull(): boolean {
-    return this.#held >= this.#max
+    return this.holds.size >= this.#max
   }
 
   /** Whether a caller has no connection of its own, and so is queued for one or behind another's query. */
-  get hasQueue(): boolean {
-    return this.#held + this.#running > this.#max
-  }
+  readonly hasQueue = (): boolean => this.holds.size + this.#running > this.#max
 
   /**
    * Whether a `COPY` has been sent, and has no stream yet. Version 3 may put another query right behind it, and the
@@ -33,16 +33,6 @@ export class Traffic {
    */
   get isCopyStarting(): boolean {
     return this.#startingCopies > 0
-  }
-
-  /** Counts a call of `begin` or `reserve`, and gives the function that ends it. */
-  hold(): () => void {
-    let isHeld = true
-    this.#held++
-    return () => {
-      if (isHeld) this.#held--
-      isHeld = false
-    }
   }
 
   count(query: Promise<unknown>): void {

@@ -98,8 +98,9 @@ const ofPg: Forms = {
     Promise.all(["begin", rename(id), "commit"].map((text) => client.query(text)))
   ),
   "a transaction that has begun without the hook": async (pool, id) => {
+    const acquired = once(pool, "acquire")
     await withClient(async (client) => {
-      await new Promise((done) => pg.Client.prototype.query.call(client, `begin; ${rename(id)}`, done))
+      await (await acquired)[0].query(`begin; ${rename(id)}`)
       await client.query("commit")
     })(pool, id)
   },
@@ -148,6 +149,8 @@ const ofPostgresJs: Forms = {
     )
     await sql`select * from (values ${sql([[sql`gone(${id})`]])}) as a`
   },
+  "a function by its identifier, where there are such": (sql, id) =>
+    sql`select ${sql.identifier?.("public", "gone") ?? sql("gone")}(${id})`,
   values: (sql, id) => sql`update items set name = 'new' where id = ${id} returning id`.values(),
   execute: (sql, id) => sql.unsafe(rename(id)).execute(),
   catch: (sql, id) => sql.unsafe(rename(id)).catch(assert.fail),
@@ -253,6 +256,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
               assert.isTrue(unsent instanceof Promise)
               const read = (tx) => tx`select ${tx("name")} from items ${tx`where id in ${tx([1, 2])}`} order by id`
               assert.deepStrictEqual([...(await sql.begin(read))], [{ name: "new" }, { name: "old" }])
+              await sql`select 1 where ${sql` and `.join?.([sql`true`, null, sql`1 = ${1}`]) ?? sql`true`}`
               assert.strictEqual(await textOf(await sql`copy owners to stdout`.readable()), "1\n")
               assert.instanceOf(await sql`select nothing`.catch((error) => error), sql.PostgresError)
             })

@@ -123,6 +123,26 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
         )
       }
 
+      it.effect(`${name}: a write through the pool gives way only if its caller may hold a connection`, () =>
+        withCache(() =>
+          Effect.gen(function* () {
+            const raw = yield* open(yield* database)
+            const db = libraries[name].Drizzle(Outbox.driver(raw))
+            yield* migrate(raw)
+            const { isAsked } = yield* startGated(yield* secondPool(raw))
+            const alone = yield* Effect.fork(promised(() => db.run(rename(1))))
+            yield* isAsked
+
+            // Two transactions fill the pool, and one of them ends only when a third has got a connection.
+            const nested = yield* Effect.fork(promised(() => db.transaction(() => db.run(rename(2)))))
+            yield* until(promised(async () => (await db.run("select from items where name = 'new'")).length === 2))
+            yield* promised(() => db.transaction(() => db.transaction((tx) => tx.run("select"))))
+            yield* Fiber.join(nested)
+            assert.isTrue((yield* Effect.timeoutOption(Fiber.await(alone), 100))._tag === "None")
+          })
+        )
+      )
+
       it.effect(`${name}: a writer in a caller's way goes on waiting while only the database is slow`, () =>
         withCache(() =>
           Effect.gen(function* () {
@@ -190,6 +210,12 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             yield* promised(() => exec(other, rename(1)))
             yield* promised(() => exec(driver, rename(1)))
             assert.deepStrictEqual([yield* isCached(1), yield* notes], [false, 1])
+
+            // A layer that shares the driver does not hide the others.
+            yield* startIdle({ driver }, [owners])
+            yield* fill(3)
+            yield* promised(() => exec(driver, rename(3)))
+            assert.deepStrictEqual([yield* isCached(3), yield* notes], [false, 1])
 
             // No outbox has this address, so the write waits for all.
             const elsewhere = Outbox.driver(yield* open(otherUrl.replace("127.0.0.1", "localhost")))
@@ -316,21 +342,13 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       )
     )
 
-    it.effect("a pool's events give the wrapped client, and their listeners can be removed", () =>
+    it.effect("a listener of the pool can replace a client's query, also for the pool's own", () =>
       Effect.gen(function* () {
-        const pool = Outbox.driver(yield* drivers["a Pool of pg"])
-        const seen = []
-        const [listener, removed] = [(client) => seen.push(client), () => assert.fail("it was removed")]
-        pool.on("connect", listener).once("acquire", listener).once("acquire", removed).off("acquire", removed)
-        pool.prependOnceListener("release", (_, client) => seen.push(client))
-        const client = yield* promised(() => pool.connect())
-        client.release()
-        yield* promised(() => pool.query("select"))
-        assert.deepStrictEqual(
-          seen.map((one) => one === client),
-          [true, true, true]
-        )
-        assert.deepStrictEqual(pool.listeners("connect"), [listener])
+        const pool = Outbox.driver(yield* drivers["a Pool of pg"]).on("connect", (client) => {
+          const { query } = client
+          client.query = (text, ...rest) => query.call(client, `${text} + 1 as n`, ...rest)
+        })
+        assert.deepStrictEqual((yield* promised(() => pool.query("select 1"))).rows, [{ n: 2 }])
       }).pipe(Effect.scoped)
     )
 
