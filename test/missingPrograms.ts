@@ -1,11 +1,13 @@
 /** Says after a run which programs the skipped tests need. */
 import { isInstalled } from "./redis/programs.js"
+import * as PgBouncer from "./support/pgBouncer.js"
 import * as Postgres from "./support/postgres.js"
 import { hasBash, hasMkfifo, hasTerminal, isLinux } from "./support/tools.js"
 
 const missing = Object.entries({
   "Redis 7 or newer (redis-server, redis-cli)": isInstalled,
   PostgreSQL: Postgres.isInstalled,
+  PgBouncer: PgBouncer.isInstalled,
   bash: hasBash,
   mkfifo: hasMkfifo,
   // No program makes up for another system.

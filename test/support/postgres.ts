@@ -1,9 +1,10 @@
 /** Throw-away PostgreSQL servers on loopback. A test that needs one is skipped unless `isInstalled` holds. */
-import { execFile, spawn } from "node:child_process"
+import { type ChildProcessByStdio, execFile, spawn } from "node:child_process"
 import { once } from "node:events"
 import { chownSync, existsSync, mkdtempSync, readdirSync, realpathSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { delimiter, dirname, join } from "node:path"
+import type { Readable } from "node:stream"
 import { promisify } from "node:util"
 import { Effect, type Scope } from "effect"
 import { freePort } from "./ports.js"
@@ -30,7 +31,7 @@ const programs = [...onPath, ...(onPath.some((folder) => existsSync(join(folder,
 export const isInstalled = programs !== undefined
 
 /** PostgreSQL refuses to run as root, so root runs it as `nobody`. */
-const user = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : undefined
+export const user = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : undefined
 
 const pathOf = (program: string) => join(programs ?? "", program)
 
@@ -41,7 +42,8 @@ const run = (cwd: string, program: string, ...args: ReadonlyArray<string>) =>
 export const client = (program: string, ...args: ReadonlyArray<string>): Effect.Effect<string> =>
   Effect.promise(async () => (await promisify(execFile)(pathOf(program), args)).stdout)
 
-const temporaryFolder = Effect.acquireRelease(
+/** A folder that {@link user} owns, until the scope closes. */
+export const temporaryFolder = Effect.acquireRelease(
   Effect.sync(() => {
     const folder = mkdtempSync(join(tmpdir(), "postgres-"))
     if (user !== undefined) chownSync(folder, user.uid, user.gid)
@@ -56,6 +58,24 @@ export interface Server {
   readonly url: string
 }
 
+/** Waits until a server has logged a line. If it ends before, that is a defect which shows its log. */
+export const logs = (
+  child: ChildProcessByStdio<null, null, Readable>,
+  name: string,
+  line: RegExp
+): Effect.Effect<void> =>
+  Effect.async<void>((resume) => {
+    let log = ""
+    const read = (chunk: Buffer) => {
+      log += chunk
+      if (!line.test(log)) return
+      child.stderr.off("data", read).resume()
+      resume(Effect.void)
+    }
+    child.stderr.on("data", read)
+    child.once("close", () => resume(Effect.die(new Error(`${name} has ended: ${log}`))))
+  })
+
 /** Serves the folder `data` until the scope closes. */
 const serve = (cwd: string, settings: Readonly<Record<string, string>>) =>
   Effect.gen(function* () {
@@ -67,19 +87,9 @@ const serve = (cwd: string, settings: Readonly<Record<string, string>>) =>
       // SIGQUIT is the immediate shutdown, which also ends the server's own children.
       (child) => Effect.promise(async () => child.kill("SIGQUIT") && (await once(child, "exit")))
     )
-    yield* Effect.async<void, Error>((resume) => {
-      let log = ""
-      const read = (chunk: Buffer) => {
-        log += chunk
-        if (!/ready to accept (read.only )?connections/.test(log)) return
-        child.stderr.off("data", read).resume()
-        resume(Effect.void)
-      }
-      child.stderr.on("data", read)
-      child.once("close", () => resume(Effect.fail(new Error(`PostgreSQL has ended: ${log}`))))
-    })
+    yield* logs(child, "PostgreSQL", /ready to accept (read.only )?connections/)
     return { port, url: `postgres://postgres@127.0.0.1:${port}/postgres` }
-  }).pipe(Effect.orDie)
+  })
 
 /** Starts a server with an empty database, which ends with the scope. `settings` are those of postgresql.conf. */
 export const start = (settings: Readonly<Record<string, string>> = {}): Effect.Effect<Server, never, Scope.Scope> =>
