@@ -2,7 +2,7 @@
  * Tells statements that may write from statements that only read, by their words. An uncertain statement counts as a
  * write, which costs one query.
  */
-import { commentEnd } from "./Tokens.js"
+import { codeOf, commentEnd } from "./Tokens.js"
 
 /** Matches blanks and parentheses, and the word after them if there is one. */
 const nextWord = /[\s(]*([a-z]*)/iy
@@ -59,10 +59,23 @@ export const wordsOf = (json: string): ReadonlySet<string> => {
   return new Set(names.flatMap((name) => calledIn(`${name}(`)))
 }
 
+/** Matches a semicolon before a further statement. */
+const furtherStatement = /;\s*[^\s;]/
+
+/** Matches a word that writes, but not the `FOR UPDATE` that locks rows. */
+const writingWord = /\b(?:insert|(?<!\bfor (?:no key )?)update|delete|merge|execute)\b/i
+
+/**
+ * Whether a pattern matches outside a text's strings and comments. With a backslash they count too, since where a string
+ * ends then depends on the session's settings.
+ */
+const isInCode = (pattern: RegExp, text: string): boolean =>
+  pattern.test(text) && (text.includes("\\") || pattern.test(codeOf(text)))
+
 export const mayWrite = (text: string, functions: ReadonlySet<string>): boolean => {
   const first = firstWordOf(text)
-  if (!readers.includes(first) || (text.includes(";") && /;\s*[^\s;]/.test(text))) return true
-  if (wrappers.includes(first) && /\b(?:insert|update|delete|merge|execute)\b/i.test(text)) return true
+  if (!readers.includes(first) || (text.includes(";") && isInCode(furtherStatement, text))) return true
+  if (wrappers.includes(first) && isInCode(writingWord, text)) return true
   if (first === "copy" && !/\bto\s+stdout\b/i.test(text)) return true
   return functions.size > 0 && calledIn(text).some((word) => functions.has(word))
 }

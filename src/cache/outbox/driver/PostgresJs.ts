@@ -120,7 +120,7 @@ export const ofPostgresJs = (client: Client): Hooked => {
   // A pool of one connection allows a plain `BEGIN`.
   const only = options.max === 1 ? new Connection(writer) : undefined
   /** Whether a query of the outbox would become part of the application's transaction, or abort its `COPY`. */
-  const isPaused = () => only?.isInTransaction === true || traffic.isCopyStarting
+  const isPaused = () => only?.isInTransaction === true || traffic.hasCopyAtRisk
   /** Only version 4 closes a connection whose query does not answer a cancellation. The application's must stay open. */
   let mayCancel = false
   const lender = new Lender({

@@ -12,6 +12,8 @@ export class Traffic implements Demand {
   readonly #max: number
   /** How many queries of the pool itself run or are queued. */
   #running = 0
+  /** How many of them are a `COPY`, and how many of those have no stream yet. */
+  #copies = 0
   #startingCopies = 0
   readonly #onEnd = () => void this.#running--
 
@@ -28,11 +30,12 @@ export class Traffic implements Demand {
   readonly hasQueue = (): boolean => this.holds.size + this.#running > this.#max
 
   /**
-   * Whether a `COPY` has been sent, and has no stream yet. Version 3 may put another query right behind it, and the
-   * server then aborts the `COPY`, whose stream may still report success.
+   * Whether another query could harm a `COPY`. Version 3 may put it right behind one that has no stream yet, and the
+   * server then aborts the `COPY`, whose stream may still report success. If no connection is free, it may also put it
+   * behind the last row, and both then hang behind some PgBouncers.
    */
-  get isCopyStarting(): boolean {
-    return this.#startingCopies > 0
+  get hasCopyAtRisk(): boolean {
+    return this.#startingCopies > 0 || (this.#copies > 0 && this.holds.size + this.#running >= this.#max)
   }
 
   count(query: Promise<unknown>): void {
@@ -43,12 +46,17 @@ export class Traffic implements Demand {
   /** Counts a query whose result is a stream, until that has closed. */
   copy(query: Promise<unknown>): void {
     this.#running++
+    this.#copies++
     this.#startingCopies++
+    const end = () => {
+      this.#copies--
+      this.#running--
+    }
     after(query, (outcome) => {
       this.#startingCopies--
       const stream = Object(outcome)
-      if (stream.destroyed === false) stream.once("close", this.#onEnd)
-      else this.#onEnd()
+      if (stream.destroyed === false) stream.once("close", end)
+      else end()
     })
   }
 

@@ -36,6 +36,10 @@ it.each([
   ["begin; create procedure p() begin /* a */ atomic delete from t; END; commit", "begin write commit"],
   ["create procedure p() begin atomic end; end", "write commit"],
   ["create table t (a text default 'begin atomic'); end", "write commit"],
+  ["/* a; b */ select 'c; d'; select 'e\\'; delete from t; --'", "read read write"],
+  ["select 'a\\b; c'", "write"],
+  ["with a as (select 'delete' from t for update) select 1 from t FOR NO KEY UPDATE", "read"],
+  ["with a as (select 1) -- for\nupdate t set key = 1", "write"],
   [" ; -- nothing", ""]
 ])("%s has the steps: %s", (text, steps) => expect(shown(text)).toBe(steps))
 
