@@ -100,8 +100,8 @@ export interface LayerOptions extends OutboxOptions {
 export interface DriverOptions extends Omit<LayerOptions, "replicas"> {
   /**
    * The pool for the layer's queries. Give it a second pool of two connections, with the same address as your
-   * application's, and without the hook of {@link driver}. Only a PGlite is meant to be shared. The layer does not close
-   * the pool.
+   * application's, and without the hook of {@link driver}. Only a PGlite is meant to be shared. The layer does not
+   * close the pool.
    */
   readonly driver: Driver
   /** A pool of the layer's own for each replica that values are loaded from. */

@@ -11,8 +11,8 @@ import * as Statements from "./Statements.js"
 export type AfterEnd = (isCommitted: boolean) => Effect.Effect<void>
 
 /**
- * Runs on the transaction's connection, if the body has succeeded. It fails only with an error of the SQL client, and the
- * transaction then fails with that.
+ * Runs on the transaction's connection, if the body has succeeded. It fails only with an error of the SQL client, and
+ * the transaction then fails with that.
  */
 export type Step = Effect.Effect<AfterEnd | undefined, unknown>
 

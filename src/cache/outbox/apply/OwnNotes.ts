@@ -76,8 +76,8 @@ const follow = (sql: SqlClient.SqlClient, follower: Follower) =>
       return (isCommitted: boolean) =>
         Effect.forEach(current, ({ apply }) => apply(lists, xid, isCommitted), { discard: true })
     })
-    // A query that fails, as when it is cancelled, aborts the transaction, whose `COMMIT` would then roll back without an
-    // error. So the caller gets the failure, unless its own statement has aborted the transaction before.
+    // A query that fails, as when it is cancelled, aborts the transaction, whose `COMMIT` would then roll back without
+    // an error. So the caller gets the failure, unless its own statement has aborted the transaction before.
     const wasAborted = (error: unknown) => hasCode(error, /^25P02$/)
     yield* BeforeCommit.add(
       sql,

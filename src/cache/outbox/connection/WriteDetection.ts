@@ -66,8 +66,8 @@ const furtherStatement = /;\s*[^\s;]/
 const writingWord = /\b(?:insert|(?<!\bfor (?:no key )?)update|delete|merge|execute)\b/i
 
 /**
- * Whether a pattern matches outside a text's strings and comments. With a backslash they count too, since where a string
- * ends then depends on the session's settings.
+ * Whether a pattern matches outside a text's strings and comments. With a backslash they count too, since where a
+ * string ends then depends on the session's settings.
  */
 const isInCode = (pattern: RegExp, text: string): boolean =>
   pattern.test(text) && (text.includes("\\") || pattern.test(codeOf(text)))

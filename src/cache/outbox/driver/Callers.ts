@@ -87,8 +87,8 @@ export const reporter = (): ((steps: ReadonlyArray<Step>, parameters: ReadonlyAr
 }
 
 /**
- * Keeps a driver's callback in the audited loads that the calling code runs in, since the driver calls it from a socket.
- * Outside such a load it gives the callback itself.
+ * Keeps a driver's callback in the audited loads that the calling code runs in, since the driver calls it from a
+ * socket. Outside such a load it gives the callback itself.
  */
 export const bound = (callback: Callback): Callback => {
   if (reporter() === undefined) return callback

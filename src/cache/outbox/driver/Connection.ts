@@ -30,7 +30,7 @@ export interface Demand {
   readonly hasQueue: () => boolean
 }
 
-/** For a write that is sent now and keeps no connection: whether its caller may hold one that another caller needs. */
+/** Makes the test of whether a write through the pool blocks another caller. Its own caller may hold a connection. */
 const mayBlock = ({ hasQueue, holds }: Demand): (() => boolean) => {
   const mayHold = holds.fromBefore()
   return () => mayHold() && hasQueue()
@@ -76,7 +76,10 @@ export class Connection implements Sender, Lendable {
     return steps && this.follow(steps)
   }
 
-  /** {@link see} for steps that do more than read. A statement of a pool gives `isWanted`, since it holds no connection. */
+  /**
+   * Tracks steps that write or control a transaction, and gives their ending. A statement of a pool has no `Holding`,
+   * and gives `isWanted` here.
+   */
   follow(steps: ReadonlyArray<Steps.Step>, isWanted?: () => boolean): Ending | undefined {
     const [before, holder, lender] = [this.#transaction, this.#holder, this.#holding?.lender]
     const committed = this.#commitsOf(steps)

@@ -7,7 +7,7 @@ import { illegal, kindOf } from "../../../core/model/shown.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import { DriverError, type Pool } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
-import type { Hooked } from "./Hooked.js"
+import { type Hooked, Usage } from "./Hooked.js"
 import * as PGlite from "./PGlite.js"
 import * as Pg from "./Pg.js"
 import * as PostgresJs from "./PostgresJs.js"
@@ -28,10 +28,11 @@ export type Driver =
 const has = <A>(given: unknown, ...names: ReadonlyArray<string>): given is A =>
   names.every((name) => Predicate.hasProperty(given, name))
 
-const make = (given: unknown): Hooked => {
+const make = (given: unknown, usage: Usage): Hooked => {
   if (has<Pg.Pool>(given, "query", "connect", "totalCount")) return Pg.ofPgPool(given)
-  if (has<Pg.Client>(given, "query", "connect", "escapeIdentifier")) return Pg.ofClient(given)
-  if (has<PostgresJs.Client>(given, "unsafe", "begin", "reserve", "options")) return PostgresJs.ofPostgresJs(given)
+  if (has<Pg.Client>(given, "query", "connect", "escapeIdentifier")) return Pg.ofClient(given, usage)
+  if (has<PostgresJs.Client>(given, "unsafe", "begin", "reserve", "options"))
+    return PostgresJs.ofPostgresJs(given, usage)
   if (has<PGlite.PGlite>(given, "query", "exec", "transaction")) return PGlite.ofPGlite(given)
   const drivers = "the driver is a Pool or Client of pg, a client of postgres.js, or a PGlite"
   if (has(given, "withTransaction")) throw illegal(`${drivers}. Effect's SqlClient needs Transactions.track instead`)
@@ -43,16 +44,16 @@ const make = (given: unknown): Hooked => {
 
 interface Known extends Hooked {
   readonly driver: object
-  /** Whether the application has asked for the proxy, which shows that it uses the driver too. */
-  isWrapped?: boolean
-  onWrapped?: (() => void) | undefined
+  /** COMPAT(0.6.0, programs): This is absent if a copy of that release has made the hook. */
+  readonly usage?: Usage
 }
 
 /** The hook of each driver, under both the driver and its proxy. All copies of the package share this map. */
 const known = /* @__PURE__ */ perProcess("Outbox/1/drivers", () => new WeakMap<object, Known>())
 
 const hooked = (given: object): Known => {
-  const found = known.get(given) ?? { ...make(given), driver: given }
+  const usage = new Usage()
+  const found = known.get(given) ?? { ...make(given, usage), driver: given, usage }
   known.set(found.driver, found).set(found.proxy, found)
   return found
 }
@@ -65,12 +66,11 @@ const insteadOfBun = "pg or postgres.js, which also run on Bun"
 
 export const hook = <D extends Driver>(driver: D): D => {
   const found = hooked(driver)
-  if (found.isWrapped !== true && isOfBun(driver)) {
+  if (found.usage?.isWrapped !== true && isOfBun(driver)) {
     const warning = `GhostDB outbox: Bun's SQL client is not supported, and its transactions do not wait for their notes. Use ${insteadOfBun}`
     Effect.runSync(Effect.logWarning(warning))
   }
-  found.isWrapped = true
-  found.onWrapped?.()
+  found.usage?.wrap()
   Callers.enable()
   // The proxy has all the members of its driver.
   return found.proxy as D
@@ -88,28 +88,22 @@ export interface Database {
   readonly warnIfShared: Effect.Effect<void, never, Scope.Scope>
 }
 
-const warnIfShared = (found: Known): Database["warnIfShared"] =>
-  Effect.suspend(() => {
-    if (found.risk === undefined) return Effect.void
-    const warn = Effect.logWarning(
-      `GhostDB outbox: the layer shares the application's connections, so its queries can ${found.risk}. Give the option driver a second pool of two connections, without Outbox.driver`
-    )
-    if (found.isWrapped === true) return warn
-    const wrapped = Effect.async<void>((resume) => {
-      found.onWrapped = () => resume(Effect.void)
-      return Effect.sync(() => {
-        found.onWrapped = undefined
-      })
-    })
-    return Effect.asVoid(
-      Fibers.forkScoped(Effect.suspend(() => (found.isWrapped ? warn : Effect.zipRight(wrapped, warn))))
-    )
-  })
+const warnIfShared = ({ atRisk, usage }: Known): Database["warnIfShared"] => {
+  if (atRisk === undefined || usage === undefined) return Effect.void
+  const warn = Effect.logWarning(
+    `GhostDB outbox: the layer shares the application's connections, so its queries can disturb yours, and lose the writes of ${atRisk}. Give the option driver a second pool of two connections, without Outbox.driver`
+  )
+  const later = Effect.zipRight(
+    Effect.promise(() => usage.wrapped),
+    warn
+  )
+  return Effect.suspend(() => (usage.isWrapped ? warn : Effect.asVoid(Fibers.forkScoped(later))))
+}
 
 export const databaseOf = (given: Driver): Database => {
   if (isOfBun(given)) throw illegal(`the layer cannot run on Bun's SQL client. Give it ${insteadOfBun}`)
   const found = hooked(given)
-  const { address, driver, lender } = found
+  const { address, driver, lender, onLayer = () => {} } = found
   const attempt = <A>(run: () => Promise<A>) =>
     Effect.tryPromise({ try: run, catch: (cause) => new DriverError({ cause }) })
   const leased = Effect.acquireRelease(
@@ -130,6 +124,5 @@ export const databaseOf = (given: Driver): Database => {
       return "leave"
     }
   }))
-  const onLayer = () => found.onLayer?.(found.isWrapped === true)
   return { id: driver, address, pool, onLayer, warnIfShared: warnIfShared(found) }
 }

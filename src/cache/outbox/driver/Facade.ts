@@ -4,8 +4,8 @@ export type Members = Record<PropertyKey, unknown>
 
 /**
  * Makes the proxy, in which `members` take the place of the target's own members. `apply` is the trap for calls if
- * the target is a function. A test's spy that replaces one of the `members` changes only the proxy. If it changed the driver, the
- * spy and the hook would call each other for ever.
+ * the target is a function. A test's spy that replaces one of the `members` changes only the proxy. If it changed the
+ * driver, the spy and the hook would call each other for ever.
  */
 export const make = <A extends object>(
   target: A,

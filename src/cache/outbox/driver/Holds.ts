@@ -17,8 +17,8 @@ export class Holds {
 
   /**
    * Call this when a write is sent that keeps no connection while it waits. Its caller may still hold one, as when it
-   * writes through the pool in the midst of a transaction. The result says whether a hold from before the write is still
-   * open, since no driver tells whose it is.
+   * writes through the pool in the midst of a transaction. The result says whether a hold from before the write is
+   * still open, since no driver tells whose it is.
    */
   fromBefore(): () => boolean {
     const next = this.#next

@@ -8,10 +8,25 @@ export interface Hooked {
   // COMPAT(0.6.0, programs): The other members are also absent if a copy of that release has made the hook.
   /** The driver's {@link addressOf}, once it is known. */
   readonly address?: () => string | undefined
-  /** How a write can be lost if a layer shares this driver with the application. It is absent if none can. */
-  readonly risk?: string
-  /** A layer calls this when it starts on the driver. On pg, errors of idle connections then no longer end the process. */
-  readonly onLayer?: (isShared: boolean) => void
+  /** The statement that can be lost if a layer shares this driver with the application. It is absent if none can. */
+  readonly atRisk?: string
+  /** A layer calls this when it starts on the driver. On pg, it then listens to the errors of idle connections. */
+  readonly onLayer?: () => void
+}
+
+/** Whether the application has asked for a driver's proxy, which shows that it uses the driver too. */
+export class Usage {
+  isWrapped = false
+  #resolve = () => {}
+  /** Resolves when `isWrapped` becomes true, which may be after a layer has started. */
+  readonly wrapped = new Promise<void>((resolve) => {
+    this.#resolve = resolve
+  })
+
+  wrap(): void {
+    this.isWrapped = true
+    this.#resolve()
+  }
 }
 
 /** Where a driver connects to. postgres.js has lists of hosts and ports. */

@@ -4,7 +4,7 @@ import * as Callers from "./Callers.js"
 import { Connection, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
 import { Holds } from "./Holds.js"
-import { addressOf, type Hooked, type Place } from "./Hooked.js"
+import { addressOf, type Hooked, type Place, type Usage } from "./Hooked.js"
 import { Lender } from "./Lender.js"
 import * as Leases from "./PgLeases.js"
 import * as Query from "./PgQuery.js"
@@ -18,10 +18,12 @@ interface PoolClient extends Client {
   readonly release: Query.Callback
 }
 
+type OnClient = (error: unknown, client: PoolClient | undefined, done: unknown) => void
+
 export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off"> {
   readonly connect: {
     (): Promise<PoolClient>
-    (callback: (error: unknown, client: PoolClient | undefined, done: unknown) => void): undefined
+    (callback: OnClient): Promise<PoolClient | undefined> | undefined
   }
   readonly once?: (event: "acquire", listener: (client: PoolClient) => void) => unknown
   readonly options?: { readonly max?: number; readonly stream?: unknown }
@@ -31,6 +33,28 @@ export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off">
 }
 
 const ignore = () => {}
+
+const ignoreErrors = (emitter: Pick<Leases.Client, "on" | "off">): void => {
+  emitter.off("error", ignore)
+  emitter.on("error", ignore)
+}
+
+/**
+ * Checks a client out by a callback, which can listen to its errors from the very moment at which the pool stops to.
+ * The `connect` of a subclass may ignore the callback, and give a promise instead.
+ */
+const withClient = (pool: Pool, use: OnClient): undefined => {
+  let isCalled = false
+  const once: OnClient = (...parts) => {
+    if (isCalled) return
+    isCalled = true
+    use(...parts)
+  }
+  void pool.connect(once)?.then(
+    (client) => client && queueMicrotask(() => once(undefined, client, client.release)),
+    (error: unknown) => queueMicrotask(() => once(error, undefined, ignore))
+  )
+}
 
 /**
  * Makes the function that listens to a client's errors during a wait for notes. Without the hook, the caller might have
@@ -48,7 +72,7 @@ const listeningTo = (client: Client) => {
   }
 }
 
-export const ofClient = (client: Client): Hooked => {
+export const ofClient = (client: Client, usage: Usage): Hooked => {
   const lender = new Lender()
   const writer: Writer = { driver: client, address: () => addressOf(client) }
   const holding = { lender, lease: async () => Leases.ofBorrowed(client), onWait: listeningTo(client) }
@@ -65,12 +89,8 @@ export const ofClient = (client: Client): Hooked => {
     end: (...parts: Array<unknown>) => whenFree(connection, () => Object(client).end(...parts))
   })
   // The errors of a shared client are the application's, which may rely on them to end the process.
-  return {
-    proxy,
-    lender,
-    address: writer.address,
-    onLayer: (isShared) => void (isShared || client.on("error", ignore))
-  }
+  void usage.wrapped.then(() => client.off("error", ignore))
+  return { proxy, lender, address: writer.address, onLayer: () => void (usage.isWrapped || ignoreErrors(client)) }
 }
 
 export const ofPgPool = (pool: Pool): Hooked => {
@@ -92,9 +112,8 @@ export const ofPgPool = (pool: Pool): Hooked => {
     lease: () =>
       new Promise((resolve, reject) => {
         leasing++
-        pool.connect((error, client) => {
+        withClient(pool, (error, client) => {
           leasing--
-          // The lease listens to the client's errors from this moment on, at which the pool has stopped to.
           if (client === undefined) reject(error)
           else resolve(Leases.ofOwn(client))
         })
@@ -119,8 +138,8 @@ export const ofPgPool = (pool: Pool): Hooked => {
       }
       connection.hold()
       members.release = (...parts: Array<unknown>) => {
-        if (releasedBy === "user") release(...parts)
-        else if (releasedBy === undefined) releaseBy("user", parts)
+        if (releasedBy === undefined) releaseBy("user", parts)
+        else if (releasedBy === "user" && !connection.isLent) release(...parts)
       }
       // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
       discard = () => void (releasedBy === undefined && releaseBy("outbox", [true]))
@@ -138,7 +157,7 @@ export const ofPgPool = (pool: Pool): Hooked => {
   const connect = (callback?: Query.Callback) => {
     if (!Query.isCallback(callback)) return pool.connect().then(checkOut)
     const bound = Callers.bound(callback)
-    return pool.connect((error, client, done) => {
+    return withClient(pool, (error, client, done) => {
       const proxy = client && checkOut(client)
       bound(error, proxy, proxy?.release ?? done)
     })
@@ -147,11 +166,8 @@ export const ofPgPool = (pool: Pool): Hooked => {
     proxy: Facade.make(pool, { query: Query.hook(pool, ofPool(writer, { holds, hasQueue }), true), connect }),
     lender,
     address: writer.address,
-    risk: "come between the statements of a transaction that is sent by pool.query, and lose its writes",
+    atRisk: "a transaction that is sent by pool.query",
     // The layer's polls keep connections open that the pool would have closed, so their errors are its business too.
-    onLayer: () => {
-      pool.off("error", ignore)
-      pool.on("error", ignore)
-    }
+    onLayer: () => ignoreErrors(pool)
   }
 }

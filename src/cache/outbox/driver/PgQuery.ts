@@ -1,4 +1,4 @@
-/** Hooks the `query` of node-postgres in all its forms: with a promise, a callback, or a submittable such as a cursor. */
+/** Hooks node-postgres's `query` in all its forms: with a promise, a callback, or a submittable such as a cursor. */
 import * as Predicate from "effect/Predicate"
 import * as Callers from "./Callers.js"
 import { type Sender, type Statement, send } from "./Sender.js"
@@ -45,7 +45,8 @@ export const hook =
     return sender.inTurn(() => {
       const ending = sender.see(statement)
       if (ending === undefined && bound === callback) return void self.query(...parts)
-      self.query(query, given === 1 ? undefined : values, (...all: Array<unknown>) => {
+      // Some versions write the callback into the config object, which the caller may use again.
+      self.query(isText ? query : Object.create(query), given === 1 ? undefined : values, (...all: Array<unknown>) => {
         const wait = ending?.(Boolean(all[0]))
         if (wait === undefined) return bound(...all)
         // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.

@@ -3,7 +3,7 @@ import * as Predicate from "effect/Predicate"
 import type { Writer } from "../../transactions/Outboxes.js"
 import { Connection, inCallback, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
-import { addressOf, type Hooked, type Place } from "./Hooked.js"
+import { addressOf, type Hooked, type Place, type Usage } from "./Hooked.js"
 import { ifIdle, Lender } from "./Lender.js"
 import * as Internals from "./PostgresJsInternals.js"
 import * as Leases from "./PostgresJsLeases.js"
@@ -111,25 +111,31 @@ const cancellable = <A>(promise: Promise<A>, original: object): Promise<A> => {
   return Object.assign(promise, { cancel, signal: withSignal })
 }
 
-export const ofPostgresJs = (client: Client): Hooked => {
+export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   const { options } = client
   // A `socket` may lead anywhere.
-  const address = options.socket === undefined ? addressOf(options) : undefined
-  const writer: Writer = { driver: client, address: () => address }
+  const writer: Writer = {
+    driver: client,
+    address: () => (options.socket === undefined ? addressOf(options) : undefined)
+  }
   const traffic = new Traffic(options.max)
   // A pool of one connection allows a plain `BEGIN`.
   const only = options.max === 1 ? new Connection(writer) : undefined
   /** Whether a query of the outbox would become part of the application's transaction, or abort its `COPY`. */
   const isPaused = () => only?.isInTransaction === true || traffic.hasCopyAtRisk
-  /** Only version 4 closes a connection whose query does not answer a cancellation. The application's must stay open. */
-  let mayCancel = false
+  const sharing: Leases.Sharing = {
+    isPaused,
+    onQuery: (query) => traffic.countOfOutbox(Object(query)),
+    // Only version 4 closes a connection that does not answer a cancellation. The application's must stay open.
+    mayCancel: () => "batch" in client && !usage.isWrapped
+  }
   const lender = new Lender({
     isFull: () => traffic.isFull,
     lease: async () => {
       // A query cannot be withdrawn from the pool's queue. So an empty query waits there in place of the outbox's,
       // which leaves the outbox free to borrow a waiting writer's connection meanwhile.
       if (traffic.isFull && !isPaused()) await client.unsafe("select")
-      return Leases.ofPool(client, isPaused, mayCancel)
+      return Leases.ofPool(client, sharing)
     }
   })
   const hold = () => {
@@ -181,9 +187,6 @@ export const ofPostgresJs = (client: Client): Hooked => {
     proxy: hook(client, { sender: only ?? ofPool(writer, traffic), traffic }, { begin, reserve }),
     lender,
     address: writer.address,
-    risk: "enter a transaction that begins in a file, hang others behind PgBouncer, or before postgres.js 3.4.10 shift their results",
-    onLayer: (isShared) => {
-      mayCancel = !isShared && "batch" in client
-    }
+    atRisk: "a COPY, or of a transaction that sql.file begins"
   }
 }

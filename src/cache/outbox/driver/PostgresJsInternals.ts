@@ -1,6 +1,6 @@
 /**
- * The private members of postgres.js 3 that the hook uses, each for a fault that the hook would otherwise cause. Version
- * 4 needs none of this.
+ * The private members of postgres.js 3 that the hook uses, each for a fault that the hook would otherwise cause or make
+ * more likely. Version 4 needs none of this.
  */
 import * as Predicate from "effect/Predicate"
 
@@ -24,9 +24,9 @@ const closedError = () =>
 
 /**
  * Makes the function that watches a reserved connection. If one has closed, postgres.js 3 still sends its queries, and
- * its `release` puts it back into the pool, either of which ends the process. The hook keeps a connection reserved while
- * its write waits, so it has to know. The option `onclose` tells a connection's id, and so does the option `debug`, if it
- * is set while a query's `handler` runs. Without `handler`, nothing is watched.
+ * its `release` puts it back into the pool, either of which ends the process. The hook keeps a connection reserved
+ * while its write waits, so it has to know. The option `onclose` tells a connection's id, and so does the option
+ * `debug`, if it is set while a query's `handler` runs. Without `handler`, nothing is watched.
  */
 export const reservations = (options: Options): (() => Reservation) => {
   /** The function to call when a connection closes, by the connection's id. */
@@ -41,48 +41,57 @@ export const reservations = (options: Options): (() => Reservation) => {
     const onClosed = () => {
       isClosed = true
     }
-    const identifying = (send: () => void) => {
+    const identifying = (query: object, send: () => void) => {
       const { debug } = options
-      options.debug = (id: unknown, ...rest: Array<unknown>) => {
+      const tell = (id: unknown, ...rest: Array<unknown>) => {
         isKnown = true
         listeners.set(id, onClosed)
         if (typeof debug === "function") debug(id, ...rest)
       }
+      // The option also makes an error show its query's values, so it is set only once the query has been built.
+      Object.defineProperty(options, "debug", { get: () => (!isKnown && Object(query).statement ? tell : debug) })
       try {
         send()
       } finally {
-        options.debug = debug
+        Object.defineProperty(options, "debug", { value: debug, writable: true })
       }
     }
     const guard: Reservation["guard"] = (query) => {
-      const { handler, reject } = Object(query)
+      const { handler } = Object(query)
       if (!Predicate.isFunction(handler)) return query
-      const guarded = () =>
-        isClosed ? reject(closedError()) : isKnown ? handler(query) : identifying(() => handler(query))
+      const guarded = () => {
+        if (isClosed) Object(query).reject(closedError())
+        else if (isKnown) handler(query)
+        else identifying(query, () => handler(query))
+      }
       return Object.assign(query, { handler: Object.assign(guarded, handler) })
     }
     return { isClosed: () => isClosed, guard }
   }
 }
 
-/** The stack at which each template was first used, by the template's strings. */
+/** The line on which each template is written, as a stack of one frame, by the template's strings. */
 const stacks = /* @__PURE__ */ new WeakMap<object, { stack?: string }>()
 
 /**
- * Records where a template is written, from the frame below `trap` on. postgres.js 3 appends a query's `origin` to the
- * stack of its error, and records only four frames for that, of which the hook's would take the last.
+ * Records the frame that has called `trap`. postgres.js 3 appends a query's `origin` to the stack of its error, and
+ * records only four frames for that, of which the hook's would take the last. With `debug` it records enough.
  */
 export const recordOrigin = (query: object, strings: object, trap: (...parts: never) => unknown): void => {
   if (!("origin" in query) || stacks.has(strings)) return
-  const holder = {}
-  Object(Error).captureStackTrace?.(holder, trap)
+  const [holder, engine] = [{}, Object(Error)]
+  const { stackTraceLimit } = engine
+  engine.stackTraceLimit = 1
+  engine.captureStackTrace?.(holder, trap)
+  engine.stackTraceLimit = stackTraceLimit
   stacks.set(strings, holder)
 }
 
 /** The members that give a hooked query the recorded origin. `stringsOf` gives the strings of its template. */
 export const originOf = (base: object, stringsOf: (query: object) => object | undefined): PropertyDescriptorMap => {
   function get(this: object): unknown {
-    return stacks.get(stringsOf(this) ?? this)?.stack ?? Reflect.get(base, "origin", this)
+    const recorded = Object(this).handler?.debug ? undefined : stacks.get(stringsOf(this) ?? this)
+    return recorded?.stack ?? Reflect.get(base, "origin", this)
   }
   return "origin" in base ? { origin: { get, configurable: true } } : {}
 }

@@ -72,16 +72,26 @@ export const ofReserved = (client: Client, sql: Sql, release = () => {}): Lease 
 /** For how many milliseconds a query pauses while it would disturb a statement of the application's. */
 const pause = 5
 
+/** What a lease on the pool needs in order to keep out of the application's way. */
+export interface Sharing {
+  /** Queries wait while this holds. */
+  readonly isPaused: () => boolean
+  readonly onQuery: (query: object) => void
+  /** Whether a query that gets no answer may be cancelled. */
+  readonly mayCancel: () => boolean
+}
+
 /**
  * Makes a `Lease` that sends each query to the pool. It reserves a connection only for a `begin`, which only audits
- * send. Queries wait while `isPaused` holds. With `mayCancel`, a query that gets no answer is cancelled.
+ * send.
  */
-export const ofPool = (client: Client, isPaused: () => boolean, mayCancel: boolean): Lease => {
+export const ofPool = (client: Client, { isPaused, mayCancel, onQuery }: Sharing): Lease => {
   let reserved: Lease | undefined
   let last: object | undefined
   const pool: Sql = {
     unsafe: (text, parameters) => {
       last = client.unsafe(text, parameters)
+      onQuery(last)
       return last
     }
   }
@@ -115,7 +125,7 @@ export const ofPool = (client: Client, isPaused: () => boolean, mayCancel: boole
     atOnce: send,
     abandon: () => {
       isAbandoned = true
-      if (mayCancel)
+      if (mayCancel())
         Object(last)
           .cancel?.()
           .catch(() => {})

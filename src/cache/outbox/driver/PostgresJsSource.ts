@@ -36,8 +36,8 @@ const partOf = (value: unknown, parameters: Array<unknown>): string | undefined 
  * such as `sql(row)` stays one placeholder. Returns undefined if the text of a fragment is unknown.
  */
 export const textOf = ({ isPlain, strings, values }: Source, parameters: Array<unknown>): string | undefined => {
-  let text = strings?.[0]
   if (strings === undefined) return undefined
+  let text = strings[0]
   if (isPlain) for (const value of values) parameters.push(value)
   for (let at = 1; at < strings.length; at++) {
     const part = partOf(values[at - 1], parameters)

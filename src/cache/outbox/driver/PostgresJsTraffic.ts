@@ -12,9 +12,10 @@ export class Traffic implements Demand {
   readonly #max: number
   /** How many queries of the pool itself run or are queued. */
   #running = 0
-  /** How many of them are a `COPY`, and how many of those have no stream yet. */
+  /** How many of those are a `COPY`. */
   #copies = 0
-  #startingCopies = 0
+  /** How many queries of a layer run on the pool. */
+  #ofOutbox = 0
   readonly #onEnd = () => void this.#running--
 
   constructor(max: number) {
@@ -30,12 +31,16 @@ export class Traffic implements Demand {
   readonly hasQueue = (): boolean => this.holds.size + this.#running > this.#max
 
   /**
-   * Whether another query could harm a `COPY`. Version 3 may put it right behind one that has no stream yet, and the
-   * server then aborts the `COPY`, whose stream may still report success. If no connection is free, it may also put it
-   * behind the last row, and both then hang behind some PgBouncers.
+   * Whether a query of the outbox could harm a `COPY`, because no connection is free. Version 3 may then put the query
+   * right behind the `COPY`, which the server aborts although its stream may report success.
    */
   get hasCopyAtRisk(): boolean {
-    return this.#startingCopies > 0 || (this.#copies > 0 && this.holds.size + this.#running >= this.#max)
+    return this.#copies > 0 && this.holds.size + this.#running + this.#ofOutbox >= this.#max
+  }
+
+  countOfOutbox(query: Promise<unknown>): void {
+    this.#ofOutbox++
+    after(query, () => this.#ofOutbox--)
   }
 
   count(query: Promise<unknown>): void {
@@ -47,13 +52,11 @@ export class Traffic implements Demand {
   copy(query: Promise<unknown>): void {
     this.#running++
     this.#copies++
-    this.#startingCopies++
     const end = () => {
       this.#copies--
       this.#running--
     }
     after(query, (outcome) => {
-      this.#startingCopies--
       const stream = Object(outcome)
       if (stream.destroyed === false) stream.once("close", end)
       else end()

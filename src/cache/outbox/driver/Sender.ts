@@ -18,8 +18,8 @@ export type Ending = (hasFailed: boolean) => Promise<void> | undefined
 
 export interface Sender {
   /**
-   * Records a statement that goes to the driver right now. It gives undefined for most, such as reads, and the hook then
-   * leaves them to the driver alone. The hook drops the ending of a cursor or a `COPY`, whose end it cannot see.
+   * Records a statement that goes to the driver right now. It gives undefined for most, such as reads, and the hook
+   * then leaves them to the driver alone. The hook drops the ending of a cursor or a `COPY`, whose end it cannot see.
    */
   readonly see: (statement: Statement) => Ending | undefined
   /** Whether the outbox has borrowed the connection. Statements must then go through `inTurn`. */

@@ -15,7 +15,9 @@ import {
   migrate,
   owners,
   pairs,
+  pgPool,
   promised,
+  secondPool,
   startIdle,
   withCache
 } from "./support.js"
@@ -23,11 +25,11 @@ import {
 const audited = <A, E, R>(test: (log: Array<string>) => Effect.Effect<A, E, R>) =>
   withCache(test, GhostDB.audited(GhostDBTest))
 
-const start = (connect) =>
+const start = (connect, setUp = secondPool) =>
   Effect.gen(function* () {
     const raw = yield* connect
     yield* migrate(raw)
-    yield* startIdle({ driver: raw })
+    yield* startIdle({ driver: yield* setUp(raw) })
     return raw
   })
 
@@ -123,10 +125,12 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
       )
     )
 
-    it.effect("it checks templates of postgres.js with fragments, helpers and parameters", () =>
+    it.effect("on a pool of pg, it checks templates of postgres.js with fragments, helpers and parameters", () =>
       audited((log) =>
         Effect.gen(function* () {
-          const raw = yield* start(drivers["postgres.js"])
+          const raw = yield* start(drivers["postgres.js"], ({ options: { database, port } }) =>
+            pgPool(`postgres://postgres@127.0.0.1:${port}/${database}`)
+          )
           const body = "begin return (select id from owners where id = $1); end"
           yield* promised(() =>
             exec(raw, `create function owner(int) returns int stable strict language plpgsql as '${body}'`)
@@ -153,7 +157,7 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
     it.effect("it says so if it cannot repeat a query", () =>
       audited((log) =>
         Effect.gen(function* () {
-          const pool = Outbox.driver(yield* start(drivers["a Pool of pg"]))
+          const pool = Outbox.driver(yield* start(drivers["a Pool of pg"], Effect.succeed))
           const client = yield* Effect.acquireRelease(
             promised(() => pool.connect()),
             (client) => Effect.sync(() => client.release())

@@ -37,7 +37,9 @@ const rename = (id: number) => `update items set name = 'new' where id = ${id}`
 
 const pools = { "a Pool of pg": pgPool, "postgres.js": postgresJs }
 
-/** Starts a layer whose commands to the cache get no answer while `answers` is closed. `asked` counts those that wait. */
+/**
+ * Starts a layer whose commands to the cache get no answer while `answers` is closed. `asked` counts those that wait.
+ */
 const startGated = (driver) =>
   Effect.gen(function* () {
     const [client, answers] = [yield* GhostDB, yield* Effect.makeLatch(true)]
@@ -64,7 +66,9 @@ const terminate = (admin, where: string) =>
     yield* until(promised(async () => (await admin.query(all)).rows.length === 0))
   })
 
-/** Makes the layer's next query wait for a lock. It gives the effects that wait until it does, and that end the lock. */
+/**
+ * Makes the layer's next query wait for a lock. It gives the effects that wait until it does, and that end the lock.
+ */
 const lockNotes = (url: string) =>
   Effect.gen(function* () {
     const [locker, admin] = [yield* pgClient(url), yield* pgClient(url)]
@@ -338,6 +342,64 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             return sql`show statement_timeout`.values().finally(() => sql`commit`)
           })
           assert.deepStrictEqual([...timeout], [["0"]])
+        })
+      )
+    )
+
+    it.effect("on shared postgres.js, a slow COPY holds up no write while a connection is free", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          const [sql, other] = [Outbox.driver(yield* postgresJs(url)), yield* pgClient(url)]
+          yield* migrate(sql)
+          yield* startIdle({ driver: sql })
+          yield* fill(1)
+          yield* promised(() => other.query("select pg_advisory_lock(1)"))
+          const copy = sql`copy (select pg_advisory_xact_lock(1)) to stdout`.readable()
+          yield* promised(() => sql.unsafe(rename(1)))
+          assert.isFalse(yield* isCached(1))
+          yield* promised(() => other.query("select pg_advisory_unlock(1)").then(async () => (await copy).toArray()))
+        })
+      )
+    )
+
+    it.effect(
+      "a reserved connection of postgres.js hides a failed query's values, and refuses a cursor once closed",
+      () =>
+        Effect.gen(function* () {
+          const url = yield* database
+          const closed = yield* Effect.makeLatch()
+          const raw = yield* postgresJs(`${url}?application_name=app`, { onclose: () => Effect.runSync(closed.open) })
+          const sql = yield* promised(() => Outbox.driver(raw).reserve())
+          const failureOf = (run) => promised(() => run().then(ignore, (error) => error))
+          assert.notInclude(Object.keys(yield* failureOf(() => sql`select ${"secret"}, ${undefined}`)), "args")
+          yield* promised(() => sql`select`)
+          yield* terminate(yield* pgClient(url), "application_name = 'app'")
+          yield* closed.await
+          const error = yield* failureOf(async () => {
+            for await (const _ of sql`select`.cursor());
+          })
+          assert.instanceOf(error, Error)
+          sql.release()
+        }).pipe(Effect.scoped)
+    )
+
+    it.effect("the layer runs on a subclass of Pool whose connect takes no callback", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          class Own extends pg.Pool {
+            async connect() {
+              return super.connect()
+            }
+          }
+          const url = yield* database
+          const [pool, own] = [Outbox.driver(yield* pgPool(url)), new Own({ connectionString: url })]
+          yield* Effect.addFinalizer(() => promised(() => own.end()))
+          yield* migrate(pool)
+          yield* startIdle({ driver: own })
+          yield* fill(1)
+          yield* promised(() => pool.query(rename(1)))
+          assert.isFalse(yield* isCached(1))
         })
       )
     )

@@ -1,6 +1,6 @@
 /**
- * The process of one row of plain reads on a driver. Its argument is a {@link Task} in JSON. It reports "ready", and then
- * answers each message with the CPU microseconds of a read in one round.
+ * The process of one row of plain reads on a driver. Its argument is a {@link Task} in JSON. It reports "ready", and
+ * then answers each message with the CPU microseconds of a read in one round.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

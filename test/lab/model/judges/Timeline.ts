@@ -20,8 +20,8 @@ const repairWindow = 30_000
 export const within = (value: Value): Array<Value> => [value, ...value.reads.flatMap(({ got }) => got.flatMap(within))]
 
 /**
- * R2: whether a common value is made of an entry of its caller's namespace. A read cannot tell which absence it has got,
- * so `ofGot` says whether `"every"` one must be private, or `"some"`.
+ * R2: whether a common value is made of an entry of its caller's namespace. A read cannot tell which absence it has
+ * got, so `ofGot` says whether `"every"` one must be private, or `"some"`.
  */
 export const isPrivate = (value: Value, ofGot: "every" | "some"): boolean =>
   value.entry.owner === "common" &&
@@ -177,7 +177,9 @@ export class Timeline {
     )
   }
 
-  /** By when a value is stored: when its call has answered, or a few round trips after a load that nobody awaits (R9). */
+  /**
+   * By when a value is stored: when its call has answered, or a few round trips after a load that nobody awaits (R9).
+   */
   storedBy(value: Value): number {
     const { askedAt, by, ended, read } = value
     const soon = ended + this.margin(by, ended)

@@ -1,6 +1,7 @@
 /**
- * A program of the outbox's model: what its stores read, how its processes are set up, what they and another program do,
- * and what goes wrong meanwhile. It is plain JSON whose optional members may be left out. All times are milliseconds.
+ * A program of the outbox's model: what its stores read, how its processes are set up, what they and another program
+ * do, and what goes wrong meanwhile. It is plain JSON whose optional members may be left out. All times are
+ * milliseconds.
  */
 import type { Namespace } from "../Program.js"
 

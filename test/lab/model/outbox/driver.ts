@@ -10,7 +10,8 @@ export const poolsOf = (stream: () => Duplex, hasOwnPool: boolean) => {
   const open = () => new pg.Pool({ stream, user: "postgres", max: 2 })
   const pool = open().on("error", () => {})
   const ofLayer = hasOwnPool ? open() : pool
-  // All processes run in one, so a writer would wait for the layers of all. It takes this pair for two names of one pool.
+  // All processes run in one, so a writer would wait for the layers of all. It takes this pair for two names of one
+  // pool.
   perProcess("Transaction/1/proxies", () => new WeakMap()).set(pool, [pool, ofLayer])
   return { driver: Outbox.driver(pool), ofLayer }
 }

@@ -1,6 +1,6 @@
 /**
- * Draws the program of a seed. It is a series of episodes, in each of which entries are read, their rows change, and they
- * are read again: at once, and when the invalidation is due at the latest.
+ * Draws the program of a seed. It is a series of episodes, in each of which entries are read, their rows change, and
+ * they are read again: at once, and when the invalidation is due at the latest.
  */
 import * as Random from "../../simulation/Random.js"
 import { type Draw, flag, maybe, several } from "../generate/draws.js"
