@@ -8,6 +8,7 @@ import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { Backend } from "../../../core/backend/Backend.js"
 import { aroundWrites, withMiddleware } from "../../../core/backend/Middleware.js"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import type { Wait } from "../../transactions/Outboxes.js"
 import type { Health } from "../check/Health.js"
@@ -21,6 +22,15 @@ const [ticksOfSilence, tick] = [10, 50]
 
 /** How often a waiting writer looks whether it is in the way, in milliseconds. No pool announces a queued caller. */
 const lookInterval = 10
+
+/**
+ * After this many looks, a writer who is in the way has the cache probed. Other processes may be taking its notes in
+ * turns, and its own process then sends no command that could show the silence.
+ */
+const looksBeforeProbe = 5
+
+/** The keys that a probe reads. They are several, so that it reaches most servers of a cluster. */
+const probedKeys = () => Array.from({ length: 8 }, (_, at) => ReservedKeys.ofOutbox(`probe/${at}`))
 
 const reason = "the cache is silent, and another caller needs its connection"
 
@@ -38,7 +48,9 @@ export const make = (health: Health): Effect.Effect<Silence, never, Scope.Scope>
     const unanswered = new Set<{ readonly since: number }>()
     const isAsked = yield* Effect.makeLatch(false)
     let ticks = 0
-    let hasGivenWay = false
+    let [hasGivenWay, wantsProbe] = [false, false]
+    /** A watched back end for each cache client. */
+    const backends = new Map<object, Backend>()
     const isSilent = () => {
       const [oldest] = unanswered
       return oldest !== undefined && ticks - oldest.since >= ticksOfSilence
@@ -46,6 +58,10 @@ export const make = (health: Health): Effect.Effect<Silence, never, Scope.Scope>
 
     yield* Effect.gen(function* () {
       yield* isAsked.await
+      for (const backend of wantsProbe && unanswered.size === 0 ? backends.values() : []) {
+        yield* Fibers.forkScoped(backend.getMany(probedKeys(), { fresh: true }))
+      }
+      wantsProbe = false
       yield* RealTime.sleep(tick)
       ticks++
       // A writer's fiber lacks the layer's logger, so the warning is logged here.
@@ -54,7 +70,7 @@ export const make = (health: Health): Effect.Effect<Silence, never, Scope.Scope>
       // The latch closes first, so that a command which begins just now is not overlooked.
       yield* isAsked.close
       if (unanswered.size > 0) yield* isAsked.open
-    }).pipe(Effect.forever, Fibers.forkScoped)
+    }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
     const timed = <A, E>(command: Effect.Effect<A, E>) =>
       Effect.acquireUseRelease(
@@ -69,14 +85,18 @@ export const make = (health: Health): Effect.Effect<Silence, never, Scope.Scope>
 
     const untilInTheWay = (isWanted: () => boolean): Wait =>
       Effect.gen(function* () {
-        while (!(isSilent() && isWanted())) yield* RealTime.sleep(lookInterval)
+        for (let looks = 0; !(isSilent() && isWanted()); looks++) {
+          wantsProbe ||= looks >= looksBeforeProbe && isWanted()
+          if (wantsProbe) yield* isAsked.open
+          yield* RealTime.sleep(lookInterval)
+        }
         hasGivenWay = true
         return reason
       })
 
     return {
-      watched: (backend) =>
-        withMiddleware(backend, {
+      watched: (backend) => {
+        const watched = withMiddleware(backend, {
           get: (key, options) => timed(backend.get(key, options)),
           getMany: (keys, options) => timed(backend.getMany(keys, options)),
           ...aroundWrites(backend, (_, options, write) => timed(write(options))),
@@ -84,7 +104,10 @@ export const make = (health: Health): Effect.Effect<Silence, never, Scope.Scope>
           holds: backend.holds,
           release: backend.release,
           count: backend.count
-        }),
+        })
+        backends.set(backend.context, watched)
+        return watched
+      },
       givingWay: (wait, isWanted) =>
         Effect.flatMap(Effect.forkDaemon(wait), (waiting) =>
           Effect.raceFirst(Fiber.join(waiting), untilInTheWay(isWanted))

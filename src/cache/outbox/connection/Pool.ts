@@ -65,7 +65,7 @@ export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
 export const signature = "\n/* ghostdb outbox */"
 
 export const ofClient = (sql: SqlClient.SqlClient): Pool =>
-  Effect.map(sql.reserve, (connection) => ({
+  Effect.zipWith(SilentConnection.abandoner(sql), sql.reserve, (abandon, connection) => ({
     run: (text, parameters = []) => connection.executeUnprepared(text + signature, [...parameters], undefined),
-    abandon: () => SilentConnection.abandon(connection)
+    abandon: () => abandon(connection)
   }))

@@ -23,10 +23,13 @@ const clientOf = (connection: unknown): Closable | undefined =>
  * Closes the connection if that is possible. It always returns `"leave"`, which tells the caller not to interrupt the
  * running query. So a connection that cannot be closed stays out of the pool until it answers or breaks.
  */
-export const abandon = (connection: unknown): "leave" | "interrupt" => {
+const abandon = (connection: unknown): "leave" | "interrupt" => {
   clientOf(connection)?.end(() => {})
   return "leave"
 }
+
+/** Gives the function that gets rid of a silent connection of this client. */
+export const abandoner = (_sql: SqlClient.SqlClient): Effect.Effect<typeof abandon> => Effect.succeed(abandon)
 
 /** Warns if the client's connections cannot be closed. */
 export const check = (sql: SqlClient.SqlClient): Effect.Effect<void, SqlError.SqlError> =>

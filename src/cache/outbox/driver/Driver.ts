@@ -29,7 +29,7 @@ const has = <A>(given: unknown, ...names: ReadonlyArray<string>): given is A =>
   names.every((name) => Predicate.hasProperty(given, name))
 
 const make = (given: unknown, usage: Usage): Hooked => {
-  if (has<Pg.Pool>(given, "query", "connect", "totalCount")) return Pg.ofPgPool(given)
+  if (has<Pg.Pool>(given, "query", "connect", "totalCount")) return Pg.ofPgPool(given, usage)
   if (has<Pg.Client>(given, "query", "connect", "escapeIdentifier")) return Pg.ofClient(given, usage)
   if (has<PostgresJs.Client>(given, "unsafe", "begin", "reserve", "options"))
     return PostgresJs.ofPostgresJs(given, usage)

@@ -11,7 +11,10 @@
 /** A connection that the outbox has to itself. */
 export interface Lease {
   readonly query: (text: string, parameters: ReadonlyArray<unknown>) => Promise<ReadonlyArray<unknown>>
-  /** Runs several statements as one text, which is one transaction that nothing can leave open. PGlite lacks this. */
+  /**
+   * Runs several statements as one text, which is one transaction that nothing can leave open. Not all leases have
+   * this.
+   */
   readonly atOnce?: ((text: string, parameters: ReadonlyArray<string>) => Promise<ReadonlyArray<unknown>>) | undefined
   readonly isBorrowed?: boolean
   /** Ends a query that gets no answer, if the driver has a way. */
@@ -85,15 +88,20 @@ const isIdle = "select 1 where transaction_timestamp() = statement_timestamp()"
 
 /**
  * Wraps a lease so that it refuses all queries if its connection is in a transaction, which they would become part of.
- * It also refuses them after `release`, when the user may have begun one. The check may queue behind a slow statement
- * of the user's, so `abandon` does not close the connection until the check has passed.
+ * It also refuses them after `release`, when the user may have begun one. If the connection `isShared`, the check may
+ * queue behind a slow statement of the user's, so `abandon` does not close the connection until the check has passed.
  */
-export const ifIdle = (lease: Lease): Lease => {
+export const ifIdle = (lease: Lease, isShared = true): Lease => {
   let checked: Promise<void> | undefined
-  let [hasPassed, isReleased] = [false, false]
+  let [mayClose, isReleased] = [!isShared, false]
   const check = async () => {
-    if ((await lease.query(isIdle, [])).length === 0) throw unseenTransaction()
-    hasPassed = true
+    try {
+      mayClose = (await lease.query(isIdle, [])).length > 0
+    } catch (error) {
+      mayClose = false
+      throw error
+    }
+    if (!mayClose) throw unseenTransaction()
   }
   const guarded =
     <Value>(send: (text: string, parameters: ReadonlyArray<Value>) => Promise<ReadonlyArray<unknown>>) =>
@@ -106,7 +114,7 @@ export const ifIdle = (lease: Lease): Lease => {
   return {
     query: guarded(lease.query),
     atOnce: lease.atOnce && guarded(lease.atOnce),
-    abandon: () => hasPassed && lease.abandon?.(),
+    abandon: () => mayClose && lease.abandon?.(),
     release: () => {
       isReleased = true
       lease.release()

@@ -93,7 +93,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
   return { proxy, lender, address: writer.address, onLayer: () => void (usage.isWrapped || ignoreErrors(client)) }
 }
 
-export const ofPgPool = (pool: Pool): Hooked => {
+export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   // Only a client knows what the connection string and the environment have led to. A `stream` may lead anywhere.
   let address: string | undefined
   if (pool.options?.stream === undefined) {
@@ -115,7 +115,7 @@ export const ofPgPool = (pool: Pool): Hooked => {
         withClient(pool, (error, client) => {
           leasing--
           if (client === undefined) reject(error)
-          else resolve(Leases.ofOwn(client))
+          else resolve(Leases.ofOwn(client, usage.isWrapped))
         })
       })
   })
@@ -125,8 +125,8 @@ export const ofPgPool = (pool: Pool): Hooked => {
     let discard = ignore
     const lease = async () => Leases.ofBorrowed(client, () => discard())
     const connection = new Connection(writer, { lender, lease, isWanted: hasQueue, onWait: listeningTo(client) })
-    const members: Facade.Members = { query: Query.hook(client, connection, false) }
-    const proxy = Facade.make(client, members)
+    const own: Facade.Members = { query: Query.hook(client, connection, false) }
+    const wrapped = Facade.make(client, own)
     return () => {
       // The pool gives a client a new `release` each time, which throws if it is called twice.
       const [{ release }, letGo] = [client, holds.begin()]
@@ -137,13 +137,13 @@ export const ofPgPool = (pool: Pool): Hooked => {
         connection.release(() => release(...parts))
       }
       connection.hold()
-      members.release = (...parts: Array<unknown>) => {
+      own.release = (...parts: Array<unknown>) => {
         if (releasedBy === undefined) releaseBy("user", parts)
         else if (releasedBy === "user" && !connection.isLent) release(...parts)
       }
       // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
       discard = () => void (releasedBy === undefined && releaseBy("outbox", [true]))
-      return proxy
+      return wrapped
     }
   }
   // A client gets the same proxy at each checkout, since libraries recognize a connection that they have set up by its
@@ -158,12 +158,22 @@ export const ofPgPool = (pool: Pool): Hooked => {
     if (!Query.isCallback(callback)) return pool.connect().then(checkOut)
     const bound = Callers.bound(callback)
     return withClient(pool, (error, client, done) => {
-      const proxy = client && checkOut(client)
-      bound(error, proxy, proxy?.release ?? done)
+      const wrapped = client && checkOut(client)
+      bound(error, wrapped, wrapped?.release ?? done)
     })
   }
+  const direct = Query.hook(pool, ofPool(writer, { holds, hasQueue }), true)
+  const members: Facade.Members = {
+    connect,
+    // The pool's `query` calls its `connect`, which the application may have replaced on the proxy, as to set a tenant.
+    // The statement then goes through the hook of the client that it gets.
+    query: (...parts: Array<unknown>) =>
+      members.connect === connect ? direct(...parts) : pool.query.apply(connecting, parts)
+  }
+  const proxy = Facade.make(pool, members)
+  const connecting = Object.create(proxy, { connect: { value: (use: OnClient) => withClient(proxy, use) } })
   return {
-    proxy: Facade.make(pool, { query: Query.hook(pool, ofPool(writer, { holds, hasQueue }), true), connect }),
+    proxy,
     lender,
     address: writer.address,
     atRisk: "a transaction that is sent by pool.query",

@@ -13,16 +13,19 @@ export interface Client {
   readonly off: (event: "error", listener: () => void) => unknown
   /** Older versions lack this. It gives "I" if the connection was in no transaction after its last query. */
   readonly getTransactionStatus?: () => string | null
+  readonly pipeline?: boolean
   readonly end: (...parts: Array<unknown>) => unknown
 }
 
 const ignore = () => {}
 
+type Send = (text: string, values: Array<unknown>) => ReturnType<Client["query"]>
+
 /**
  * Makes a `Lease` of a client, and listens to the client's errors. Without a listener, a connection that breaks between
- * two queries would end the process. `options` are added to each query.
+ * two queries would end the process.
  */
-const leaseOf = (client: Client, release: (isBroken: boolean) => void, options?: object): Lease => {
+const leaseOf = (client: Client, send: Send, release: (isBroken: boolean) => void): Lease => {
   let isBroken = false
   const onError = () => {
     isBroken = true
@@ -30,7 +33,7 @@ const leaseOf = (client: Client, release: (isBroken: boolean) => void, options?:
   client.on("error", onError)
   const query: Lease["query"] = async (text, parameters) => {
     try {
-      return [await client.query({ ...options, text, values: [...parameters] })].flat().at(-1)?.rows ?? []
+      return [await send(text, [...parameters])].flat().at(-1)?.rows ?? []
     } catch (error) {
       // Only the server's refusal of a statement leaves the connection fit for use. Errors of the class 57P end the
       // session.
@@ -41,7 +44,6 @@ const leaseOf = (client: Client, release: (isBroken: boolean) => void, options?:
   }
   return {
     query,
-    atOnce: (text, parameters) => query(inline(text, parameters), []),
     release: () => {
       release(isBroken)
       client.off("error", onError)
@@ -49,20 +51,33 @@ const leaseOf = (client: Client, release: (isBroken: boolean) => void, options?:
   }
 }
 
-/** Leases a client that the outbox has checked out itself. It closes the connection if that falls silent. */
-export const ofOwn = (client: Client & { readonly release: (isBroken: boolean) => void }): Lease => {
-  const lease = { ...leaseOf(client, client.release), abandon: () => client.end(ignore) }
+/**
+ * Leases a client that the outbox has checked out itself. It closes the connection if that falls silent, or may be left
+ * in the outbox's transaction.
+ */
+export const ofOwn = (client: Client & { readonly release: (isBroken: boolean) => void }, isShared: boolean): Lease => {
+  const own = leaseOf(client, (text, values) => client.query(text, values), client.release)
+  const lease = { ...own, abandon: () => client.end(ignore) }
   // The pool may hand out a client that was released with an open transaction, so `ifIdle` checks unless pg reports the
   // client as idle.
-  return client.getTransactionStatus?.() === "I" ? lease : ifIdle(lease)
+  return client.getTransactionStatus?.() === "I" ? lease : ifIdle(lease, isShared)
 }
 
 /**
- * The timeout of the outbox's queries on a borrowed client, in place of the application's. In pipeline mode pg closes
- * the connection of a query that times out, so this is far above the server's timeout for these queries.
+ * The `query_timeout` of the outbox's queries on a borrowed client in pipeline mode, where pg closes the connection of
+ * a query that times out. It is far above the server's timeout for these queries.
  */
-const patient = { query_timeout: 60_000 }
+const patience = 60_000
 
-/** Leases a client that the application holds. `onBroken` is called if the connection has proved to be gone. */
-export const ofBorrowed = (client: Client, onBroken = ignore): Lease =>
-  ifIdle(leaseOf(client, (isBroken) => isBroken && onBroken(), patient))
+/**
+ * Leases a client that the application holds. `onBroken` is called if the connection has proved to be gone. The outbox
+ * may not close it, so each transaction is one text, which no lost `rollback` can leave open.
+ */
+export const ofBorrowed = (client: Client, onBroken = ignore): Lease => {
+  // A `query` that the application has put on this client may not expect a list of results, so the class's is used.
+  const query: Client["query"] = Object.getPrototypeOf(client).query ?? client.query
+  const send: Send = (text, values) =>
+    query.call(client, client.pipeline === true ? { text, query_timeout: patience } : text, values)
+  const lease = leaseOf(client, send, (isBroken) => isBroken && onBroken())
+  return ifIdle({ ...lease, atOnce: (text, parameters) => lease.query(inline(text, parameters), []) })
+}

@@ -32,7 +32,10 @@ export const hook =
     const statement = statementOf(query, values)
     const isClientsObject = !isText && !isPool
     if (isClientsObject && Predicate.hasProperty(query, "submit")) {
+      const wasHeld = sender.isLent
       sender.inTurn(() => {
+        // Nobody would close a stream that was destroyed while it was held back, so it would keep the connection.
+        if (wasHeld && Object(query).destroyed === true) return
         sender.see(statement)
         self.query(...parts)
       })

@@ -63,17 +63,33 @@ export class Traffic implements Demand {
     })
   }
 
-  /** Counts a cursor from its first read until its last. */
+  /**
+   * Counts a cursor from its first read until its last. The iterator is no generator, which would add a `throw`, and
+   * hold `return` back while a read is pending.
+   */
   cursor(rows: AsyncIterable<unknown>): AsyncIterable<unknown> {
-    const begin = () => void this.#running++
-    const end = this.#onEnd
     return {
-      async *[Symbol.asyncIterator]() {
-        begin()
-        try {
-          yield* rows
-        } finally {
-          end()
+      [Symbol.asyncIterator]: () => {
+        const iterator = rows[Symbol.asyncIterator]()
+        let state: "new" | "counted" | "ended" = "new"
+        const end = () => {
+          if (state === "counted") this.#running--
+          state = "ended"
+        }
+        return {
+          next: () => {
+            if (state === "new") {
+              state = "counted"
+              this.#running++
+            }
+            const step = iterator.next()
+            void Promise.resolve(step).then(({ done }) => done && end(), end)
+            return step
+          },
+          return: async (value) => {
+            end()
+            return (await iterator.return?.(value)) ?? { done: true, value }
+          }
         }
       }
     }

@@ -11,6 +11,7 @@ import pg from "pg"
 import * as Pool from "../../../../src/cache/outbox/connection/Pool.js"
 import * as Session from "../../../../src/cache/outbox/connection/Session.js"
 import * as Postgres from "../../../support/postgres.js"
+import * as SilentProxy from "../SilentProxy.js"
 import { connect, Server, serverLayer, until } from "../support.js"
 import {
   database,
@@ -40,19 +41,21 @@ const pools = { "a Pool of pg": pgPool, "postgres.js": postgresJs }
 /**
  * Starts a layer whose commands to the cache get no answer while `answers` is closed. `asked` counts those that wait.
  */
-const startGated = (driver) =>
+const startGated = (driver, command = "put") =>
   Effect.gen(function* () {
     const [client, answers] = [yield* GhostDB, yield* Effect.makeLatch(true)]
     const gate = { answers, asked: 0 }
-    const put = (...parts) =>
-      Effect.suspend(() => {
-        gate.asked++
-        return Effect.ensuring(
-          Effect.zipRight(answers.await, client.put(...parts)),
-          Effect.sync(() => gate.asked--)
-        )
-      })
-    yield* Effect.provideService(startIdle({ driver }), GhostDB, { ...client, put })
+    const gated =
+      (name: string) =>
+      (...parts) =>
+        Effect.suspend(() => {
+          gate.asked++
+          return Effect.ensuring(
+            Effect.zipRight(answers.await, client[name](...parts)),
+            Effect.sync(() => gate.asked--)
+          )
+        })
+    yield* Effect.provideService(startIdle({ driver }), GhostDB, { ...client, [command]: gated(command) })
     yield* Effect.addFinalizer(() => answers.open)
     yield* answers.close
     return { answers, isAsked: until(Effect.sync(() => gate.asked > 0)) }
@@ -230,6 +233,38 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       )
     }
 
+    it.effect("a writer gives way to a silent cache also while other processes have leased its notes", () =>
+      withCache((log) =>
+        Effect.gen(function* () {
+          const raw = yield* pgPool(yield* database, { max: 1 })
+          const db = libraries["a Pool of pg"].Kysely(Outbox.driver(raw))
+          yield* migrate(raw)
+          yield* startGated(yield* secondPool(raw), "get")
+          const lease = "update ghostdb.ghostdb_outbox set due = 'infinity'"
+          const writer = db.transaction((tx) => tx.run(rename(1)).then(() => tx.run(lease)))
+          yield* promised(() => Promise.all([writer, db.run("select")]))
+          yield* until(Effect.sync(() => log.length > 0))
+          assert.match(log[0], /stopped waiting/)
+        })
+      )
+    )
+
+    it.effect("the layer's own pool replaces a silent connection also if pg cannot tell its status", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          yield* migrate(yield* pgPool(url))
+          const proxy = yield* SilentProxy.before({ url, port: (yield* Server).port })
+          const own = yield* pgPool(proxy.server.url, { max: 1 })
+          own.on("connect", (client) => Object.assign(client, { getTransactionStatus: undefined }))
+          yield* startIdle({ driver: own })
+          proxy.silence()
+          proxy.admit()
+          yield* until(Effect.isSuccess(Outbox.awaitApplied))
+        })
+      )
+    )
+
     it.effect("the layer's own pool needs no listener for errors", () =>
       withCache(() =>
         Effect.gen(function* () {
@@ -288,6 +323,8 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           yield* isBlocked
           raw.connectionParameters.query_timeout = 0
           const write = driver.query("insert into log values (1)").catch(String)
+          const stream = { destroyed: false, submit: () => assert.fail("a destroyed stream was sent") }
+          driver.query(stream).destroyed = true
           const ended = driver.end()
           yield* unlock
           yield* promised(() => ended)
@@ -404,13 +441,45 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       )
     )
 
-    it.effect("a listener of the pool can replace a client's query, also for the pool's own", () =>
-      Effect.gen(function* () {
-        const pool = Outbox.driver(yield* drivers["a Pool of pg"]).on("connect", (client) => {
-          const { query } = client
-          client.query = (text, ...rest) => query.call(client, `${text} + 1 as n`, ...rest)
+    it.effect("a shared pool works with a listener that replaces a client's query, and with another connect", () =>
+      withCache((log) =>
+        Effect.gen(function* () {
+          const [url, seen] = [yield* database, []]
+          yield* migrate(yield* pgPool(url))
+          const pool = Outbox.driver(yield* pgPool(url, { max: 1 })).on("connect", (client) => {
+            const { query } = client
+            client.query = (text, ...rest) => {
+              const result = query.call(client, `/* app */ ${text}`, ...rest)
+              seen.push(text.slice(0, 8))
+              return result?.then((one) => Object.assign(one, { length: one.rows.length }))
+            }
+          })
+          yield* startIdle({ driver: pool })
+          yield* fill(1, 2)
+          yield* promised(() => pool.query("select 1"))
+          assert.strictEqual(seen.at(-1), "select 1")
+          yield* promised(() => libraries["a Pool of pg"].promises(pool).transaction((tx) => tx.run(rename(1))))
+
+          const { connect } = pool
+          pool.connect = async () => {
+            const client = await connect()
+            await client.query("set app.tenant = 'b'")
+            return client
+          }
+          const { rows } = yield* promised(() =>
+            pool.query(`${rename(2)} returning current_setting('app.tenant') as is`)
+          )
+          assert.deepStrictEqual([rows, yield* isCached(1), yield* isCached(2), log], [[{ is: "b" }], false, false, []])
         })
-        assert.deepStrictEqual((yield* promised(() => pool.query("select 1"))).rows, [{ n: 2 }])
+      )
+    )
+
+    it.effect("a cursor of postgres.js can be left while a read is pending", () =>
+      Effect.gen(function* () {
+        const sql = Outbox.driver(yield* drivers["postgres.js"])
+        const iterator = sql`select pg_sleep(3600)`.cursor()[Symbol.asyncIterator]()
+        iterator.next().catch(ignore)
+        assert.deepStrictEqual([yield* promised(() => iterator.return()), "throw" in iterator], [{ done: true }, false])
       }).pipe(Effect.scoped)
     )
 

@@ -189,11 +189,12 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
           yield* startIdle({ driver })
           const [request, { query }, sent] = [new AsyncLocalStorage(), raw, []]
           let held: Promise<unknown> | undefined
-          raw.query = (text, ...rest) => {
+          const spied = (text, ...rest) => {
             const isFirst = sent.push(text === "select 1" ? request.getStore() : "outbox") === 1
             if (isFirst) held = request.run("request", () => driver.query("select 1"))
             return query.call(raw, text, ...rest)
           }
+          Object.setPrototypeOf(raw, Object.create(pg.Client.prototype, { query: { value: spied } }))
           yield* Outbox.awaitApplied
           yield* promised(() => held)
           request.disable()

@@ -6,10 +6,26 @@ import * as Effect from "effect/Effect"
 import type * as SqlClient from "effect/sql/SqlClient"
 import type * as SqlError from "effect/sql/SqlError"
 
+interface Counted {
+  readonly config?: { readonly maxConnections?: number | undefined }
+  /** Early versions of the driver lack this. */
+  readonly poolStats?: Effect.Effect<{ readonly max: number }>
+}
+
 /**
- * Says what to do with the query of a silent connection. Here it is always interrupted, and the driver does the rest.
+ * Gives the function that says what to do with the query of a silent connection. It is interrupted, and the driver does
+ * the rest. But a client of `makeClient` has one connection and no pool, so nothing would replace that.
  */
-export const abandon = (_connection: unknown): "leave" | "interrupt" => "interrupt"
+export const abandoner = (sql: SqlClient.SqlClient): Effect.Effect<(connection: unknown) => "leave" | "interrupt"> => {
+  const { config, poolStats }: Counted = Object(sql)
+  if (poolStats === undefined || config?.maxConnections !== undefined) return Effect.succeed(() => "interrupt")
+  return Effect.map(
+    poolStats,
+    ({ max }) =>
+      () =>
+        max === 1 ? "leave" : "interrupt"
+  )
+}
 
 /** Does nothing, since this edition needs no private member of the driver whose absence it could warn of. */
 export const check = (_sql: SqlClient.SqlClient): Effect.Effect<void, SqlError.SqlError> => Effect.void
