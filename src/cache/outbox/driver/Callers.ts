@@ -87,11 +87,11 @@ export const reporter = (): ((steps: ReadonlyArray<Step>, parameters: ReadonlyAr
 }
 
 /**
- * Keeps a driver's callback in the audited loads that the calling code runs in, since the driver calls it from a
- * socket. Outside such a load it gives the callback itself.
+ * Keeps a driver's callback in the audited loads of the calling code, or outside all loads. The driver calls it from a
+ * socket, or from another caller's `release`. In a process that has audited no load, it gives the callback itself.
  */
 export const bound = (callback: Callback): Callback => {
-  if (reporter() === undefined) return callback
+  if (tracking === undefined) return callback
   let call: Callback = callback
   const called = new Promise<Array<unknown>>((resolve) => {
     call = (...parts) => resolve(parts)
