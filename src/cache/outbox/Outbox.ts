@@ -361,17 +361,17 @@ export const layer: {
       const installation = yield* read(Session.patient(pool))
       if (installation.broken.length > 0) return yield* new NotMigrated({ rules: installation.broken })
       // Tables that differ only in their columns share a queue, and apply each other's notes.
-      const queued = firstOfEach(rules.map((rule) => DeclaredTable.ofQueue(rule, rules)))
-      const queues = queued.map(({ name }) => name)
+      const targets = firstOfEach(rules.map((rule) => DeclaredTable.ofQueue(rule, rules))).map((rule) => ({
+        rule,
+        backend: FailOpen.strict(Service.backendOf(rule.client ?? client))
+      }))
+      const queues = targets.map(({ rule }) => rule.name)
       // Rejected notes are tried again, since this process may have a version of their rule that can apply them.
       yield* Session.patient(pool)(Notes.retryRejected(installation.schema), JSON.stringify(queues))
       if (sql !== undefined) yield* SilentConnection.check(sql)
 
       const health = yield* Health.make(queues, pollInterval)
-      const { givingWay, watched } = yield* Silence.make(health)
-      const backendOf = (own = client) => watched(FailOpen.strict(Service.backendOf(own)))
-      const targets = queued.map((rule) => ({ rule, backend: backendOf(rule.client) }))
-      const backend = backendOf()
+      const backend = FailOpen.strict(Service.backendOf(client))
       const { context: cache } = backend
       const { onChecked, start, tables } = yield* Guard.make({ rules, backend, health, installation })
       const query = Session.make(pool)
@@ -390,6 +390,10 @@ export const layer: {
       const { leave, wake } = drain
       const deleteApplied = yield* OwnNotes.start({ ...shared, sql, leave, hasReplicas: replicas.length > 0 })
       const waits = yield* CatchUp.make({ lanes, health, watch, leave, deleteApplied })
+      const givingWay = yield* Silence.make(
+        targets.map(({ backend }) => backend),
+        health
+      )
       yield* Outboxes.add({
         ...waits,
         clients: [cache, ...targets.map(({ backend }) => backend.context)],

@@ -1,116 +1,76 @@
 /**
  * Notices that the cache is silent, and then lets waiting writers give way. A library keeps its connection until its
  * commit has returned, so writers who wait for a cache that hangs would leave the application's other callers without a
- * connection. The cache counts as silent while one of the outbox's commands has had no answer for half a second.
+ * connection.
+ *
+ * The outbox's own commands cannot tell: they may be queued behind large replies of a healthy server, or another
+ * process may have leased the writer's notes. So a writer's long wait starts probes, which are reads with a
+ * `readTimeout`.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { Backend } from "../../../core/backend/Backend.js"
-import { aroundWrites, withMiddleware } from "../../../core/backend/Middleware.js"
+import * as Outage from "../../../core/backend/Outage.js"
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import type { Wait } from "../../transactions/Outboxes.js"
 import type { Health } from "../check/Health.js"
 import * as RealTime from "../connection/RealTime.js"
 
-/**
- * The half second is counted as this many ticks of this many milliseconds. A process that is blocked uses up only one
- * tick, so it does not take an answer that it has not read yet for silence.
- */
-const [ticksOfSilence, tick] = [10, 50]
+/** The milliseconds that a writer waits before probes begin, and the pause between two probes. */
+const pause = 50
+
+/** With that pause, a probe fails after half a second in which a server has sent nothing. */
+const readTimeout = 500 - pause
+
+/** How many keys a probe reads. Each probe after an answered one has other keys, so that they reach all servers. */
+const keysOfProbe = 16
 
 /** How often a waiting writer looks whether it is in the way, in milliseconds. No pool announces a queued caller. */
 const lookInterval = 10
 
-/**
- * After this many looks, a writer who is in the way has the cache probed. Other processes may be taking its notes in
- * turns, and its own process then sends no command that could show the silence.
- */
-const looksBeforeProbe = 5
-
-/** The keys that a probe reads. They are several, so that it reaches most servers of a cluster. */
-const probedKeys = () => Array.from({ length: 8 }, (_, at) => ReservedKeys.ofOutbox(`probe/${at}`))
-
 const reason = "the cache is silent, and another caller needs its connection"
 
-export interface Silence {
-  /** Middleware that times the outbox's commands. */
-  readonly watched: (backend: Backend) => Backend
-  /** Ends a wait early if the cache is silent and `isWanted` holds. The work that it waits for goes on. */
-  readonly givingWay: (wait: Wait, isWanted: () => boolean) => Wait
-}
+/** Ends a wait early if the cache is silent and `isWanted` holds. The work that it waits for goes on. */
+export type GivingWay = (wait: Wait, isWanted: () => boolean) => Wait
 
-/** Makes the watch, which works until the scope closes. */
-export const make = (health: Health): Effect.Effect<Silence, never, Scope.Scope> =>
+/** `backends` are the strict back ends that the outbox invalidates. The probes end with the scope. */
+export const make = (backends: ReadonlyArray<Backend>, health: Health): Effect.Effect<GivingWay, never, Scope.Scope> =>
   Effect.gen(function* () {
-    /** The commands without an answer, the oldest first, each with the tick at which it began. */
-    const unanswered = new Set<{ readonly since: number }>()
-    const isAsked = yield* Effect.makeLatch(false)
-    let ticks = 0
-    let [hasGivenWay, wantsProbe] = [false, false]
-    /** A watched back end for each cache client. */
-    const backends = new Map<object, Backend>()
-    const isSilent = () => {
-      const [oldest] = unanswered
-      return oldest !== undefined && ticks - oldest.since >= ticksOfSilence
-    }
+    const distinct = [...new Map(backends.map((backend) => [backend.context, backend])).values()]
+    const isAwaited = yield* Effect.makeLatch(false)
+    let [isSilent, hasGivenWay, firstKey] = [false, false, 0]
+
+    const probe = Effect.gen(function* () {
+      const keys = Array.from({ length: keysOfProbe }, (_, at) => ReservedKeys.ofOutbox(`probe/${firstKey + at}`))
+      const reads = distinct.map((backend) => backend.getMany(keys, { fresh: true, readTimeout }))
+      isSilent = (yield* Effect.all(reads, { concurrency: "unbounded" })).flat().some(Outage.isOutageResult)
+      if (!isSilent) firstKey += keysOfProbe
+    })
 
     yield* Effect.gen(function* () {
-      yield* isAsked.await
-      for (const backend of wantsProbe && unanswered.size === 0 ? backends.values() : []) {
-        yield* Fibers.forkScoped(backend.getMany(probedKeys(), { fresh: true }))
-      }
-      wantsProbe = false
-      yield* RealTime.sleep(tick)
-      ticks++
+      // The probes go on during a silence, so that later writers can give way at once.
+      if (!isSilent) yield* isAwaited.await
+      yield* Effect.zipRight(Effect.exit(probe), isAwaited.close)
+      yield* RealTime.sleep(pause)
       // A writer's fiber lacks the layer's logger, so the warning is logged here.
       if (hasGivenWay) yield* health.warn("a writer has stopped waiting for its notes", reason)
       hasGivenWay = false
-      // The latch closes first, so that a command which begins just now is not overlooked.
-      yield* isAsked.close
-      if (unanswered.size > 0) yield* isAsked.open
     }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
-
-    const timed = <A, E>(command: Effect.Effect<A, E>) =>
-      Effect.acquireUseRelease(
-        Effect.suspend(() => {
-          const own = { since: ticks }
-          unanswered.add(own)
-          return Effect.as(isAsked.open, own)
-        }),
-        () => command,
-        (own) => Effect.sync(() => unanswered.delete(own))
-      )
 
     const untilInTheWay = (isWanted: () => boolean): Wait =>
       Effect.gen(function* () {
-        for (let looks = 0; !(isSilent() && isWanted()); looks++) {
-          wantsProbe ||= looks >= looksBeforeProbe && isWanted()
-          if (wantsProbe) yield* isAsked.open
+        for (let waited = 0; !(isSilent && isWanted()); waited += lookInterval) {
+          if (waited >= pause) yield* isAwaited.open
           yield* RealTime.sleep(lookInterval)
         }
         hasGivenWay = true
         return reason
       })
 
-    return {
-      watched: (backend) => {
-        const watched = withMiddleware(backend, {
-          get: (key, options) => timed(backend.get(key, options)),
-          getMany: (keys, options) => timed(backend.getMany(keys, options)),
-          ...aroundWrites(backend, (_, options, write) => timed(write(options))),
-          fences: backend.fences,
-          holds: backend.holds,
-          release: backend.release,
-          count: backend.count
-        })
-        backends.set(backend.context, watched)
-        return watched
-      },
-      givingWay: (wait, isWanted) =>
-        Effect.flatMap(Effect.forkDaemon(wait), (waiting) =>
-          Effect.raceFirst(Fiber.join(waiting), untilInTheWay(isWanted))
-        )
-    }
+    return (wait, isWanted) =>
+      Effect.flatMap(Effect.forkDaemon(wait), (waiting) =>
+        Effect.raceFirst(Fiber.join(waiting), untilInTheWay(isWanted))
+      )
   })

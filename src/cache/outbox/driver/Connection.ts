@@ -8,7 +8,7 @@ import { signature } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
 import type { Holds } from "./Holds.js"
 import type { Lease, Lendable, Lender } from "./Lender.js"
-import { type Ending, type Sender, type Statement, unlent } from "./Sender.js"
+import { type Ending, type Sender, type Statement, unlent, whenFree } from "./Sender.js"
 import * as Steps from "./Steps.js"
 import { mayWrite, Writes } from "./Writes.js"
 
@@ -58,6 +58,9 @@ export class Connection implements Sender, Lendable {
    */
   #holder: { waiting: number } | undefined
 
+  /** The last statement with an ending, until it and all before it have stopped waiting. That is its `wait`. */
+  #lastWrite: { wait?: Promise<unknown> | undefined } | undefined
+
   constructor(writer: Writer, holding?: Holding) {
     this.#writer = writer
     this.#holding = holding
@@ -73,7 +76,32 @@ export class Connection implements Sender, Lendable {
 
   see(statement: Statement): Ending | undefined {
     const steps = stepsOf(this.#writer, statement)
-    return steps && this.follow(steps)
+    const ending = steps && this.follow(steps)
+    return ending === undefined && this.#lastWrite === undefined ? undefined : this.#inOrder(ending)
+  }
+
+  /**
+   * Keeps a statement's error from overtaking an earlier write. A caller who awaits the two in their order has no
+   * handler for the second yet, so its error would end the process. Results do overtake, or reads would wait for the
+   * cache.
+   */
+  #inOrder(ending: Ending | undefined): Ending {
+    const earlier = this.#lastWrite
+    const own: typeof earlier = ending && {}
+    this.#lastWrite = own ?? earlier
+    return (hasFailed) => {
+      const wait = ending?.(hasFailed)
+      const both = earlier?.wait === undefined ? wait : Promise.all([earlier.wait, wait]).then(() => {})
+      if (own !== undefined) {
+        const forget = () => {
+          if (this.#lastWrite === own) this.#lastWrite = undefined
+          own.wait = undefined
+        }
+        own.wait = both?.then(forget)
+        if (both === undefined) forget()
+      }
+      return hasFailed ? both : wait
+    }
   }
 
   /**
@@ -113,12 +141,13 @@ export class Connection implements Sender, Lendable {
   }
 
   /** Returns the connection to its pool by `run`, after any loan. The hook forgets a transaction that is still open. */
-  release(run: () => void): void {
+  release(run: () => unknown): unknown {
     this.#holder = undefined
     this.#holding?.lender.withdraw(this)
-    this.inTurn(() => {
+    return whenFree(this, () => {
       this.#transaction = undefined
-      run()
+      this.#lastWrite = undefined
+      return run()
     })
   }
 

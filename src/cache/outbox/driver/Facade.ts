@@ -13,6 +13,7 @@ export const make = <A extends object>(
   apply?: (target: A, self: unknown, parts: Array<unknown>) => unknown
 ): A => {
   const isReplaced = (key: PropertyKey) => Object.hasOwn(members, key) && key in target
+  const originals = { ...members }
   const proxy: A = new Proxy(target, {
     ...(apply && { apply }),
     get: (_, key) => {
@@ -29,6 +30,9 @@ export const make = <A extends object>(
       }
     },
     set: (_, key, value) => Reflect.set(isReplaced(key) ? members : target, key, value),
+    // A program removes its own replacement of a method in this way, which leaves the method of the class.
+    deleteProperty: (_, key) =>
+      Object.hasOwn(originals, key) ? Reflect.set(members, key, originals[key]) : Reflect.deleteProperty(target, key),
     defineProperty: (_, key, how) => Reflect.defineProperty(isReplaced(key) ? members : target, key, how)
   })
   return proxy

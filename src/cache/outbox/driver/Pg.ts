@@ -15,7 +15,7 @@ export interface Client extends Leases.Client, Place {
 }
 
 interface PoolClient extends Client {
-  readonly release: Query.Callback
+  readonly release: (...parts: Array<unknown>) => unknown
 }
 
 type OnClient = (error: unknown, client: PoolClient | undefined, done: unknown) => void
@@ -128,18 +128,19 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     const own: Facade.Members = { query: Query.hook(client, connection, false) }
     const wrapped = Facade.make(client, own)
     return () => {
-      // The pool gives a client a new `release` each time, which throws if it is called twice.
+      // The pool gives a client a new `release` each time, which throws if it is called twice. A subclass may replace
+      // it with one that commits, and gives a promise of that.
       const [{ release }, letGo] = [client, holds.begin()]
       let releasedBy: "user" | "outbox" | undefined
       const releaseBy = (who: "user" | "outbox", parts: ReadonlyArray<unknown>) => {
         releasedBy = who
         letGo()
-        connection.release(() => release(...parts))
+        return connection.release(() => Reflect.apply(release, client, parts))
       }
       connection.hold()
       own.release = (...parts: Array<unknown>) => {
-        if (releasedBy === undefined) releaseBy("user", parts)
-        else if (releasedBy === "user" && !connection.isLent) release(...parts)
+        if (releasedBy === undefined) return releaseBy("user", parts)
+        return releasedBy === "user" && !connection.isLent ? Reflect.apply(release, client, parts) : undefined
       }
       // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
       discard = () => void (releasedBy === undefined && releaseBy("outbox", [true]))

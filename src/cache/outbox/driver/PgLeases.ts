@@ -56,7 +56,11 @@ const leaseOf = (client: Client, send: Send, release: (isBroken: boolean) => voi
  * in the outbox's transaction.
  */
 export const ofOwn = (client: Client & { readonly release: (isBroken: boolean) => void }, isShared: boolean): Lease => {
-  const own = leaseOf(client, (text, values) => client.query(text, values), client.release)
+  const own = leaseOf(
+    client,
+    (text, values) => client.query(text, values),
+    (isBroken) => client.release(isBroken)
+  )
   const lease = { ...own, abandon: () => client.end(ignore) }
   // The pool may hand out a client that was released with an open transaction, so `ifIdle` checks unless pg reports the
   // client as idle.

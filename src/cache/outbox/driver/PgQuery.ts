@@ -48,12 +48,16 @@ export const hook =
     return sender.inTurn(() => {
       const ending = sender.see(statement)
       if (ending === undefined && bound === callback) return void self.query(...parts)
-      // Some versions write the callback into the config object, which the caller may use again.
-      self.query(isText ? query : Object.create(query), given === 1 ? undefined : values, (...all: Array<unknown>) => {
-        const wait = ending?.(Boolean(all[0]))
-        if (wait === undefined) return bound(...all)
-        // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
-        void wait.then(() => queueMicrotask(() => bound(...all)))
-      })
+      // Some versions write the callback into the config object, whose own callback the caller may use again.
+      self.query(
+        isClientsObject && given < 0 ? { ...query } : query,
+        given === 1 ? undefined : values,
+        (...all: Array<unknown>) => {
+          const wait = ending?.(Boolean(all[0]))
+          if (wait === undefined) return bound(...all)
+          // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
+          void wait.then(() => queueMicrotask(() => bound(...all)))
+        }
+      )
     })
   }

@@ -40,7 +40,12 @@ const isObject = (value: unknown): value is object => typeof value === "object" 
 
 /** Whether the argument of `sql(row)` or `sql(rows)` contains a query as a fragment. */
 const hasFragment = (rows: unknown): boolean =>
-  [rows].flat().some((row) => isObject(row) && [row, ...Object.values(row)].some((one) => one instanceof Promise))
+  [rows]
+    .flat()
+    .some(
+      (row) =>
+        isObject(row) && !ArrayBuffer.isView(row) && [row, ...Object.values(row)].some((one) => one instanceof Promise)
+    )
 
 /** The source of a helper such as `sql(name)`, if its text matters to the query that it is put into. */
 const sourceOfHelper = (first: unknown, values: ReadonlyArray<unknown>): Source.Source | undefined => {

@@ -39,11 +39,11 @@ const statementOf = (source: Source.Source) => {
   return { text: Source.textOf(source, parameters), parameters }
 }
 
-/** Sends the query, unless it has been sent. `start` calls a method of the driver that sends it. */
-const send = (query: Query, start?: () => void): Promise<unknown> | null => {
+/** Sends the query, unless it has been sent. `byDriver` calls a method of the driver that sends it. */
+const send = (query: Query, byDriver?: () => void): Promise<unknown> | null => {
   const state = query[key]
   if (state.sent !== undefined) {
-    start?.()
+    byDriver?.()
     return state.sent
   }
   const { route, source } = state
@@ -53,7 +53,7 @@ const send = (query: Query, start?: () => void): Promise<unknown> | null => {
   const report = source.isPlain ? undefined : Callers.reporter()
   const see = () => sender.see(report === undefined ? written : { text: written.text, parameters: undefined })
   const run = () => {
-    start?.()
+    byDriver?.()
     return new Promise((resolve, reject) => inherited(query, "then", [resolve, reject]))
   }
   const reported = (result: Promise<unknown>) => {
@@ -74,9 +74,16 @@ const send = (query: Query, start?: () => void): Promise<unknown> | null => {
   }
   const ending = see()
   state.sent = null
-  if (ending === undefined && report === undefined) start?.()
+  if (ending === undefined && report === undefined) byDriver?.()
   else state.sent = ended(reported(run()), ending)
   return state.sent
+}
+
+/** Sends the query by a method of the driver that does not await it. */
+const start = (query: Query, name: string, parts: ReadonlyArray<unknown>): void => {
+  const sent = send(query, () => inherited(query, name, parts))
+  // Version 4 handles the errors of a reserved connection's queries itself, so a caller may await one much later.
+  if (query[key].route.traffic === undefined) sent?.catch(() => {})
 }
 
 /** Leaves a cursor or a stream to the driver, since the hook cannot see its end. */
@@ -109,11 +116,11 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
     return Promise.prototype.finally.call(this, onEnd)
   },
   execute() {
-    send(this, () => inherited(this, "execute", []))
+    start(this, "execute", [])
     return this
   },
   forEach(...parts) {
-    send(this, () => inherited(this, "forEach", parts))
+    start(this, "forEach", parts)
     return this
   },
   cursor(...parts) {

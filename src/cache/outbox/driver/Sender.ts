@@ -31,9 +31,13 @@ export interface Sender {
 /** Makes the sender of statements whose connection is never lent. */
 export const unlent = (see: Sender["see"]): Sender => ({ see, isLent: false, inTurn: (run) => run() })
 
-/** {@link Sender.inTurn} for an operation that gives a promise. */
-export const whenFree = <A>(sender: Sender, run: () => Promise<A>): Promise<A> =>
-  sender.isLent ? new Promise((resolve) => sender.inTurn(() => resolve((async () => run())()))) : run()
+/** {@link Sender.inTurn} for an operation with a result. If it is held back, the caller gets a promise of that. */
+export const whenFree = <A>(sender: Sender, run: () => A): A | Promise<Awaited<A>> =>
+  sender.isLent
+    ? new Promise<Awaited<A>>((resolve) =>
+        sender.inTurn(() => resolve((async (): Promise<Awaited<A>> => await run())()))
+      )
+    : run()
 
 /** Gives the driver's result or error after the statement's `ending`. */
 export const ended = <A>(result: Promise<A>, ending: Ending | undefined): Promise<A> =>

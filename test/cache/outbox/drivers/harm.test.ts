@@ -39,27 +39,33 @@ const rename = (id: number) => `update items set name = 'new' where id = ${id}`
 const pools = { "a Pool of pg": pgPool, "postgres.js": postgresJs }
 
 /**
- * Starts a layer whose commands to the cache get no answer while `answers` is closed. `asked` counts those that wait.
+ * Starts a layer whose invalidations have no end, not even a deadline, until `answers` is opened.
  */
-const startGated = (driver, command = "put") =>
+const startGated = (driver) =>
   Effect.gen(function* () {
     const [client, answers] = [yield* GhostDB, yield* Effect.makeLatch(true)]
     const gate = { answers, asked: 0 }
-    const gated =
-      (name: string) =>
-      (...parts) =>
-        Effect.suspend(() => {
-          gate.asked++
-          return Effect.ensuring(
-            Effect.zipRight(answers.await, client[name](...parts)),
-            Effect.sync(() => gate.asked--)
-          )
-        })
-    yield* Effect.provideService(startIdle({ driver }), GhostDB, { ...client, [command]: gated(command) })
+    const put = (...parts) =>
+      Effect.suspend(() => {
+        gate.asked++
+        return Effect.ensuring(
+          Effect.zipRight(answers.await, client.put(...parts)),
+          Effect.sync(() => gate.asked--)
+        )
+      })
+    yield* Effect.provideService(startIdle({ driver }), GhostDB, { ...client, put })
     yield* Effect.addFinalizer(() => answers.open)
     yield* answers.close
     return { answers, isAsked: until(Effect.sync(() => gate.asked > 0)) }
   })
+
+/** Makes all nodes hang, and gives the effect that ends that. */
+const hang = Effect.flatMap(TestCluster, (cluster) =>
+  Effect.as(
+    Effect.forEach(cluster.nodes, (node) => cluster.inject(node, "hang")),
+    cluster.heal()
+  )
+)
 
 /** Ends the sessions that meet a condition on `pg_stat_activity`, and waits until they are gone. */
 const terminate = (admin, where: string) =>
@@ -116,15 +122,15 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
               const { answers, isAsked } = yield* startGated(yield* setUp(raw))
               yield* fill(1)
               const writer = yield* Effect.fork(promised(() => db.transaction((tx) => tx.run(rename(1)))))
-              yield* isAsked
+              const heal = yield* Effect.zipRight(isAsked, hang)
               assert.isTrue((yield* Effect.timeoutOption(Fiber.await(writer), 1000))._tag === "None")
 
               const rows = yield* promised(() => db.run("select name from items where id = 1"))
               yield* Fiber.join(writer)
-              assert.deepStrictEqual([rows, yield* isCached(1)], [[{ name: "new" }], true])
+              assert.deepStrictEqual(rows, [{ name: "new" }])
               yield* until(Effect.sync(() => log.some((line) => /stopped waiting.*another caller/.test(line))))
-              yield* answers.open
-              yield* until(Effect.map(isCached(1), (is) => !is))
+              yield* Effect.all([heal, answers.open, until(Effect.isSuccess(Outbox.awaitApplied))])
+              assert.isFalse(yield* isCached(1))
             })
           )
         )
@@ -143,6 +149,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             // Two transactions fill the pool, and one of them ends only when a third has got a connection.
             const nested = yield* Effect.fork(promised(() => db.transaction(() => db.run(rename(2)))))
             yield* until(promised(async () => (await db.run("select from items where name = 'new'")).length === 2))
+            yield* hang
             yield* promised(() => db.transaction(() => db.transaction((tx) => tx.run("select"))))
             yield* Fiber.join(nested)
             assert.isTrue((yield* Effect.timeoutOption(Fiber.await(alone), 100))._tag === "None")
@@ -150,25 +157,43 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
         )
       )
 
-      it.effect(`${name}: a writer in a caller's way goes on waiting while only the database is slow`, () =>
+      it.effect(`${name}: a writer in a caller's way goes on waiting while the cache answers`, () =>
         withCache(() =>
           Effect.gen(function* () {
-            const url = yield* database
-            const raw = yield* open(url, { max: 1 })
+            const raw = yield* open(yield* database, { max: 1 })
             const db = libraries[name].Kysely(Outbox.driver(raw))
             yield* migrate(raw)
-            const own = yield* pgPool(url, { max: 1 })
-            yield* startIdle({ driver: own })
+            const { answers, isAsked } = yield* startGated(yield* secondPool(raw))
             yield* fill(1)
-            const taken = yield* promised(() => own.connect())
             const write = promised(() => db.run(rename(1)))
             const writer = yield* Effect.fork(Effect.zipRight(write, isCached(1)))
-            yield* until(Effect.sync(() => own.waitingCount > 0))
+            yield* isAsked
             const reader = yield* Effect.fork(promised(() => db.run("select")))
             yield* Effect.timeoutOption(Fiber.await(writer), 1000)
-            taken.release()
+            yield* answers.open
             assert.isFalse(yield* Fiber.join(writer))
             yield* Fiber.join(reader)
+          })
+        )
+      )
+
+      it.effect(`${name}: on one connection, a read overtakes a waiting write, but an error does not`, () =>
+        withCache(() =>
+          Effect.gen(function* () {
+            const raw = yield* open(yield* database)
+            yield* migrate(raw)
+            const { answers } = yield* startGated(yield* secondPool(raw))
+            const one = yield* promised(() => Outbox.driver(raw)[name === "postgres.js" ? "reserve" : "connect"]())
+            const order = []
+            const send = (text) =>
+              exec(one, text).then(
+                () => order.push(text),
+                () => order.push(text)
+              )
+            const [write, failure, read] = [rename(1), "select 1 / 0", "select"].map(send)
+            yield* Effect.all([promised(() => read), answers.open, promised(() => Promise.all([write, failure]))])
+            one.release()
+            assert.deepStrictEqual(order, ["select", rename(1), "select 1 / 0"])
           })
         )
       )
@@ -239,12 +264,13 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           const raw = yield* pgPool(yield* database, { max: 1 })
           const db = libraries["a Pool of pg"].Kysely(Outbox.driver(raw))
           yield* migrate(raw)
-          yield* startGated(yield* secondPool(raw), "get")
+          yield* Effect.zipRight(startIdle({ driver: yield* secondPool(raw) }), hang)
           const lease = "update ghostdb.ghostdb_outbox set due = 'infinity'"
           const writer = db.transaction((tx) => tx.run(rename(1)).then(() => tx.run(lease)))
           yield* promised(() => Promise.all([writer, db.run("select")]))
-          yield* until(Effect.sync(() => log.length > 0))
-          assert.match(log[0], /stopped waiting/)
+          const ofWriter = () => log.find((line) => /a writer has/.test(line))
+          yield* until(Effect.sync(() => ofWriter() !== undefined))
+          assert.match(ofWriter(), /stopped waiting/)
         })
       )
     )
@@ -472,6 +498,34 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           assert.deepStrictEqual([rows, yield* isCached(1), yield* isCached(2), log], [[{ is: "b" }], false, false, []])
         })
       )
+    )
+
+    it.effect("a client keeps a subclass's release and the members of a config, and loses a deleted patch", () =>
+      Effect.gen(function* () {
+        class Own extends pg.Pool {
+          async connect() {
+            const client = await super.connect()
+            const { query, release } = client
+            client.query = (config, ...rest) => query.call(client, config.text ? { ...config } : config, ...rest)
+            client.release = function () {
+              return this.query("select 'released' as is").finally(release)
+            }
+            return client
+          }
+        }
+        const pool = Outbox.driver(new Own({ connectionString: yield* database }))
+        yield* promised(async () => {
+          const client = await pool.connect()
+          client.query = assert.fail
+          delete client.query
+          const config = { text: "create temp table a as select 1; select 7", rowMode: "array" }
+          assert.deepStrictEqual(await new Promise((done) => client.query(config, (_, [, { rows }]) => done(rows))), [
+            [7]
+          ])
+          assert.deepStrictEqual((await client.release()).rows, [{ is: "released" }])
+          await pool.end()
+        })
+      })
     )
 
     it.effect("a cursor of postgres.js can be left while a read is pending", () =>

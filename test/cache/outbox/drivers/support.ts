@@ -8,7 +8,7 @@ import { drizzle as onPg } from "drizzle-orm/node-postgres"
 import { drizzle as onPGlite } from "drizzle-orm/pglite"
 import { drizzle as onPostgresJs } from "drizzle-orm/postgres-js"
 import { Effect, Layer, Logger, Option, Schema } from "effect"
-import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { Kysely, sql as kyselySql, PostgresDialect } from "kysely"
 import { PostgresJSDialect } from "kysely-postgres-js"
@@ -232,6 +232,8 @@ export const migrate = (driver) =>
   promised(async () => {
     await exec(driver, schema)
     await exec(driver, Outbox.migration([items, owners]))
+    // A layer's first poll would start on the migration's notes, and might still be at work after `startIdle`.
+    await exec(driver, "delete from ghostdb.ghostdb_outbox")
   })
 
 /** Starts a layer that does nothing by itself once it has polled. So only a writer's wait applies notes. */
@@ -260,7 +262,7 @@ export const isCached = (id: number) => Effect.map(names.get(id), Option.isSome)
  */
 export const withCache = <A, E, R>(
   test: (log: Array<string>, ofSharing: Array<string>) => Effect.Effect<A, E, R>,
-  cache = GhostDBTest
+  cache = TestCluster.layer()
 ) =>
   Effect.suspend(() => {
     const [log, ofSharing] = [[], []]
