@@ -5,7 +5,7 @@
  *
  * The outbox's own commands cannot tell: they may be queued behind large replies of a healthy server, or another
  * process may have leased the writer's notes. So a writer's long wait starts probes, which are reads with a
- * `readTimeout`.
+ * `readTimeout`. On Redis they also remove their keys, because a server that prepares a failover answers only reads.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -42,10 +42,31 @@ export const make = (backends: ReadonlyArray<Backend>, health: Health): Effect.E
     const isAwaited = yield* Effect.makeLatch(false)
     let [isSilent, hasGivenWay, firstKey] = [false, false, 0]
 
+    const onRedis = distinct.filter((backend) => backend.takesClaims !== undefined)
+    const scope = yield* Effect.scope
+    let [removedAt, isRemoving] = [Number.NEGATIVE_INFINITY, false]
+
+    /** Starts a removal, unless the last one is running or recent. */
+    const remove = (keys: ReadonlyArray<string>) =>
+      Effect.suspend(() => {
+        if (onRedis.length === 0 || isRemoving || RealTime.now() - removedAt < readTimeout) return Effect.void
+        removedAt = RealTime.now()
+        isRemoving = true
+        const end = Effect.sync(() => {
+          isRemoving = false
+        })
+        const removals = Effect.forEach(onRedis, (backend) => backend.delete(keys), { concurrency: "unbounded" })
+        return Effect.forkIn(Effect.ensuring(removals, end), scope)
+      })
+
     const probe = Effect.gen(function* () {
       const keys = Array.from({ length: keysOfProbe }, (_, at) => ReservedKeys.ofOutbox(`probe/${firstKey + at}`))
+      const overdue = RealTime.now() - readTimeout
+      yield* remove(keys)
       const reads = distinct.map((backend) => backend.getMany(keys, { fresh: true, readTimeout }))
-      isSilent = (yield* Effect.all(reads, { concurrency: "unbounded" })).flat().some(Outage.isOutageResult)
+      const results = (yield* Effect.all(reads, { concurrency: "unbounded" })).flat()
+      // A removal that is only queued behind large replies is confirmed before these later reads are.
+      isSilent = results.some(Outage.isOutageResult) || (isRemoving && removedAt <= overdue)
       if (!isSilent) firstKey += keysOfProbe
     })
 

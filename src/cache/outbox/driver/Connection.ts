@@ -8,6 +8,7 @@ import { signature } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
 import type { Holds } from "./Holds.js"
 import type { Lease, Lendable, Lender } from "./Lender.js"
+import { Order } from "./Order.js"
 import { type Ending, type Sender, type Statement, unlent, whenFree } from "./Sender.js"
 import * as Steps from "./Steps.js"
 import { mayWrite, Writes } from "./Writes.js"
@@ -18,7 +19,7 @@ export interface Holding {
   /** Takes the connection for the outbox, and checks that it is in no transaction. */
   readonly lease: () => Promise<Lease>
   /** Whether another caller is queued for a connection of the pool. It is absent for a connection outside a pool. */
-  readonly isWanted?: () => boolean
+  readonly hasQueue?: () => boolean
   /** Is told of each wait for notes. */
   readonly onWait?: (wait: Promise<void>) => void
 }
@@ -48,6 +49,7 @@ export class Connection implements Sender, Lendable {
   readonly #writer: Writer
   readonly #holding: Holding | undefined
   #transaction: Writes | undefined
+  #order = new Order()
   /** Set while the outbox has borrowed the connection. It queues the user's statements meanwhile. */
   #held: Array<() => void> | undefined
   /** Resolves when the outbox has returned the connection. It is set only once the outbox has got its lease. */
@@ -57,9 +59,6 @@ export class Connection implements Sender, Lendable {
    * is in its pool, where it is in nobody's way, and where the hook must not lend it.
    */
   #holder: { waiting: number } | undefined
-
-  /** The last statement with an ending, until it and all before it have stopped waiting. That is its `wait`. */
-  #lastWrite: { wait?: Promise<unknown> | undefined } | undefined
 
   constructor(writer: Writer, holding?: Holding) {
     this.#writer = writer
@@ -76,39 +75,15 @@ export class Connection implements Sender, Lendable {
 
   see(statement: Statement): Ending | undefined {
     const steps = stepsOf(this.#writer, statement)
-    const ending = steps && this.follow(steps)
-    return ending === undefined && this.#lastWrite === undefined ? undefined : this.#inOrder(ending)
+    const order = this.#order
+    return order.keep(steps && this.follow(steps, () => order.hasQueue))
   }
 
   /**
-   * Keeps a statement's error from overtaking an earlier write. A caller who awaits the two in their order has no
-   * handler for the second yet, so its error would end the process. Results do overtake, or reads would wait for the
-   * cache.
+   * Tracks steps that write or control a transaction, and gives their ending. `isWanted` says whether their wait holds
+   * somebody up, apart from the callers that a `Holding` knows of.
    */
-  #inOrder(ending: Ending | undefined): Ending {
-    const earlier = this.#lastWrite
-    const own: typeof earlier = ending && {}
-    this.#lastWrite = own ?? earlier
-    return (hasFailed) => {
-      const wait = ending?.(hasFailed)
-      const both = earlier?.wait === undefined ? wait : Promise.all([earlier.wait, wait]).then(() => {})
-      if (own !== undefined) {
-        const forget = () => {
-          if (this.#lastWrite === own) this.#lastWrite = undefined
-          own.wait = undefined
-        }
-        own.wait = both?.then(forget)
-        if (both === undefined) forget()
-      }
-      return hasFailed ? both : wait
-    }
-  }
-
-  /**
-   * Tracks steps that write or control a transaction, and gives their ending. A statement of a pool has no `Holding`,
-   * and gives `isWanted` here.
-   */
-  follow(steps: ReadonlyArray<Steps.Step>, isWanted?: () => boolean): Ending | undefined {
+  follow(steps: ReadonlyArray<Steps.Step>, isWanted: () => boolean): Ending | undefined {
     const [before, holder, lender] = [this.#transaction, this.#holder, this.#holding?.lender]
     const committed = this.#commitsOf(steps)
     const begun = this.#transaction === before ? undefined : this.#transaction
@@ -123,7 +98,10 @@ export class Connection implements Sender, Lendable {
         lender?.serve()
       }
       // A commit that reports an error may still have succeeded, so it waits too.
-      return committed && (this.#holding ? this.#await(this.#holding, committed, holder) : committed.applied(isWanted))
+      return (
+        committed &&
+        (this.#holding ? this.#await(this.#holding, committed, isWanted, holder) : committed.applied(isWanted))
+      )
     }
   }
 
@@ -146,7 +124,7 @@ export class Connection implements Sender, Lendable {
     this.#holding?.lender.withdraw(this)
     return whenFree(this, () => {
       this.#transaction = undefined
-      this.#lastWrite = undefined
+      this.#order = new Order()
       return run()
     })
   }
@@ -216,12 +194,14 @@ export class Connection implements Sender, Lendable {
   }
 
   #await(
-    { isWanted, lender, onWait }: Holding,
+    holding: Holding,
     writes: Writes,
+    isWanted: () => boolean,
     holder?: { waiting: number }
   ): Promise<void> | undefined {
+    const { hasQueue, lender, onWait } = holding
     const isHeld = () => holder !== undefined && holder === this.#holder
-    const applied = writes.applied(isWanted && (() => isHeld() && isWanted()))
+    const applied = writes.applied(() => isWanted() || (isHeld() && hasQueue?.() === true))
     if (applied === undefined || holder === undefined || !isHeld()) return applied
     holder.waiting++
     const wait = applied.then(() => {

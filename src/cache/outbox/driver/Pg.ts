@@ -72,6 +72,16 @@ const listeningTo = (client: Client) => {
   }
 }
 
+/**
+ * A client as the pool's `query` gets it. That fails at the client's first `error` event, which may come during the
+ * wait of a write that has committed. So its listener is left out: a statement that is still running fails by itself.
+ */
+const forQuery = (client: PoolClient): PoolClient =>
+  Object.create(client, {
+    once: { value: () => client.on("error", ignore) },
+    removeListener: { value: () => client.off("error", ignore) }
+  })
+
 export const ofClient = (client: Client, usage: Usage): Hooked => {
   const lender = new Lender()
   const writer: Writer = { driver: client, address: () => addressOf(client) }
@@ -124,7 +134,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   const hook = (client: PoolClient): (() => PoolClient) => {
     let discard = ignore
     const lease = async () => Leases.ofBorrowed(client, () => discard())
-    const connection = new Connection(writer, { lender, lease, isWanted: hasQueue, onWait: listeningTo(client) })
+    const connection = new Connection(writer, { lender, lease, hasQueue, onWait: listeningTo(client) })
     const own: Facade.Members = { query: Query.hook(client, connection, false) }
     const wrapped = Facade.make(client, own)
     return () => {
@@ -172,7 +182,9 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       members.connect === connect ? direct(...parts) : pool.query.apply(connecting, parts)
   }
   const proxy = Facade.make(pool, members)
-  const connecting = Object.create(proxy, { connect: { value: (use: OnClient) => withClient(proxy, use) } })
+  const connectForQuery = (use: OnClient) =>
+    withClient(proxy, (error, client, done) => use(error, client && forQuery(client), done))
+  const connecting = Object.create(proxy, { connect: { value: connectForQuery } })
   return {
     proxy,
     lender,

@@ -167,7 +167,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   const hookReserved = (sql: Reserved, letGo: () => void) => {
     const { guard = <A>(query: A) => query, isClosed } = watch?.() ?? {}
     const lease = async () => ifIdle(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
-    const connection = new Connection(writer, { lender, lease, isWanted: traffic.hasQueue }).hold()
+    const connection = new Connection(writer, { lender, lease, hasQueue: traffic.hasQueue }).hold()
     const release = () =>
       connection.release(() => {
         letGo()

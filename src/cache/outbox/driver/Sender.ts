@@ -39,15 +39,19 @@ export const whenFree = <A>(sender: Sender, run: () => A): A | Promise<Awaited<A
       )
     : run()
 
-/** Gives the driver's result or error after the statement's `ending`. */
+/**
+ * Gives the driver's result or error after the statement's `ending`. Both take as many steps, which keeps their order.
+ */
 export const ended = <A>(result: Promise<A>, ending: Ending | undefined): Promise<A> =>
   ending === undefined
     ? result
     : result.then(
         (value) => ending(false)?.then(() => value) ?? value,
-        async (error: unknown) => {
-          await ending(true)
-          throw error
+        (error: unknown) => {
+          const fail = (): never => {
+            throw error
+          }
+          return ending(true)?.then(fail) ?? fail()
         }
       )
 

@@ -55,8 +55,8 @@ export class Writes {
 
   /**
    * Waits until each running outbox has applied the notes, or gives undefined if there is nothing to wait for. It never
-   * fails: an outbox that gives up logs the reason. `isWanted` says whether the writer holds a connection of a pool,
-   * and another caller is queued for one.
+   * fails: an outbox that gives up logs the reason. `isWanted` says whether the wait holds somebody up, as a caller who
+   * is queued for the writer's connection.
    */
   applied(isWanted?: () => boolean): Promise<void> | undefined {
     const sample = this.#sample

@@ -7,9 +7,12 @@ import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Fiber, Layer } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
+import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
 import * as Pool from "../../../../src/cache/outbox/connection/Pool.js"
 import * as Session from "../../../../src/cache/outbox/connection/Session.js"
+import * as RedisPrograms from "../../../redis/programs.js"
+import * as RedisServers from "../../../redis/servers.js"
 import * as Postgres from "../../../support/postgres.js"
 import * as SilentProxy from "../SilentProxy.js"
 import { connect, Server, serverLayer, until } from "../support.js"
@@ -66,6 +69,14 @@ const hang = Effect.flatMap(TestCluster, (cluster) =>
     cluster.heal()
   )
 )
+
+/** Asserts that the first writer who has left its notes did so to give way, and not because its time was up. */
+const gaveWay = (log: ReadonlyArray<string>) =>
+  Effect.gen(function* () {
+    const ofWriter = () => log.find((line) => /a writer has/.test(line))
+    yield* until(Effect.sync(() => ofWriter() !== undefined))
+    assert.match(ofWriter(), /stopped waiting/)
+  })
 
 /** Ends the sessions that meet a condition on `pg_stat_activity`, and waits until they are gone. */
 const terminate = (admin, where: string) =>
@@ -177,23 +188,46 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
         )
       )
 
-      it.effect(`${name}: on one connection, a read overtakes a waiting write, but an error does not`, () =>
+      it.effect(`${name}: on one connection, a read overtakes a waiting write, but errors keep their place`, () =>
         withCache(() =>
           Effect.gen(function* () {
-            const raw = yield* open(yield* database)
+            const url = yield* database
+            const raw = yield* open(url)
             yield* migrate(raw)
             const { answers } = yield* startGated(yield* secondPool(raw))
             const one = yield* promised(() => Outbox.driver(raw)[name === "postgres.js" ? "reserve" : "connect"]())
             const order = []
-            const send = (text) =>
-              exec(one, text).then(
-                () => order.push(text),
-                () => order.push(text)
-              )
-            const [write, failure, read] = [rename(1), "select 1 / 0", "select"].map(send)
-            yield* Effect.all([promised(() => read), answers.open, promised(() => Promise.all([write, failure]))])
+            const send = (text) => {
+              const note = () => order.push(text)
+              return exec(one, text).then(note, note)
+            }
+            const write = send(rename(1))
+            yield* promised(() => send("select"))
+            const failed = ["begin", "select 1 / 0", "commit", "set application_name = 'last'"]
+            const later = failed.map(send)
+            const last = "select from pg_stat_activity where datname = current_database() and application_name = 'last'"
+            const admin = yield* pgClient(url)
+            yield* until(promised(async () => (await admin.query(last)).rowCount > 0))
+            yield* Effect.all([answers.open, promised(() => Promise.all([write, ...later]))])
             one.release()
-            assert.deepStrictEqual(order, ["select", rename(1), "select 1 / 0"])
+            assert.deepStrictEqual(order, ["select", "begin", rename(1), ...failed.slice(1)])
+          })
+        )
+      )
+
+      it.effect(`${name}: a write gives way to an error that is held back behind it`, () =>
+        withCache((log) =>
+          Effect.gen(function* () {
+            const raw = yield* open(yield* database)
+            yield* migrate(raw)
+            yield* Effect.zipRight(startGated(yield* secondPool(raw)), hang)
+            const one = yield* promised(() => Outbox.driver(raw)[name === "postgres.js" ? "reserve" : "connect"]())
+            const [write, failure] = yield* promised(() =>
+              Promise.allSettled([exec(one, rename(1)), exec(one, "select 1 / 0")])
+            )
+            one.release()
+            assert.deepStrictEqual([write.status, failure.reason.code], ["fulfilled", "22012"])
+            yield* gaveWay(log)
           })
         )
       )
@@ -202,14 +236,18 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
         withCache(() =>
           Effect.gen(function* () {
             const url = yield* database
-            const [raw, admin] = [yield* open(`${url}?application_name=app`, { max: 1 }), yield* pgClient(url)]
+            const [closed, admin] = [yield* Effect.makeLatch(), yield* pgClient(url)]
+            const onclose = () => Effect.runSync(closed.open)
+            const raw = yield* open(`${url}?application_name=app`, { max: 1, onclose })
+            raw.on?.("connect", (client) => client.once("end", onclose))
             const db = libraries[name].Kysely(Outbox.driver(raw))
             yield* migrate(raw)
             const { answers, isAsked } = yield* startGated(yield* open(url))
             const writer = yield* Effect.fork(promised(() => db.run(rename(1))))
             yield* isAsked
             yield* terminate(admin, "application_name = 'app'")
-            yield* Effect.zipRight(answers.open, Fiber.join(writer))
+            // postgres.js 3 loses a query that it gets between a socket's error and its close, also without the hook.
+            yield* Effect.all([closed.await, answers.open, Fiber.join(writer)])
             // postgres.js 3 gives the error of a closed connection to its next query, also without the hook.
             const read = () => db.run("select name from items where id = 1")
             assert.deepStrictEqual(yield* promised(() => exec(raw, "select").then(read, read)), [{ name: "new" }])
@@ -268,9 +306,46 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           const lease = "update ghostdb.ghostdb_outbox set due = 'infinity'"
           const writer = db.transaction((tx) => tx.run(rename(1)).then(() => tx.run(lease)))
           yield* promised(() => Promise.all([writer, db.run("select")]))
-          const ofWriter = () => log.find((line) => /a writer has/.test(line))
-          yield* until(Effect.sync(() => ofWriter() !== undefined))
-          assert.match(ofWriter(), /stopped waiting/)
+          yield* gaveWay(log)
+        })
+      )
+    )
+
+    it.effect.skipIf(!RedisPrograms.isInstalled)("a writer gives way to a Redis that answers only reads", () =>
+      Effect.gen(function* () {
+        const redis = yield* RedisServers.start(yield* RedisServers.freePort)
+        const test = (log) =>
+          Effect.gen(function* () {
+            const raw = yield* pgPool(yield* database, { max: 1 })
+            const db = libraries["a Pool of pg"].Kysely(Outbox.driver(raw))
+            yield* migrate(raw)
+            yield* Effect.zipRight(startIdle({ driver: yield* secondPool(raw) }), fill(1))
+            yield* RedisServers.call(redis, "client", "pause", 600_000, "write")
+            // The first write blocks its connection for reads too, until the client replaces that connection.
+            for (const end = Date.now() + 3000; Date.now() < end; ) {
+              yield* promised(() => Promise.all([db.run(rename(1)), db.run("select")]))
+            }
+            yield* Effect.zipRight(RedisServers.call(redis, "client", "unpause"), gaveWay(log))
+            yield* until(Effect.isSuccess(Outbox.awaitApplied))
+            assert.isFalse(yield* isCached(1))
+          })
+        yield* withCache(test, Redis.layer({ url: RedisServers.urlOf(redis), deadline: "10 minutes" }))
+      }).pipe(Effect.scoped)
+    )
+
+    it.effect("a write through a replaced connect succeeds if its connection drops while it waits", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          const [pool, admin] = [Outbox.driver(yield* pgPool(`${url}?application_name=app`)), yield* pgClient(url)]
+          const [{ connect }, closed] = [pool, yield* Effect.makeLatch()]
+          pool.connect = (callback) => connect(callback)
+          pool.on("connect", (client) => client.once("end", () => Effect.runSync(closed.open)))
+          yield* migrate(admin)
+          const { answers, isAsked } = yield* startGated(yield* pgPool(url))
+          const writer = yield* Effect.fork(promised(() => pool.query(rename(1))))
+          yield* Effect.all([isAsked, terminate(admin, "application_name = 'app'"), closed.await, answers.open])
+          assert.strictEqual((yield* Fiber.join(writer)).rowCount, 1)
         })
       )
     )

@@ -1,0 +1,55 @@
+/**
+ * Keeps the outcomes of one connection's statements in their order wherever an error is among them.
+ *
+ * - An error must not overtake a waiting write. A caller who awaits the two in their order has no handler for the
+ *   second yet, so the error would end the process.
+ * - Nothing may overtake an error. The `COMMIT` of a failed transaction succeeds, so its caller must know the error
+ *   first.
+ *
+ * Other results do overtake, so that reads need not wait for the cache.
+ */
+import type { Ending } from "./Sender.js"
+
+type Wait = Promise<void> | undefined
+
+const both = (one: Wait, other: Wait): Wait =>
+  one && other ? Promise.all([one, other]).then(() => {}) : (one ?? other)
+
+export class Order {
+  /** The last statement that has an ending, until it has ended. */
+  #running: object | undefined
+  /** Resolves when the outcomes of all ended statements are given. It is undefined if none is left. */
+  #outcomes: Wait
+  /** The same for the errors alone. */
+  #errors: Wait
+  #behind = 0
+
+  /** Whether an outcome is held back by the wait of an earlier statement. */
+  get hasQueue(): boolean {
+    return this.#behind > 0
+  }
+
+  /** Gives the ending of the statement that is sent now, in place of its own. */
+  keep(ending: Ending | undefined): Ending | undefined {
+    if (ending === undefined && this.#running === undefined && this.#outcomes === undefined) return undefined
+    if (ending !== undefined) this.#running = ending
+    return (hasFailed) => {
+      if (this.#running === ending) this.#running = undefined
+      const earlier = hasFailed ? this.#outcomes : this.#errors
+      if (earlier !== undefined) this.#behind++
+      const turn = earlier?.then(() => void this.#behind--)
+      const wait = both(turn, ending?.(hasFailed))
+      if (wait === undefined) return undefined
+      const outcomes = both(this.#outcomes, wait)
+      this.#outcomes = outcomes
+      if (hasFailed) this.#errors = wait
+      void outcomes?.then(() => {
+        if (this.#outcomes === outcomes) this.#outcomes = undefined
+      })
+      void wait.then(() => {
+        if (this.#errors === wait) this.#errors = undefined
+      })
+      return wait
+    }
+  }
+}
