@@ -76,28 +76,35 @@ export const logs = (
     child.once("close", () => resume(Effect.die(new Error(`${name} has ended: ${log}`))))
   })
 
-/** Serves the folder `data` until the scope closes. */
-const serve = (cwd: string, settings: Readonly<Record<string, string>>) =>
+/**
+ * Serves the folder `data` until the scope closes. SIGQUIT is the immediate shutdown, which also ends the server's own
+ * children, and SIGINT is the clean one.
+ */
+export const serve = (
+  cwd: string,
+  settings: Readonly<Record<string, string>>,
+  signal: "SIGQUIT" | "SIGINT" = "SIGQUIT"
+): Effect.Effect<Server, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const port = yield* freePort
+    const port = Number(settings.port ?? (yield* freePort))
     const all = { port, listen_addresses: "127.0.0.1", unix_socket_directories: "", fsync: "off", ...settings }
     const args = ["-D", "data", ...Object.entries(all).flatMap(([name, value]) => ["-c", `${name}=${value}`])]
     const child = yield* Effect.acquireRelease(
       Effect.sync(() => spawn(pathOf("postgres"), args, { cwd, stdio: ["ignore", "ignore", "pipe"], ...user })),
-      // SIGQUIT is the immediate shutdown, which also ends the server's own children.
-      (child) => Effect.promise(async () => child.kill("SIGQUIT") && (await once(child, "exit")))
+      (child) => Effect.promise(async () => child.kill(signal) && (await once(child, "exit")))
     )
     yield* logs(child, "PostgreSQL", /ready to accept (read.only )?connections/)
     return { port, url: `postgres://postgres@127.0.0.1:${port}/postgres` }
   })
 
+/** A folder whose `data` is an empty database, until the scope closes. */
+export const initialized: Effect.Effect<string, never, Scope.Scope> = Effect.tap(temporaryFolder, (folder) =>
+  run(folder, "initdb", "-D", "data", "-U", "postgres", "--auth=trust", "--no-sync", "--no-locale", "-EUTF8")
+)
+
 /** Starts a server with an empty database, which ends with the scope. `settings` are those of postgresql.conf. */
 export const start = (settings: Readonly<Record<string, string>> = {}): Effect.Effect<Server, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const folder = yield* temporaryFolder
-    yield* run(folder, "initdb", "-D", "data", "-U", "postgres", "--auth=trust", "--no-sync", "--no-locale", "-EUTF8")
-    return yield* serve(folder, settings)
-  })
+  Effect.flatMap(initialized, (folder) => serve(folder, settings))
 
 /** Starts a streaming replica that applies each commit `lag` milliseconds late. */
 export const replicaOf = (primary: Server, lag = 0): Effect.Effect<Server, never, Scope.Scope> =>

@@ -34,6 +34,7 @@ import * as Audits from "./audit/Audits.js"
 import * as Guard from "./check/Guard.js"
 import * as Health from "./check/Health.js"
 import * as Installation from "./check/Installation.js"
+import * as LostCommits from "./check/LostCommits.js"
 import * as Watch from "./check/Watch.js"
 import { clientTag } from "./connection/ClientTag.js"
 import * as Pool from "./connection/Pool.js"
@@ -89,6 +90,14 @@ export interface LayerOptions extends OutboxOptions {
    * is then applied once more.
    */
   readonly replicas?: ReadonlyArray<SqlClient.SqlClient> | undefined
+  /**
+   * Whether a clean restart of PostgreSQL keeps the entries of declared tables, as a database that scales to zero needs.
+   * The start of an old copy of the data directory looks the same, so flush the cache after such a restore. Give all
+   * processes the same value. Default `false`.
+   *
+   * @since 0.7.0
+   */
+  readonly trustRestarts?: boolean | undefined
 }
 
 /**
@@ -287,6 +296,11 @@ const pollIntervalOf = ({ pollInterval }: LayerOptions | DriverOptions): number 
   throw illegal(`pollInterval is between a millisecond and an hour, not ${shown(pollInterval)}`)
 }
 
+const trustsRestartsOf = ({ trustRestarts = false }: LayerOptions | DriverOptions): boolean => {
+  if (typeof trustRestarts === "boolean") return trustRestarts
+  throw illegal(`trustRestarts is true or false, not ${shown(trustRestarts)}`)
+}
+
 /** For how many milliseconds the start of a layer with declared tables waits for the cache and for a backlog. */
 const longestStart = 1000
 
@@ -295,7 +309,8 @@ const known: { readonly [Name in keyof DriverOptions]-?: true } = {
   schema: true,
   listen: true,
   pollInterval: true,
-  replicas: true
+  replicas: true,
+  trustRestarts: true
 }
 
 /** A database of the layer. `sql` is absent for a driver. */
@@ -341,11 +356,12 @@ export const layer: {
     options?: LayerOptions
   ): Layer.Layer<never, NotMigrated | SqlError.SqlError, GhostDB | SqlClient.SqlClient>
 } = (given: ReadonlyArray<Rule>, options: LayerOptions | DriverOptions = {}) => {
-  const { databases, pollInterval, rules, schema } = misuse.named("Outbox.layer", undefined, () => ({
+  const { databases, pollInterval, rules, schema, trustsRestarts } = misuse.named("Outbox.layer", undefined, () => ({
     databases: databasesOf(options),
     rules: checkRules(given),
     pollInterval: pollIntervalOf(options),
-    schema: schemaOf(options)
+    schema: schemaOf(options),
+    trustsRestarts: trustsRestartsOf(options)
   }))
   const running = Layer.scopedDiscard(
     Effect.gen(function* () {
@@ -357,7 +373,7 @@ export const layer: {
       for (const database of [primary, ...databases.replicas]) database.onLayer()
       yield* primary.warnIfShared
       const names = rules.map(({ name }) => name)
-      const read = Installation.reader(schema, rules)
+      const read = Installation.reader(schema, rules, trustsRestarts)
       const installation = yield* read(Session.patient(pool))
       if (installation.broken.length > 0) return yield* new NotMigrated({ rules: installation.broken })
       // Tables that differ only in their columns share a queue, and apply each other's notes.
@@ -373,12 +389,12 @@ export const layer: {
       const health = yield* Health.make(queues, pollInterval)
       const backend = FailOpen.strict(Service.backendOf(client))
       const { context: cache } = backend
-      const { onChecked, start, tables } = yield* Guard.make({ rules, backend, health, installation })
+      const { onChecked, start, tables } = yield* Guard.make({ rules, backend, health, installation, trustsRestarts })
       const query = Session.make(pool)
       const watch = yield* Watch.make({ query, option: schema, rules, read, health, installation, onChecked })
       // The queries are made anew for each use, since a migration may move or upgrade the table while this process
       // runs.
-      const notesOf = (session: Session.Session) => () => Notes.make(session, watch.current(), watch.roughStamp)
+      const notesOf = (session: Session.Session) => () => Notes.make(session, watch.current(), watch.roughStamp())
       const shared = { targets, health, watch, notes: notesOf(query) }
       const replicas = databases.replicas.map((replica) => notesOf(Session.make(replica.pool)))
       const lanes = Lanes.make({ ...shared, ask: Replicas.make(replicas, health, yield* Effect.scope) })
@@ -399,7 +415,7 @@ export const layer: {
         clients: [cache, ...targets.map(({ backend }) => backend.context)],
         database: id,
         address,
-        identity: () => watch.current().identity,
+        identity: () => LostCommits.identityOf(watch.current().signs),
         givingWay,
         tables,
         cache

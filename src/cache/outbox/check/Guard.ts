@@ -17,6 +17,7 @@ import * as Secrets from "../declare/Secrets.js"
 import * as TableTags from "../declare/TableTags.js"
 import type { Health } from "./Health.js"
 import type { Installation } from "./Installation.js"
+import * as LostCommits from "./LostCommits.js"
 import * as Marks from "./Marks.js"
 import * as SharedQueues from "./SharedQueues.js"
 
@@ -27,6 +28,8 @@ export interface Settings {
   readonly health: Health
   /** What the layer has found at its start. */
   readonly installation: Installation
+  /** The option `trustRestarts`. */
+  readonly trustsRestarts: boolean
 }
 
 export interface Guard extends Pick<Marks.Marks, "start"> {
@@ -54,9 +57,18 @@ const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
  * Computes each declared table's tags and two marks, which are hashes whose change invalidates the table. The first
  * mark covers the database's history, the last lost note and the partitions, and all declarations of the table share
  * it. The second covers one declaration's triggers and columns, so a deploy with other columns does not change it.
+ *
+ * If restarts are trusted, the last recovery is a third mark. The server forgets it at a clean restart, which must
+ * change nothing, so the mark is then left out.
  */
-const findingsOf = (rules: ReadonlyArray<Rule>, installation: Installation): ReadonlyArray<Marks.Finding> => {
-  const { declared, history, lastLoss } = installation
+const findingsOf = (
+  rules: ReadonlyArray<Rule>,
+  installation: Installation,
+  trustsRestarts: boolean
+): ReadonlyArray<Marks.Finding> => {
+  const { declared, file, lastLoss, signs } = installation
+  const history = `${trustsRestarts ? LostCommits.lineageOf(signs) : LostCommits.identityOf(signs)} ${file}`
+  const recovery = trustsRestarts && signs.recovery !== undefined ? [hash([signs.recovery, signs.startedAt])] : []
   const members = new Map<string, ReadonlyArray<string>>()
   for (const { name } of rules) {
     const all = [...(members.get(Names.queue(name)) ?? []), declared.get(name)?.members ?? ""]
@@ -72,11 +84,19 @@ const findingsOf = (rules: ReadonlyArray<Rule>, installation: Installation): Rea
         {
           key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
           value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
-        }
+        },
+        ...recovery.map((value) => ({ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value }))
       ],
       isReliable: isReliable(rule, installation)
     }
   })
+}
+
+const changeOf = (earlier: Installation, later: Installation, trustsRestarts: boolean): Marks.Change => {
+  // An old copy has the marks of a trusted restart, but has lower transaction ids until writes have caught up.
+  if (trustsRestarts && earlier.signs.startedAt !== later.signs.startedAt && later.horizon < earlier.horizon)
+    return "rewound"
+  return LostCommits.isSuccessor(earlier, later) ? "in place" : "moved"
 }
 
 /**
@@ -130,20 +150,22 @@ export const make = ({
   backend,
   health,
   installation,
-  rules: all
+  rules: all,
+  trustsRestarts
 }: Settings): Effect.Effect<Guard, never, Scope.Scope> =>
   Effect.gen(function* () {
     const rules = all.filter(({ kinds }) => kinds !== undefined)
     yield* advise(rules, installation)
     yield* warnOfShared(all, installation)
     let [latest, tables] = [installation, tablesOf(rules, installation)]
-    const { start, update } = yield* Marks.make({ backend, health, findings: findingsOf(rules, installation) })
+    const findings = findingsOf(rules, installation, trustsRestarts)
+    const { start, update } = yield* Marks.make({ backend, health, findings })
     const onChecked = (checked: Installation) =>
       Effect.suspend(() => {
-        const warned = warnOfShared(all, checked, latest)
+        const [warned, change] = [warnOfShared(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
         latest = checked
         tables = tablesOf(rules, checked)
-        return Effect.zipRight(warned, update(findingsOf(rules, checked)))
+        return Effect.zipRight(warned, update(findingsOf(rules, checked, trustsRestarts), change))
       })
     return { start, tables: () => tables, onChecked }
   })

@@ -13,15 +13,13 @@ import * as Inspection from "./Inspection.js"
 import * as LostCommits from "./LostCommits.js"
 import * as Stamps from "./Stamps.js"
 
-export interface Installation extends Inspection.Inspection {
+export interface Installation extends Inspection.Inspection, LostCommits.Sighting {
   readonly schema: string
-  /** The values of `Stamps.exact` and `Stamps.rough` from before the rules were inspected. */
+  /** The values of `Stamps.exact` and of `Watch.roughStamp` from before the rules were inspected. */
   readonly stamp: string
   readonly roughStamp: string
-  /** A text that tells the database from all others, for as long as its server runs. */
-  readonly identity: string
-  /** A text that changes when commits or their notes may have been lost. */
-  readonly history: string
+  /** The file of the table of notes. It gets another one when it is truncated or made anew. */
+  readonly file: string | null | undefined
   /** No transaction with this id or a higher id had ended when the installation was read. */
   readonly horizon: number
   readonly layout: NoteColumns.Layout
@@ -61,8 +59,8 @@ export type Reader = <E>(query: LostCommits.Query<E>) => Effect.Effect<Installat
  * Makes a reader that inspects the rules only if the catalog has changed since its last inspection. `rules` must not be
  * empty.
  */
-export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>): Reader => {
-  const withHistory = LostCommits.make()
+export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>, trustsRestarts = false): Reader => {
+  const withHistory = LostCommits.make(trustsRestarts)
   /** The last inspection. `place` identifies the server and the schema that were inspected. */
   let last: { readonly place: string; readonly inspection: Inspection.Inspection } | undefined
   return (query) =>
@@ -70,6 +68,7 @@ export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>): 
       Effect.gen(function* () {
         const [row] = yield* query<Row>(summary(option, rules, history))
         const schema = row?.schema ?? Names.ownSchema
+        const signs = LostCommits.signsOf(row?.history ?? "{}")
         const place = `${row?.history} ${schema}`
         const inspection =
           last?.place === place && last.inspection.fingerprint === row?.fingerprint
@@ -81,10 +80,10 @@ export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>): 
           ...(row?.file ? {} : { broken: rules.map(({ name }) => name), silent: [] }),
           schema,
           stamp: row?.stamp ?? "",
-          roughStamp: row?.rough ?? "",
-          identity: row?.history ?? "",
-          // The table of notes gets another file when it is truncated or made anew.
-          history: `${row?.history} ${row?.file}`,
+          roughStamp: [row?.rough, signs.startedAt].join("/"),
+          signs,
+          now: Number(row?.now),
+          file: row?.file,
           horizon: Number(row?.horizon),
           layout: row?.is_upgraded === "true" ? NoteColumns.current : Compat.layout,
           lastLoss: row?.lost ? { at: Number(row.lost), age: Number(row.now) - Number(row.lost) } : undefined

@@ -2,42 +2,90 @@
  * Tells when the database may have lost commits, or is a different database. The rows that the cache was made of may
  * then be gone without a note.
  *
- * A clean restart counts too, because nothing tells it from the start of an old copy of the data directory: the copy
- * has the same system identifier and timeline, and later writes take its log position past any that was seen before.
+ * By default a clean restart counts too, because nothing tells it from the start of an old copy of the data directory:
+ * the copy has the same system identifier and timeline, and later writes take its log position past any that was seen
+ * before.
  */
 import * as Effect from "effect/Effect"
 import { hasCode } from "../connection/Pool.js"
 
-const signs = [
-  // The server's start time, which changes with a failover and with any restore of the data directory.
-  "(extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint",
+/** An SQL expression for the server's start time, in microseconds. */
+export const startTime = "(extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint"
+
+const usual = {
+  // This changes with a failover and with any restore of the data directory.
+  startedAt: startTime,
   // The end of the last recovery. After a backend's crash, PostgreSQL recovers without a new start.
-  "pg_last_wal_replay_lsn()",
-  // The database's oid. The triggers' oids would not do, since a database that is made from a template has the same
-  // ones.
-  "(select oid from pg_database where datname = current_database())"
-]
+  recovery: "pg_last_wal_replay_lsn()",
+  // The triggers' oids would not do, since a database that is made from a template has the same ones.
+  database: "(select oid from pg_database where datname = current_database())",
+  address: "concat(inet_server_addr(), ' ', inet_server_port())",
+  // Neon's branches and restores differ in nothing else.
+  branch: "current_setting('neon.timeline_id', true)"
+}
+
+/** The signs that stand in for the start time if restarts are trusted. */
+const lasting = {
+  system: "(pg_control_system()).system_identifier",
+  // A promotion or a point-in-time recovery begins a new timeline. The control file shows that only after a checkpoint.
+  timeline: "(case when not pg_is_in_recovery() then left(pg_walfile_name(pg_current_wal_lsn()), 8) end)"
+}
+
+type Name = keyof typeof usual | keyof typeof lasting
+
+/** What a server has said of itself. A sign is absent if the server refuses it or has none. */
+export type Signs = { readonly [Sign in Name]?: string }
+
+/** Reads the text of a {@link History}'s expression. */
+export const signsOf = (text: string): Signs => JSON.parse(text)
+
+/** A text that tells a database from all others, for as long as its server runs. Marks are made of it. */
+export const identityOf = ({ database, recovery, startedAt }: Signs): string =>
+  ["", startedAt, recovery, database].filter((sign) => sign !== undefined).join(" ")
+
+/** A text that tells a database from all others but its copies, and that a clean restart does not change. */
+export const lineageOf = ({ branch, database, system, timeline }: Signs): string =>
+  [system, timeline, database, branch].join(" ")
+
+/** One look at a database, at the time `now` of its server, in milliseconds since 1970. */
+export interface Sighting {
+  readonly signs: Signs
+  readonly now: number
+}
+
+/**
+ * Whether nobody can have read the `earlier` database once the `later` one was there. That is so if they are the same,
+ * or if the server was started anew at its address. Otherwise they may have run side by side.
+ */
+export const isSuccessor = (earlier: Sighting, later: Sighting): boolean => {
+  const [one, other] = [earlier.signs, later.signs]
+  const isSamePlace = one.address === other.address && one.database === other.database && one.branch === other.branch
+  return isSamePlace && (one.startedAt === other.startedAt || Number(other.startedAt) / 1000 > earlier.now)
+}
 
 /** Whether the server has refused a query itself, as for a missing right, and not for a temporary problem. */
-const isRefusal = (error: unknown): boolean => hasCode(error, /^(?:42|0A|P0|XX)\w{3}$/)
+const isRefusal = (error: unknown): boolean => hasCode(error, /^(?:(?:42|0A|P0|XX)\w{3}|55000)$/)
 
 export type Query<E> = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, E>
 
-/** Runs `read` with an SQL expression whose text changes when the database may have lost commits, or is another one. */
+/** Runs `read` with an SQL expression for the database's {@link Signs}. */
 export type History = <A, E>(query: Query<E>, read: (expression: string) => Effect.Effect<A, E>) => Effect.Effect<A, E>
 
 /**
- * Makes a {@link History}. Any expression in `signs` that the server refuses is left out from then on, since a hosted
- * service may lack a function, and a role may lack a right.
+ * Makes a {@link History}. Any sign that the server refuses is left out from then on, since a hosted service may lack a
+ * function, and a role may lack a right.
  */
-export const make = (): History => {
-  let allowed: ReadonlyArray<string> = signs
+export const make = (trustsRestarts = false): History => {
+  let allowed = Object.entries({ ...usual, ...(trustsRestarts && lasting) })
   return (query, read) => {
-    const attempt = (some: ReadonlyArray<string>) => read(`concat_ws(' ', ${["''", ...some].join(", ")})`)
-    const isAllowed = (sign: string) =>
+    const attempt = (some: typeof allowed) => {
+      const members = some.map(([name, sign]) => `'${name}', ${sign}::text`)
+      return read(`json_strip_nulls(json_build_object(${members.join(", ")}))::text`)
+    }
+    const isAllowed = ([, sign]: readonly [string, string]) =>
       Effect.catchIf(Effect.as(query(`select ${sign}::text`), true), isRefusal, () => Effect.succeed(false))
-    // A pooler in trouble may refuse every query for a while. So an expression of `signs` is dropped only if the query
-    // then succeeds with the remaining ones.
+    // A pooler in trouble may refuse every query for a while. So a sign is dropped only if the query then succeeds with
+    // the remaining ones.
     const withFewer = Effect.gen(function* () {
       const left = yield* Effect.zipRight(query("select 1"), Effect.filter(allowed, isAllowed))
       const result = yield* attempt(left)

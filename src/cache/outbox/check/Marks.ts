@@ -2,7 +2,7 @@
  * Invalidates a declared table when its marks change. A mark is a text that changes when a change of the table may have
  * left no note. The cache keeps the marks under which its entries were made, since no process may have seen the change.
  *
- * A process compares with the cache only at its start, and afterwards with what it has seen itself. So processes that
+ * A process compares with the cache only at its start, and when it has seen a mark change itself. So processes that
  * disagree, as those of two databases do, cannot keep invalidating each other.
  */
 import * as Cause from "effect/Cause"
@@ -45,6 +45,16 @@ export interface Finding {
   readonly isReliable: boolean
 }
 
+/**
+ * How the database of a check relates to that of the check before.
+ *
+ * - `"in place"`: the earlier one was gone when this one came. If the cache has the new marks, another process has
+ *   invalidated the table, and nobody has stored an old value since.
+ * - `"moved"`: both may have run at once, so this process may have stored old values after such an invalidation.
+ * - `"rewound"`: commits are lost, whether or not the marks show it.
+ */
+export type Change = "in place" | "moved" | "rewound"
+
 export interface Settings {
   /** The back end of the cache, which must not fail open. */
   readonly backend: Backend
@@ -63,7 +73,7 @@ export interface Marks {
    * Takes the findings of a later check, in the same order. It makes one attempt to invalidate the tables that are
    * unreliable or whose marks have changed; a failure is retried in the background.
    */
-  readonly update: (findings: ReadonlyArray<Finding>) => Effect.Effect<void>
+  readonly update: (findings: ReadonlyArray<Finding>, change?: Change) => Effect.Effect<void>
 }
 
 /**
@@ -76,7 +86,10 @@ interface Table extends PendingRemovals.Sender {
   step: "compare" | "invalidate" | "record" | "done"
 }
 
-const isSame = (one: Finding, other: Finding) => one.marks.every(({ value }, at) => value === other.marks[at]?.value)
+const isSettled = ({ step }: Table) => step === "record" || step === "done"
+
+const isSame = (earlier: Finding, later: Finding) =>
+  later.marks.every(({ value }, at) => value === earlier.marks[at]?.value)
 
 /** Makes the service that compares, stores and renews the marks. It works until the scope closes. */
 export const make = ({ backend, findings, health }: Settings): Effect.Effect<Marks, never, Scope.Scope> =>
@@ -94,9 +107,9 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
     let phase: "starting" | "running" | "closed" = "starting"
     const isCompared = yield* Effect.makeLatch(false)
     const publish = () => {
-      if (tables.every(({ step }) => step === "record" || step === "done")) isCompared.unsafeOpen()
+      if (tables.every(isSettled)) isCompared.unsafeOpen()
       for (const table of tables) {
-        const isDoubted = phase === "starting" || table.step === "invalidate" || !table.finding.isReliable
+        const isDoubted = phase === "starting" || !isSettled(table) || !table.finding.isReliable
         for (const key of table.finding.tags) unsent[isDoubted && phase !== "closed" ? "add" : "delete"](key, table)
       }
     }
@@ -209,14 +222,17 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
           if (phase === "starting") phase = "running"
           publish()
         }),
-      update: (later) =>
+      update: (later, change = "moved") =>
         Effect.suspend(() => {
           // An unreliable table is invalidated at each check, since other processes may store its values until their
           // next check.
           const changed = [...Batch.zip(tables, later)].filter(
-            ([{ finding }, next]) => !next.isReliable || !isSame(finding, next)
+            ([{ finding }, next]) => change === "rewound" || !next.isReliable || !isSame(finding, next)
           )
-          for (const [table, finding] of changed) Object.assign(table, { finding, step: "invalidate" })
+          for (const [table, finding] of changed) {
+            const mayBeDone = change === "in place" && finding.isReliable && table.step !== "invalidate"
+            Object.assign(table, { finding, step: mayBeDone ? "compare" : "invalidate" })
+          }
           publish()
           return changed.length === 0 ? Effect.void : settle
         })

@@ -8,6 +8,7 @@ import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
 import { checkInterval, type Health } from "./Health.js"
 import type * as Installation from "./Installation.js"
+import { startTime } from "./LostCommits.js"
 import * as Stamps from "./Stamps.js"
 
 export interface Settings {
@@ -27,11 +28,14 @@ export interface Watch {
   readonly current: () => Installation.Installation
   /** The schemas that the outbox may be in. */
   readonly homes: ReadonlyArray<string>
-  /** The SQL expression of `Stamps.rough`, by which a query on the notes notices that a migration has run. */
-  readonly roughStamp: string
+  /**
+   * The SQL expression by which a query on the notes notices a migration or another server: `Stamps.rough`, and the
+   * server's start time unless that is refused.
+   */
+  readonly roughStamp: () => string
   /** Reads the installation at once. */
   readonly check: Query<void>
-  /** Reads the installation at once if a migration has moved or replaced the outbox, as `Stamps.exact` shows. */
+  /** Reads the installation at once if the server is another, or a migration has moved or replaced the outbox. */
   readonly follow: Query<void>
   /**
    * Reports that the layer has used the database, which is therefore awake. Periodic checks run only after such a use.
@@ -47,16 +51,20 @@ export const make = ({ health, installation, onChecked, option, query, read, rul
     yield* health.checked(current)
     const isUsed = yield* Effect.makeLatch(false)
     const names = rules.map(({ name }) => name)
-    const [stamp, roughStamp] = [Stamps.exact(option, names), Stamps.rough(option)]
+    const [stamp, rough] = [Stamps.exact(option, names), Stamps.rough(option)]
+    const start = () => (current.signs.startedAt === undefined ? "null" : startTime)
+    const roughStamp = () => `concat(${rough}, '/', ${start()})`
     const check = Effect.gen(function* () {
       current = yield* read(query)
       yield* health.checked(current)
       yield* onChecked(current)
     })
     const follow = Effect.gen(function* () {
-      const [row] = yield* query<Record<"stamp" | "rough", string>>(`select ${stamp} as stamp, ${roughStamp} as rough`)
-      if (row?.stamp === current.stamp) current = { ...current, roughStamp: row.rough }
-      else yield* check
+      const [row] = yield* query<Record<"stamp" | "rough" | "start", string>>(
+        `select ${stamp} as stamp, ${roughStamp()} as rough, concat(${start()}) as start`
+      )
+      if (row?.stamp !== current.stamp || row.start !== (current.signs.startedAt ?? "")) return yield* check
+      current = { ...current, roughStamp: row.rough }
     })
     const run = Effect.all([Effect.sleep(checkInterval), isUsed.await, isUsed.close, check]).pipe(
       Effect.catchAllCause((cause) =>

@@ -13,7 +13,7 @@ import * as Random from "../../simulation/Random.js"
 import { phase } from "../../simulation/VirtualTime.js"
 import type { Loop } from "../Loop.js"
 import type { Commit, History, Write } from "./History.js"
-import { tables } from "./Program.js"
+import { type Trouble, tables } from "./Program.js"
 import { type Server, Session } from "./Server.js"
 import * as Sql from "./sql.js"
 
@@ -50,12 +50,13 @@ class Socket extends Duplex {
 
 export interface Database {
   /** Opens a connection for the option `stream` of a driver. */
-  readonly connect: (process: Process, schema: string) => Duplex
+  readonly connect: (process: Process, schema: string, backlogs: ReadonlyArray<Trouble>) => Duplex
   /** A comment for the statements of a write, by which their commit is known as its own. */
   readonly markOf: (write: Write) => string
   /** Breaks the connections of a process. */
   readonly reset: (process: Process) => void
   readonly restore: () => Promise<void>
+  readonly restart: () => Promise<void>
   readonly close: () => Promise<void>
 }
 
@@ -144,7 +145,7 @@ export const make = async (
   }
 
   return {
-    connect: (process, schema) => {
+    connect: (process, schema, backlogs) => {
       let last = 0
       const travel = (arrive: () => unknown) => {
         last = Math.max(last, time.now + random.between(0.1, 1))
@@ -155,6 +156,8 @@ export const make = async (
           if (!sockets.has(socket)) return
           const replies = await carryOut(socket, request, schema)
           const deliver = () => socket.writableEnded || socket.push(replies && Buffer.from(replies, "latin1"))
+          const backlog = backlogs.find(({ at, lasts }) => at <= time.now && time.now < at + lasts)
+          if (backlog !== undefined && request.includes("as rough_stamp")) last = backlog.at + backlog.lasts
           if (replies !== "") travel(() => process.after(0, phase.io, deliver))
         })
       )
@@ -174,6 +177,11 @@ export const make = async (
       await drop()
       await tool("pg_restore", "--exit-on-error", dump)
       await migrate("restore")
+    },
+    restart: async () => {
+      await own.query(`select setval('model.start', ${Math.floor(epoch + time.now) + 1})`)
+      history.restarts.push(loop.moment())
+      say("restarts")
     },
     close: async () => {
       await Promise.all([...sockets].map(hangUp))

@@ -71,6 +71,8 @@ export interface Load extends Span {
 export interface History {
   readonly program: Program
   readonly commits: Array<Commit>
+  /** The times at which the database was restarted. */
+  readonly restarts: Array<number>
   readonly lives: Array<Life>
   readonly reads: Array<Read>
   readonly loads: Array<Load>

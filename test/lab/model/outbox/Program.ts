@@ -14,6 +14,8 @@ export interface Program {
   readonly processes: ReadonlyArray<ProcessPlan>
   readonly steps: ReadonlyArray<Step>
   readonly troubles: ReadonlyArray<Trouble>
+  /** All layers have the option `trustRestarts`. */
+  readonly trustsRestarts?: true
 }
 
 /** All have the same columns. `todos.org` refers to a user and cascades, and `events` is partitioned by `org`. */
@@ -84,8 +86,15 @@ export type Action = { readonly process?: number } & (Call | Operation)
 
 export type Call = Read | Statement | Transaction | Alteration | { readonly do: "awaitApplied" }
 
-/** A restore brings back the program's first rows from a dump, and is left out unless all processes are stopped. */
-export type Operation = { readonly do: "start" } | { readonly do: "stop" | "crash" } | { readonly do: "restore" }
+/**
+ * A restore brings back the program's first rows from a dump, and is left out unless all processes are stopped. A
+ * restart gives the database a new start time, and leaves the breaking of connections to a trouble.
+ */
+export type Operation =
+  | { readonly do: "start" }
+  | { readonly do: "stop" | "crash" }
+  | { readonly do: "restore" }
+  | { readonly do: "restart" }
 
 export interface Read {
   readonly do: "read"
@@ -129,10 +138,11 @@ export interface Alteration {
 
 /**
  * An outage is one of the cache's server. A cut parts a process from the cache, a lag delays the cache's replies to it,
- * and a reset breaks its connections to the database.
+ * and a reset breaks its connections to the database. A backlog makes its searches for notes last until the trouble
+ * ends.
  */
 export interface Trouble {
-  readonly is: "outage" | "cut" | "lag" | "pause" | "reset"
+  readonly is: "outage" | "cut" | "lag" | "pause" | "reset" | "backlog"
   readonly at: number
   readonly lasts: number
   readonly process: number

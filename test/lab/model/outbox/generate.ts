@@ -255,6 +255,30 @@ class Episode {
     return this
   }
 
+  /** The database restarts, and the processes notice that one after the other. */
+  restarted(): this {
+    this.step(polled, ...this.reads())
+    this.step(400, { do: "restart" })
+    for (const process of this.processes) {
+      this.step(100, { process, do: "awaitApplied" })
+      this.step(700, ...this.reads())
+    }
+    this.step(checked, ...this.reads())
+    return this
+  }
+
+  /** A process starts slowly, and reads in turn with the others meanwhile. */
+  slowStart(): this {
+    const process = this.random.pick(this.processes)
+    this.step(polled, { process, do: "stop" })
+    this.step(polled, ...this.reads())
+    this.troubles.push({ is: "backlog", at: this.now + 399, lasts: 2500, process })
+    this.step(400, { process, do: "start" }, ...this.reads(), ...this.reads())
+    if (this.random.chance(0.5)) this.step(1500, ...this.write(), ...this.reads())
+    this.step(2600, ...this.reads())
+    return this
+  }
+
   draw(): this {
     this.step(400, ...this.reads())
     this.random
@@ -311,8 +335,13 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
       .find(({ rule }) => rule === "keys")
     if (ruled) episodes.push(new Episode(random, setting, episodes.at(-1)!.now).ordered(at, ruled))
   }
+  const events = Random.make(seed, "events")
+  for (const event of setting.processes.length > 1 ? (["restarted", "slowStart"] as const) : []) {
+    if (events.chance(0.3)) episodes.push(new Episode(events, setting, episodes.at(-1)!.now)[event]())
+  }
   return {
     ...setting,
+    ...flag(events, 0.25, "trustsRestarts"),
     steps: episodes.flatMap(({ steps }) => steps),
     troubles: episodes.flatMap(({ troubles }) => troubles)
   }

@@ -84,7 +84,8 @@ class Run {
     if (this.running.has(at)) return void then()
     const log = this.isTraced ? (line: string) => this.say(at, `      ${line}`) : undefined
     const process = loop.process(`${nameOf(at)}, life ${lives.length}`, log)
-    const stream = () => database.connect(process, schemaOf(plan))
+    const backlogs = history.troubles.filter(({ is, process }) => is === "backlog" && process === at)
+    const stream = () => database.connect(process, schemaOf(plan), backlogs)
     const life: Life = { process: at ?? -1, began: loop.moment(), started: Infinity, ended: Infinity, gone: Infinity }
     const own = plan && { life, service: Service.make(program, plan) }
     const layer = own
@@ -150,11 +151,12 @@ class Run {
     if (action.do === "start") this.start(at, next)
     else if (action.do === "restore")
       loop.at(loop.time.now, () => (running.size > 1 ? next() : database.restore().then(next)))
+    else if (action.do === "restart") loop.at(loop.time.now, () => database.restart().then(next))
     else if (isCall(action)) this.call(at, action, next)
     else this.stop(at, action.do, next)
   }
 
-  /** A cut is left to `start`, since it outlasts a restart of its process. */
+  /** Cuts and backlogs are left to `start`, since they outlast a restart of their process. */
   schedule(trouble: Trouble): void {
     const { database, history, loop, running, servers } = this
     loop.at(trouble.at, () => {
@@ -171,7 +173,7 @@ class Run {
   }
 }
 
-const isCall = (action: Action): action is Call => !["start", "stop", "crash", "restore"].includes(action.do)
+const isCall = (action: Action): action is Call => !["start", "stop", "crash", "restore", "restart"].includes(action.do)
 
 /** The migration of each schema, for the rules of all its processes, and also for the tables that they lack. */
 const migrationsOf = (program: Program) =>
@@ -194,6 +196,7 @@ export const run = async (program: Program, { postgres, redisPort }: Equipment, 
     program,
     troubles,
     commits: [],
+    restarts: [],
     lives: [],
     reads: [],
     loads: [],

@@ -80,14 +80,14 @@ export const make = (program: Program, plan: ProcessPlan) => {
     ...tables.filter((table) => isDeclared(table) && table !== plan.lacks).map(declared),
     ...stores.map(rulesOf).reverse().flat()
   ]
-  return { stores, declared, where, rules }
+  return { stores, declared, where, rules, trustRestarts: program.trustsRestarts }
 }
 
 export type Service = ReturnType<typeof make>
 
 export const pool = (stream: () => Duplex) => PgClient.layer({ stream, username: "postgres", maxConnections: 4 })
 
-export const layer = (plan: ProcessPlan, { rules }: Service, cache: Cache, stream: () => Duplex) => {
+export const layer = (plan: ProcessPlan, { rules, trustRestarts }: Service, cache: Cache, stream: () => Duplex) => {
   const { failOpen, isNeighbour, lacksSingleWrites, near, pollInterval } = plan
   const client = Layer.scoped(GhostDB, cache.client(code, { layers: [], ...(failOpen && { failOpen }) }))
   const nearCache = NearCache.layer({
@@ -97,7 +97,8 @@ export const layer = (plan: ProcessPlan, { rules }: Service, cache: Cache, strea
   })
   const Cache = isNeighbour ? GhostDBMemory() : near ? Layer.provide(nearCache, client) : client
   const Database = pool(stream).pipe(Transactions.track(SqlClient.SqlClient, { singleWrites: !lacksSingleWrites }))
-  const options = pollInterval === undefined ? {} : { pollInterval: `${pollInterval} millis` as const, listen: false }
+  const polls = pollInterval === undefined ? {} : { pollInterval: `${pollInterval} millis` as const, listen: false }
+  const options = { ...polls, trustRestarts }
   if (plan.hasDriver) {
     const { driver, ofLayer } = Driver.poolsOf(stream, plan.hasOwnPool === true)
     // The SQL client gets no statement, and only gives all processes one type.

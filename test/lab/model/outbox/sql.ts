@@ -7,16 +7,18 @@ const firstFiller = 100
 
 const literal = (value: string | number | null) => (typeof value === "string" ? `'${value}'` : `${value}`)
 
-/** The outbox's leases go by these functions, so they give the program's time, which the sequence holds. */
+/** The outbox's leases and marks go by these functions, so they give the program's times, which the sequences hold. */
 export const virtualClock = `
   create schema model;
   create sequence model.time;
-  ${["now", "clock_timestamp"]
+  create sequence model.start;
+  select setval('model.start', 1);
+  ${Object.entries({ now: "time", clock_timestamp: "time", pg_postmaster_start_time: "start" })
     .map(
-      (name) => `
+      ([name, sequence]) => `
         alter function pg_catalog.${name}() rename to real_${name};
         create function pg_catalog.${name}() returns timestamptz language plpgsql stable
-          as 'begin return to_timestamp(pg_sequence_last_value(''model.time'') / 1000.0); end';`
+          as 'begin return to_timestamp(pg_sequence_last_value(''model.${sequence}'') / 1000.0); end';`
     )
     .join("")}`
 

@@ -26,6 +26,8 @@ interface Window {
   readonly until: number
   /** It concerns only this process. */
   readonly process?: number | undefined
+  /** It leaves the process its cache. */
+  readonly isBacklog?: boolean
 }
 
 const overlaps = (from: number, until: number) => (window: Window) => window.from <= until && from < window.until
@@ -47,7 +49,8 @@ export class Timeline {
     this.#troubles = history.troubles.map(({ at, is, lasts, process }) => ({
       from: at,
       until: at + lasts + (lasts < 1000 ? 1000 : recoveryTime),
-      process: is === "outage" ? undefined : process
+      process: is === "outage" ? undefined : process,
+      isBacklog: is === "backlog"
     }))
     const stops = history.lives.map(({ ended, gone }) => ({ from: ended, until: gone + lease }))
     this.#hitches = [...this.#troubles, ...stops.filter(({ from }) => from < Infinity)]
@@ -59,6 +62,12 @@ export class Timeline {
 
   isCalm(process: number, from: number, until: number): boolean {
     return !this.#troubles.filter(overlaps(from, until)).some((one) => (one.process ?? process) === process)
+  }
+
+  /** Whether a process has no trouble but a backlog. */
+  hasCache(process: number, from: number, until: number): boolean {
+    const troubles = this.#troubles.filter(overlaps(from, until))
+    return !troubles.some((one) => !one.isBacklog && (one.process ?? process) === process)
   }
 
   /** Whether the layer of a process applies the notes of a source. */
@@ -162,5 +171,22 @@ export class Timeline {
         ...lives.flatMap((life) => (life.process === process ? [this.#noticedBy(life, time, checkInterval)] : []))
       )
     return Math.max(...lives.map(({ process }) => noticed(process)))
+  }
+
+  /** By when a process has seen a restart of the database and compared its marks, by a poll or a wait. */
+  sawRestart(life: Life, time: number): number {
+    const waits = this.history.waits.filter(
+      ({ began, hasSucceeded, process }) => hasSucceeded && process === life.process && time < began
+    )
+    return Math.min(this.#noticedBy(life, time, 0), ...waits.map(({ ended }) => ended + margin))
+  }
+
+  /**
+   * L25: until when a restart may invalidate a declared table, as far as is known `now`. The first process to see it
+   * does so. The others do only after a hitch, which may have kept the marks from the cache.
+   */
+  lastRestarted(source: Watched, time: number, now: number): number {
+    const seen = this.#livesOf(source).flatMap((life) => (life.gone > time ? [this.sawRestart(life, time)] : []))
+    return this.#hitches.some(overlaps(time, now)) ? Math.max(...seen) : Math.min(...seen)
   }
 }

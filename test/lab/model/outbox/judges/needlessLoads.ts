@@ -66,12 +66,11 @@ const reachOf = (timeline: Timeline, commit: Commit, dependency: Dependency): nu
   return Math.max(applied, mended === undefined ? Infinity : timeline.lastChecked(source, mended.at))
 }
 
-/** The number of the rule or exception that allows a load, or else the earlier load whose value should have been served. */
-export const excuseOf = (timeline: Timeline, { began, read }: Load): string | Load => {
-  const { commits, program, troubles } = timeline.history
+/** {@link excuseOf}, if these `earlier` loads are those that may have been stored. */
+const excuseAfter = (timeline: Timeline, { began, read }: Load, earlier: ReadonlyArray<Load>): string | Load => {
+  const { commits, program, restarts, troubles } = timeline.history
   const { process } = read.life
   if (read.isInTransaction) return "R7"
-  const earlier = loadsOf(timeline, read, began)
   const last = earlier.at(-1)
   if (last === undefined) return "R9"
   const [from, stored, loader] = [last.read.began, last.read.ended, last.read.life.process]
@@ -79,7 +78,7 @@ export const excuseOf = (timeline: Timeline, { began, read }: Load): string | Lo
   const endOf = ({ read }: Load) => Math.min(read.ended, read.life.gone)
   if (stored > read.began || earlier.some((other) => other !== last && endOf(other) > from)) return "L3"
   if (timeline.heardBy(process, stored) > read.began) return "L7"
-  if (!timeline.isCalm(loader, from, stored) || !timeline.isCalm(process, read.began, began)) return "L12"
+  if (!timeline.hasCache(loader, from, stored) || !timeline.isCalm(process, read.began, began)) return "L12"
   const hasRestarted = troubles.some(({ at, is }) => is === "outage" && from < at && at < began)
   if (hasRestarted && program.server.kind === "redis") return "L13"
   const dependencies = dependenciesOf(timeline, last)
@@ -87,10 +86,27 @@ export const excuseOf = (timeline: Timeline, { began, read }: Load): string | Lo
   if (declared.some(({ source }) => !timeline.watches(loader, source))) return "L23"
   const isShared = program.processes.some(({ isNeighbour, namesSchema }) => isNeighbour && !namesSchema)
   if (isShared && declared.length > 0) return "L25"
+  // A process also misses while it compares its marks, and stores nothing.
+  const isLost = (at: number) =>
+    read.began < timeline.sawRestart(read.life, at) ||
+    from < timeline.sawRestart(last.read.life, at) ||
+    declared.some(({ source }) => timeline.heardBy(loader, timeline.lastRestarted(source, at, began)) > from)
+  if (!program.trustsRestarts && declared.length > 0 && restarts.some((at) => at < began && isLost(at))) return "L25"
   // L2 and L7: an invalidation may come during the load, and the loader's near cache may hear of it later.
   const invalidates = (commit: Commit) =>
     commit.at < began && dependencies.some((one) => timeline.heardBy(loader, reachOf(timeline, commit, one)) > from)
   return commits.some(invalidates) ? "R8" : last
+}
+
+/**
+ * The number of the rule or exception that allows a load, or else the earlier load whose value should have been served.
+ * A process with a backlog may store nothing, but must not spoil what others have stored.
+ */
+export const excuseOf = (timeline: Timeline, load: Load): string | Load => {
+  const earlier = loadsOf(timeline, load.read, load.began)
+  const excuse = excuseAfter(timeline, load, earlier)
+  const ofCalm = earlier.filter(({ read }) => timeline.isCalm(read.life.process, read.began, read.ended))
+  return typeof excuse === "string" || ofCalm.at(-1) === excuse ? excuse : excuseAfter(timeline, load, ofCalm)
 }
 
 export const needlessLoads = (timeline: Timeline, load: Load): ReadonlyArray<Finding> => {
