@@ -77,10 +77,7 @@ const listeningTo = (client: Client) => {
  * wait of a write that has committed. So its listener is left out: a statement that is still running fails by itself.
  */
 const forQuery = (client: PoolClient): PoolClient =>
-  Object.create(client, {
-    once: { value: () => client.on("error", ignore) },
-    removeListener: { value: () => client.off("error", ignore) }
-  })
+  Facade.make(client, { once: () => client.on("error", ignore), removeListener: () => client.off("error", ignore) })
 
 export const ofClient = (client: Client, usage: Usage): Hooked => {
   const lender = new Lender()
@@ -173,14 +170,10 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       bound(error, wrapped, wrapped?.release ?? done)
     })
   }
-  const direct = Query.hook(pool, ofPool(writer, { holds, hasQueue }), true)
-  const members: Facade.Members = {
-    connect,
-    // The pool's `query` calls its `connect`, which the application may have replaced on the proxy, as to set a tenant.
-    // The statement then goes through the hook of the client that it gets.
-    query: (...parts: Array<unknown>) =>
-      members.connect === connect ? direct(...parts) : pool.query.apply(connecting, parts)
-  }
+  // The pool's `query` calls its `connect`, which the application may have replaced on the proxy, as to set a tenant.
+  // That may give any client, so the statement goes through the pool's hook even if the client has one too.
+  const query = (...parts: Array<unknown>) => pool.query.apply(members.connect === connect ? pool : connecting, parts)
+  const members: Facade.Members = { connect, query: Query.hook({ query }, ofPool(writer, { holds, hasQueue }), true) }
   const proxy = Facade.make(pool, members)
   const connectForQuery = (use: OnClient) =>
     withClient(proxy, (error, client, done) => use(error, client && forQuery(client), done))

@@ -333,6 +333,38 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       }).pipe(Effect.scoped)
     )
 
+    it.effect("a replaced connect may give clients that are not wrapped", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          const [pool, other] = [Outbox.driver(yield* pgPool(url)), yield* pgPool(url, { max: 1 })]
+          pool.connect = (callback) => other.connect(callback)
+          yield* migrate(other)
+          yield* startIdle({ driver: yield* pgPool(url) })
+          for (const id of [1, 2]) {
+            yield* Effect.zipRight(
+              fill(id),
+              promised(() => pool.query(rename(id)))
+            )
+            assert.isFalse(yield* isCached(id))
+          }
+        })
+      )
+    )
+
+    it.effect("a writer gives way to notify of postgres.js", () =>
+      withCache((log) =>
+        Effect.gen(function* () {
+          const raw = yield* postgresJs(yield* database, { max: 1 })
+          const sql = Outbox.driver(raw)
+          yield* migrate(raw)
+          const { isAsked } = yield* startGated(yield* secondPool(raw))
+          const writer = yield* Effect.fork(promised(() => libraries["postgres.js"].Kysely(sql).run(rename(1))))
+          yield* Effect.all([isAsked, hang, promised(() => sql.notify("a", "b")), Fiber.join(writer), gaveWay(log)])
+        })
+      )
+    )
+
     it.effect("a write through a replaced connect succeeds if its connection drops while it waits", () =>
       withCache(() =>
         Effect.gen(function* () {
