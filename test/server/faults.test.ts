@@ -98,6 +98,17 @@ describe.concurrent("a fault on a node", () => {
     }).pipe(Effect.provide(one()))
   )
 
+  it.effect("meets no request if its times are used up from the start", () =>
+    Effect.gen(function* () {
+      const cluster = yield* TestCluster
+      for (const times of [0, -1]) {
+        const injected = yield* cluster.inject("node-1", { reply: "{}" }, { command: "put", times })
+        expect(yield* GhostDB.put("key", 1)).toBe("STORED")
+        yield* injected.heal
+      }
+    }).pipe(Effect.provide(one()))
+  )
+
   it.effect("applies to the given number of requests, of the given commands", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster

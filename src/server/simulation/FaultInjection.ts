@@ -88,6 +88,7 @@ export const make = (): FaultInjection => {
     inject: (node, fault, { command, times = Infinity } = {}) => {
       const commands = command === undefined ? undefined : typeof command === "string" ? [command] : command
       const injected: Injected = { fault, commands, left: times }
+      if (times <= 0) return () => {}
       byNode.set(node, [injected, ...(byNode.get(node) ?? [])])
       return () => remove(node, injected)
     },
