@@ -149,6 +149,17 @@ describe("ghostdb serve", () => {
     })
   )
 
+  it.effect("--store needs one port, where three nodes need three", () =>
+    Effect.gen(function* () {
+      // The gateway refuses this dialect, so the command ends before it listens or connects.
+      const last = ["serve", "--port", "65535", "--dialect", "v1"]
+      assert.match((yield* runHere(last)).stderr, /3 ports from 65535/)
+      for (const nodes of [[], ["--nodes", "2"]]) {
+        assert.match((yield* runHere([...last, ...nodes, "--store", "redis://127.0.0.1:0"])).stderr, /is one node/)
+      }
+    })
+  )
+
   it.scopedLive("warns once if other machines can reach the host", () =>
     Effect.gen(function* () {
       const lines = (yield* errorsOn("0.0.0.0")).split("\n")

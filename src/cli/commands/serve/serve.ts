@@ -70,7 +70,7 @@ export const serve = ({
     const { dialect, port } = options
     const { error } = yield* Standard
     const nodes = Option.getOrElse(options.nodes, () => 3)
-    if (port !== 0 && port + nodes - 1 > 65535) {
+    if (Option.isNone(options.store) && port !== 0 && port + nodes - 1 > 65535) {
       return yield* new UsageError({ message: `${nodes} ports from ${port} on would exceed 65535` })
     }
     const { healthOfStore, prefix, sentinel, store } = options
