@@ -6,6 +6,7 @@ import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
 import { backendOf } from "../../src/core/backend/Service.js"
 import type { Fence } from "../../src/core/model/Fence.js"
+import { checkFencedWrites } from "../support/fencedWrites.js"
 import { onRedis, ownPrefix } from "./observed.js"
 import { isInstalled } from "./programs.js"
 import { freePort, start } from "./servers.js"
@@ -54,6 +55,10 @@ for (const [name, service] of onRedis) {
             Option.some("loaded")
           ])
         })
+      )
+
+      it.scoped("a gateway heeds them in a put and in an add", () =>
+        Effect.flatMap(Gateway.make(), ({ address }) => checkFencedWrites(address))
       )
 
       const writes: Readonly<Record<string, Effect.Effect<unknown, unknown, GhostDB>>> = {

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Layer, Option, Schema } from "effect"
-import { Client, Gateway, GhostDB, SocketTransport, TestCluster } from "effect-ghostdb"
+import { Client, Gateway, GhostDB, NodeServer, SocketTransport, TestCluster } from "effect-ghostdb"
 import { contract } from "../client/service.contract.js"
+import { checkFencedWrites } from "../support/fencedWrites.js"
 
 /** Programs that know nothing but the gateway. */
 const through = (options?: Gateway.GatewayOptions) =>
@@ -25,6 +26,13 @@ describe("a gateway", () => {
       expect(yield* Effect.provide(prices.get("tea"), near)).toEqual(Option.some(4))
       yield* Effect.provide(GhostDB.expireTags(["prices"]), near)
       expect(yield* prices.get("tea")).toEqual(Option.none())
+    }).pipe(Effect.provide(TestCluster.layer()))
+  )
+
+  it.scopedLive("heeds the fence of a write, and lets no add end an entry, as a node does", () =>
+    Effect.gen(function* () {
+      for (const { address } of yield* NodeServer.cluster({ nodes: 1, port: 0 })) yield* checkFencedWrites(address)
+      yield* checkFencedWrites((yield* Gateway.make()).address)
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 

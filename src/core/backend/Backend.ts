@@ -182,10 +182,7 @@ export interface Entry {
   readonly key: string
   readonly value: unknown
   readonly ttl: Ttl
-  /**
-   * If this is set, a `put` stores the entry only if its key has not been written since the fence was taken. The same
-   * holds for an `add` on a node.
-   */
+  /** If this is set, the entry is stored only if its key has not been written since the fence was taken. */
   readonly fence?: Fence | undefined
 }
 
