@@ -101,7 +101,9 @@ describe("in a transaction a store is empty", () => {
       )
       yield* settle
       yield* TestClock.adjust("1 second")
-      expect(yield* Fiber.join(reading)).toMatchObject({ _tag: "LoadTimeout", key: "n:a" })
+      const error = yield* Fiber.join(reading)
+      expect(error).toMatchObject({ _tag: "LoadTimeout", key: "n:a" })
+      expect(error.message).toBe('no value for the key "n:a" within 1000 ms, the limit of timeout.hard')
       expect(load.state).toEqual({ runs: 1, interrupted: 1 })
     }))
 

@@ -18,6 +18,6 @@ export class LoadTimeout extends Schema.TaggedError<LoadTimeout>("effect-ghostdb
   waited: Schema.Number
 }) {
   override get message(): string {
-    return `no value for the key ${shown(this.key)} within ${this.waited} ms; the effect continues in the background`
+    return `no value for the key ${shown(this.key)} within ${this.waited} ms, the limit of timeout.hard`
   }
 }
