@@ -194,6 +194,34 @@ describe("a write that fails while a statement is on its way", () => {
       expect(yield* Effect.all([names.get("1"), sessions.get("1")])).toEqual([Option.some("new"), Option.some("new")])
     }))
 
+  const logins = GhostDB.store("login", Schema.String, {
+    ttl: "1 day",
+    transactional: false,
+    tags: (_, id) => [`logins:${id.split("/")[0]}`]
+  })
+  for (const [how, signingOut, gives] of [
+    ["GhostDB.invalidatingTags ends", GhostDB.invalidatingTags(["logins:ann"]), Option.none()],
+    ["another store's invalidatingTags ends", names.invalidatingTags(["logins:ann"]), Option.none()],
+    ["its own store's invalidatingTags spares", logins.invalidatingTags(["logins:ann"]), Option.some("new")]
+  ] as const) {
+    for (const [where, within] of [
+      ["write", <A, E, R>(write: Effect.Effect<A, E, R>) => write],
+      ["transaction", Transactions.around]
+    ] as const) {
+      test(`after a retried ${where}, ${how} a new session`, () =>
+        Effect.gen(function* () {
+          let attempts = 0
+          const changePassword = Effect.suspend(() => (attempts++ === 0 ? Effect.fail("deadlock") : Effect.void))
+          yield* logins.put("ann/1", "old")
+          yield* Effect.retry(within(signingOut(changePassword)), { times: 1 })
+          yield* logins.put("ann/2", "new")
+          expect(yield* logins.get("ann/2")).toEqual(Option.some("new"))
+          yield* pass(60_000)
+          expect(yield* Effect.all([logins.get("ann/1"), logins.get("ann/2")])).toEqual([Option.none(), gives])
+        }))
+    }
+  }
+
   test("awaitIdle does not wait for it, and a client that closes sends it", (logged) =>
     Effect.gen(function* () {
       const { name, saveAtOnce } = database()

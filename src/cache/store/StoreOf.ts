@@ -216,7 +216,8 @@ export interface StoreOf<
   readonly invalidatingMany: (keys: Iterable<K>) => Invalidating<Self>
   /**
    * {@link StoreOf.invalidating} for the entries that have one of the tags, in all stores, as
-   * `GhostDB.invalidatingTags`.
+   * `GhostDB.invalidatingTags`. After a write that fails, the tags are expired again five seconds later, unless this
+   * store has `transactional: false`.
    *
    * @example
    * import { Effect, Schema } from "effect"
