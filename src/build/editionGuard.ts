@@ -91,4 +91,4 @@ export const guarded = (
  * how its types are written.
  */
 export const unguarded = (text: string): string =>
-  text.replace(/(?<=: )Checked(?:Class)?<(.*?), "With Effect [^"]*">/gs, "$1")
+  text.replace(/(?<=: )Checked(?:Class)?<(.*?), "(?:With|Needs) Effect [^"]*">/gs, "$1")

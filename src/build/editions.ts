@@ -9,6 +9,8 @@ import { root, target } from "./effect4/paths.js"
 export interface Edition {
   /** The major version of Effect. */
   readonly effect: 3 | 4
+  /** The oldest version of that Effect which the edition supports. */
+  readonly oldest: string
   /** The folder of the files that package.json exports. */
   readonly folder: string
   /** The folder of the compiled modules and their declarations. */
@@ -27,8 +29,15 @@ export interface Edition {
   readonly remedy: (subpaths: ReadonlyArray<string>) => string
 }
 
-const importing = (effect: number, name: string) => (subpaths: ReadonlyArray<string>) =>
-  `With Effect ${effect}, import ${subpaths.map((subpath) => `'${name}${subpath}'`).join(" or ")}`
+const oldest = { 3: "3.17.1", 4: "4.1" }
+
+// A prerelease of Effect 4 fails with both editions. Each advice names the version, or it would only lead to the other.
+const needs4 = `Needs Effect ${oldest[4]} or later`
+const with4 = `With Effect ${oldest[4]} or later, import`
+const with3 = `${needs4}. With Effect 3, import`
+
+const importing = (advice: string, name: string) => (subpaths: ReadonlyArray<string>) =>
+  `${advice} ${subpaths.map((subpath) => `'${name}${subpath}'`).join(" or ")}`
 
 /**
  * The builds of the library. `root` is for Effect 3, and `v4` is `effect-ghostdb/v4` in the same package. `alone` is
@@ -37,27 +46,30 @@ const importing = (effect: number, name: string) => (subpaths: ReadonlyArray<str
 export const editions: Readonly<Record<"root" | "v4" | "alone", Edition>> = {
   root: {
     effect: 3,
+    oldest: oldest[3],
     folder: join(root, "dist"),
     modules: join(root, "dist"),
     fileOf: (subpath) => `with-effect-4-import/effect-ghostdb/v4${subpath}`,
-    nodeFileOf: (subpath) => `With Effect 4, import effect-ghostdb/v4${subpath}`,
-    remedy: importing(4, "effect-ghostdb/v4")
+    nodeFileOf: (subpath) => `${with4} effect-ghostdb/v4${subpath}`,
+    remedy: importing(with4, "effect-ghostdb/v4")
   },
   v4: {
     effect: 4,
+    oldest: oldest[4],
     folder: join(root, "dist", "v4"),
     modules: join(root, "dist", "v4", "lib"),
     fileOf: (subpath) => `with-effect-3-import/effect-ghostdb${subpath}`,
-    nodeFileOf: (subpath) => `With Effect 3, import effect-ghostdb${subpath}`,
-    remedy: importing(3, "effect-ghostdb")
+    nodeFileOf: (subpath) => `${with3} effect-ghostdb${subpath}`,
+    remedy: importing(with3, "effect-ghostdb")
   },
   alone: {
     effect: 4,
+    oldest: oldest[4],
     folder: join(target, "dist"),
     modules: join(target, "dist"),
     fileOf: (subpath) => `install-effect@4${subpath || "/index"}`,
-    nodeFileOf: (subpath) => `This package needs Effect 4${subpath || "/index"}`,
-    remedy: () => "This package needs Effect 4"
+    nodeFileOf: (subpath) => `${needs4}${subpath || "/index"}`,
+    remedy: () => needs4
   }
 }
 

@@ -44,6 +44,7 @@ export const files: Readonly<Record<string, string>> = {
   "test/docs/links.test.ts": "the main line's documents",
   "test/docs/public.ts": "the main line's reference",
   "test/docs/reference.test.ts": "the main line's reference",
+  "test/editions.test.ts": "the main line builds both packages",
   "test/growth.test.ts": "also reads the sources of the command, which are the main line's",
   "test/quick/": "the main line's `npm test`",
   "test/stages.test.ts": "the main line's stages",

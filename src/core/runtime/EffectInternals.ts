@@ -15,6 +15,9 @@ import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as Probes from "./Probes.js"
 
+/** The oldest version of Effect that this edition supports. */
+export const oldest = "3.17.1"
+
 // Traversals
 
 /**

@@ -5,9 +5,11 @@ import * as EffectInternals from "./EffectInternals.js"
 import * as NodeInternals from "./NodeInternals.js"
 import type { Missing } from "./Probes.js"
 
+/** The warning for a missing member. Its owner may be too old or too new, so the text has the remedy for each. */
 export const warning = ({ consequence, member, owner }: Missing): string =>
   `GhostDB: this version of ${owner} lacks ${member}, so ${consequence}. ` +
-  `Upgrade effect-ghostdb, or go back to an earlier version of ${owner}`
+  `Use ${owner} ${owner === "Effect" ? EffectInternals.oldest : "20.15"} or later. ` +
+  `If you do, upgrade effect-ghostdb, or go back to an earlier version of ${owner}`
 
 let checked: Promise<void> | undefined
 

@@ -26,6 +26,8 @@ describe.concurrent("no traversal hangs, and no old or rolled-back value is serv
     expect(runs).toEqual(Array(2).fill({ results, afterRollback: ["committed", "committed"] }))
     expect(untracked).toBe(2)
     expect(missing).toEqual(warnings.map((warning) => expect.stringMatching(warning)))
-    for (const warning of missing) expect(warning).toContain("Upgrade effect-ghostdb, or go back")
+    for (const warning of missing) {
+      expect(warning).toContain("Use Effect 3.17.1 or later. If you do, upgrade effect-ghostdb, or go back")
+    }
   })
 })

@@ -63,7 +63,7 @@ const shown: never = null! as Shown<(typeof Wrong)[keyof typeof Wrong]>`
   ].map(({ subpath, use }, at) => ({
     file: `wrong-${at}.mts`,
     code: `${imports}; import * as Wrong from "${wrong}${subpath}";\n${use}`,
-    remedy: new RegExp(`With Effect ${edition}, import [^"]*'${right}${subpath}'`)
+    remedy: new RegExp(`${support.adviceFor(edition)} [^"]*'${right}${subpath}'`)
   }))
   const files = Object.fromEntries(programs.map(({ code, file }) => [file, code]))
   const errors = await errorsOf(folder, files, "--noEmit", "--skipLibCheck")

@@ -15,6 +15,9 @@ import * as Scope from "effect/Scope"
 import * as Fibers from "./Fibers.js"
 import * as Probes from "./Probes.js"
 
+/** The oldest version of Effect that this edition supports. */
+export const oldest = "4.1"
+
 // Resolvers
 
 /**

@@ -26,7 +26,9 @@ describe.concurrent("no resolver hangs, and no rolled-back value is served", () 
     expect(runs).toEqual([run, run])
     expect(untracked).toBe(2)
     expect(missing).toEqual(warnings.map((warning) => expect.stringMatching(warning)))
-    for (const warning of missing) expect(warning).toContain("Upgrade effect-ghostdb, or go back")
+    for (const warning of missing) {
+      expect(warning).toContain("Use Effect 4.1 or later. If you do, upgrade effect-ghostdb, or go back")
+    }
   })
 })
 
