@@ -47,7 +47,15 @@ const prepared = Effect.gen(function* () {
 })
 
 /** All that a layer acts on. */
-const findingsOf = ({ fingerprint, horizon, lastLoss, roughStamp, stamp, ...rest }: Installation.Installation) => ({
+const findingsOf = ({
+  fingerprint,
+  horizon,
+  lastLoss,
+  now,
+  roughStamp,
+  stamp,
+  ...rest
+}: Installation.Installation) => ({
   ...rest,
   lostAt: lastLoss?.at
 })
