@@ -77,9 +77,10 @@ export interface Flight extends Framed {
   /** Why the waiting callers were woken before the end: the load counts as `"hung"`, or the key has a `"value"`. */
   readonly wokenBy: Wake | undefined
   /**
-   * True if a load of the key stored its value while this lookup ran, so that the lookup may have missed that value.
+   * The origins of the loads of the key that stored their values while this lookup ran, if there were any. The lookup
+   * may have missed those values. A load that does not know its origin is listed as `undefined`.
    */
-  readonly isOvertaken: boolean
+  readonly overtakenBy: ReadonlySet<string | undefined> | undefined
   /** This is set when the effect of a load begins. */
   readonly load: Load | undefined
 }
@@ -107,7 +108,7 @@ export class OwnedFlight implements Flight {
   slowAt = Infinity
   hungAt = Infinity
   isHung = false
-  isOvertaken = false
+  overtakenBy: Set<string | undefined> | undefined = undefined
   load: Load | undefined = undefined
   /** Set if the first caller's read through a wrapper has not shown which entry the key stands for. */
   doubt: Doubt | undefined = undefined
