@@ -45,6 +45,8 @@ export interface Value {
   declaredAt?: number
   /** Whether its caller has given up on it, or its write has stored nothing. */
   isAbandoned: boolean
+  /** Whether all its callers were interrupted during its load (L8). */
+  isDeserted?: boolean
   /** Whether it comes from a transaction, which may yet be rolled back. */
   readonly isUncommitted: boolean
   /** For how long it is to be fresh. This is 0 if it cannot be stored. */
@@ -87,6 +89,7 @@ export interface Read {
   got: ReadonlyArray<Value>
   /** `"unknown"`: it was interrupted, its load was too slow, or another key has failed its call. */
   outcome: "running" | "got" | "miss" | "unknown" | "error"
+  isInterrupted?: boolean
   /** Whether its value has the column that the source gives and the schema lacks. */
   hasExtraColumn?: boolean
   report?: Report

@@ -160,6 +160,26 @@ const begin = (
   return { changes, end }
 }
 
+/**
+ * L8: marks the running loads of an interrupted read's entry that no caller wants any more. A caller who has left by a
+ * timeout still wants the value. Behind a wrapper, one who has come during the load may not have joined it yet.
+ */
+const noteDeserted = ({ reads, values }: H.History, { by, entry, step }: H.Read): void => {
+  const wants = (other: H.Read, { madeAt }: H.Value) =>
+    other.entry === entry &&
+    other.by === by &&
+    (!by.isPerRequest || other.step === step) &&
+    (other.way === "load" || other.way === "load many") &&
+    !other.isInTransaction &&
+    !other.isInterrupted &&
+    other.ended >= madeAt &&
+    !(by.isWrapped && other.began > madeAt && other.outcome === "running")
+  for (const value of values) {
+    if (value.entry === entry && value.by === by && value.ended === Infinity)
+      value.isDeserted ||= !reads.some((other) => wants(other, value))
+  }
+}
+
 const read = (scene: Scene, action: Read): Act => {
   const { code, history, moment } = scene
   const store = scene.stores[action.store]!
@@ -222,9 +242,11 @@ const read = (scene: Scene, action: Read): Act => {
         for (const change of refresh?.changes ?? []) change.isOwed ||= isWhole && kind === "value"
         for (const value of values) {
           value.ended = moment()
-          // A failure is cached for one key only. Nothing but a caller who gives up may interrupt a load.
+          // A failure is cached for one key only. A loader goes on for a deserted key only for the sake of its other
+          // keys. Nothing but a caller who gives up may interrupt a load.
           value.isAbandoned = isWhole
-            ? kind === "failure" && (missing.length > 1 || way === "refresh" || way === "resolver")
+            ? (kind === "failure" && (missing.length > 1 || way === "refresh" || way === "resolver")) ||
+              (missing.length > 1 && value.isDeserted === true)
             : scene.step.givesUpAfter !== undefined ||
               scene.loading !== undefined ||
               options.timeout?.hard !== undefined
@@ -268,6 +290,8 @@ const read = (scene: Scene, action: Read): Act => {
         Exit.isSuccess(exit) && exit.value.some((thing) => thing.key === keys[at] && "extra" in thing)
       // A caller who is interrupted after its load may not get to storing the value.
       if (Exit.isInterrupted(exit)) for (const value of history.values) value.isAbandoned ||= value.read === read
+      read.isInterrupted = Exit.isInterrupted(exit)
+      if (read.isInterrupted) noteDeserted(history, read)
       const own =
         Exit.isSuccess(exit) && keys.length > 1
           ? exit.value.filter(({ key }) => key === keys[at]).map(({ id }) => id)
