@@ -244,6 +244,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             assert.deepStrictEqual(yield* cached(users, [id]), [])
             return sent.splice(0).length
           })
+        // These connections take one statement at a time, like those of the driver for Effect 4.
         assert.deepStrictEqual([yield* tripsFor(1), yield* tripsFor(2), yield* count()], [9, 8, 0])
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
@@ -254,7 +255,9 @@ it.live("no query is sent bare while the table of notes gives no answer, althoug
   Effect.gen(function* () {
     const sent: Array<string> = []
     const run = (text: string) =>
-      Effect.suspend(() => (sent.push(text) === 1 ? Effect.never : Effect.succeed([{ is_fit: "true" } as never])))
+      Effect.suspend(() =>
+        sent.push(text) === 1 ? Effect.never : Effect.succeed([{ level: "read committed" } as never])
+      )
     const query = Session.make(Effect.succeed({ run, abandon: () => "interrupt" }))
     assert.strictEqual((yield* Effect.flip(query.bare("notes")))._tag, "NoAnswer")
     yield* Effect.all([query("catalog"), query.bare("notes"), query.bare("notes")])

@@ -1,7 +1,7 @@
 /** The queries on the table of notes, whose columns `NotesTable.ts` explains. */
 import * as Effect from "effect/Effect"
 import type { Installation } from "../check/Installation.js"
-import { hasLevel, isFit, type Query, type Session } from "../connection/Session.js"
+import { hasLevel, isFit, levelColumn, type Query, type Session } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
 import * as Cursor from "./Cursor.js"
 import * as Glance from "./Glance.js"
@@ -219,6 +219,14 @@ const noEarlierNotes = `
 
 const leased = `due = clock_timestamp() + interval '${lease} milliseconds'`
 
+/**
+ * The condition that no transaction has locked, changed or deleted a note since the query's snapshot. `xmax` names the
+ * last one that did, by the lower half of its id. The shifts give its distance from the snapshot's end.
+ */
+const isUntouched = `(note.xmax = '0' or (
+  select txid_visible_in_snapshot(horizon + ((note.xmax::text::bigint - horizon) << 32 >> 32), snapshot)
+  from txid_current_snapshot() as snapshot, txid_snapshot_xmax(snapshot) as horizon))`
+
 type Row<Column extends string> = Readonly<Partial<Record<Column | "snapshot" | "rough_stamp", string | null>>>
 
 const momentOf = (row: Row<never> | undefined): Moment => {
@@ -255,7 +263,11 @@ export const make = (
   // A note that another process has locked is left to it, so that two processes never wait for each other.
   const unlocked = `note.ctid = any (array(select ctid from ${notes} where ${isGiven} for update skip locked))`
 
-  const glanced = (columns: string) => `select (${hasLevel})::text as is_fit, ${moment}, ${columns}`
+  // Under `REPEATABLE READ`, `skip locked` fails on a note that another process has just leased or deleted. The query
+  // would be repeated, but PostgreSQL would log an error for many writes. So such a note is skipped before the lock.
+  const lockable = (condition: string) => (query.isRepeatableRead() ? `${condition} and ${isUntouched}` : condition)
+
+  const glanced = (columns: string) => `select ${levelColumn}, ${moment}, ${columns}`
 
   /**
    * The query that reads the notes of all rules and leases the wanted ones. Here and in `remove`, a comparison that is
@@ -268,7 +280,7 @@ export const make = (
       postponed is null as is_new, xid >= ${since} and xid < ${before} and ${Glance.isOwn} as is_wanted`
     return `with seen as materialized (
         select *, case when is_wanted and is_new then
-          (select ctid from ${notes} where ctid = address and due <= now() for update skip locked) end as locked
+          (select ctid from ${notes} where ${lockable("ctid = address and due <= now()")} for update skip locked) end as locked
         from (${Glance.query(notes, cursor, columns, `(select ${isFit})`)}) as glance
       ), taken as (
         update ${notes} set ${leased} from seen where ${hasLevel} and ctid = locked and weight = weight + 0
@@ -293,7 +305,7 @@ export const make = (
   return {
     snapshot: () =>
       Effect.map(
-        query.bare<Row<never>>(`select (${hasLevel})::text as is_fit, txid_current_snapshot()::text as snapshot`),
+        query.bare<Row<never>>(`select ${levelColumn}, txid_current_snapshot()::text as snapshot`),
         ([row]) => momentOf(row).snapshot
       ),
     glance: (rules, cursor, wanted) =>
@@ -414,11 +426,11 @@ export const make = (
           `with found as materialized (
              select address from jsonb_to_recordset($1::text::jsonb)
                  as given (id bigint, noted timestamptz, rule text, data jsonb, is_unleased boolean),
-               lateral (select note.ctid as address ${Glance.byId(notes, "given.id", "given.id", isMeant)}
+               lateral (select note.ctid as address ${Glance.byId(notes, "given.id", "given.id", lockable(isMeant))}
                  limit 1 for update of note skip locked) as one
              where given.id = given.id + 0
            ), gone as (delete from ${notes} using found where ${hasLevel} and ctid = address returning true)
-           select ${isFit}::text as is_fit, count(*)::text as gone from gone`,
+           select ${levelColumn}, ${isFit}::text as is_fit, count(*)::text as gone from gone`,
           JSON.stringify(rows)
         )
         .pipe(Effect.map(([row]) => Number(row?.gone)))

@@ -40,6 +40,8 @@ export interface Connection {
    * table.
    */
   readonly run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Row>, Failure>
+  /** Whether `run` takes several statements in a text without parameters. It then gives the rows of the last. */
+  readonly takesSeveral?: boolean | undefined
   /**
    * Runs several statements as one transaction, and gives the rows of the last. If a connection has this member, it is
    * used instead of `begin`.
@@ -64,8 +66,16 @@ export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
  */
 export const signature = "\n/* ghostdb outbox */"
 
+/** The rows of a text's last statement. For several statements, an SQL client gives a list of rows for each. */
+const lastRows = <Row>(rows: ReadonlyArray<Row>): ReadonlyArray<Row> => {
+  const last = rows.at(-1)
+  return Array.isArray(last) ? last : rows
+}
+
 export const ofClient = (sql: SqlClient.SqlClient): Pool =>
   Effect.zipWith(SilentConnection.abandoner(sql), sql.reserve, (abandon, connection) => ({
-    run: (text, parameters = []) => connection.executeUnprepared(text + signature, [...parameters], undefined),
+    run: (text, parameters = []) =>
+      Effect.map(connection.executeUnprepared(text + signature, [...parameters], undefined), lastRows),
+    takesSeveral: SilentConnection.isOfPg(connection),
     abandon: () => abandon(connection)
   }))

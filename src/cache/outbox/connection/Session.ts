@@ -11,6 +11,7 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { Connection, Failure, Pool } from "./Pool.js"
 import * as RealTime from "./RealTime.js"
+import { inline } from "./Tokens.js"
 
 /** For how many milliseconds a query may wait for its connection and its answer. */
 const timeout = 5000
@@ -25,11 +26,15 @@ type Run = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Query<Re
 export interface Session extends Run {
   /**
    * Runs a query in one round trip, without `begin` and the planner settings, and falls back to a transaction if that
-   * does not work. The query must touch the notes only where {@link hasLevel} holds, and return that condition as the
-   * text column `is_fit` of its first row. If it writes, it must also evaluate {@link isFit}, which applies the
-   * settings for its commit.
+   * does not work. The query must touch the notes only where {@link hasLevel} holds, and have {@link levelColumn} in
+   * its first row. If it writes, it must also evaluate {@link isFit}, which applies the settings for its commit.
    */
   readonly bare: Run
+  /**
+   * Whether the last bare query has run under `REPEATABLE READ`. There, a query fails if it locks a row that has
+   * changed since its snapshot.
+   */
+  readonly isRepeatableRead: () => boolean
 }
 
 /**
@@ -82,8 +87,16 @@ const configure = (all: object) => ({
 
 type Configuration = ReturnType<typeof configure>
 
-/** The SQL condition that the query runs at the isolation {@link level} `READ COMMITTED`. */
-export const hasLevel = "current_setting('transaction_isolation') = 'read committed'"
+const currentLevel = "current_setting('transaction_isolation')"
+
+/** The column by which a bare query tells the isolation level that it has run at. */
+export const levelColumn = `${currentLevel} as level`
+
+/**
+ * The SQL condition that the query's isolation level lets it touch the notes. `REPEATABLE READ` does, since a
+ * single statement has one snapshot at any level.
+ */
+export const hasLevel = `${currentLevel} <> 'serializable'`
 
 /** The condition {@link hasLevel}, in a form that also applies `lateSettings`. */
 export const isFit = `(${hasLevel} and concat(${calls(lateSettings)}) <> '')`
@@ -149,8 +162,14 @@ export const patient =
  * once more, within the same time. The first attempt may have committed, so each query must be safe to repeat.
  */
 export const make = (pool: Pool): Session => {
-  /** True once the user's sessions prove to have another isolation level. Every query then gets a transaction. */
+  /**
+   * True once the user's sessions prove to have another isolation level, if the driver takes several statements in one
+   * text. A bare query then sets its own {@link level} in the same round trip, for its own transaction only.
+   */
+  let setsLevel = false
+  /** True once they prove to be serializable, if the driver does not. Every query then gets a transaction. */
   let isUnfit = false
+  let isRepeatableRead = false
   /**
    * True from when a query gets no answer until a call of `bare` gets one. Meanwhile every query gets a transaction,
    * which sets a timeout on the server. Without that timeout, backends would pile up while the table of notes is
@@ -165,22 +184,30 @@ export const make = (pool: Pool): Session => {
       const attempt = (configuration?: Configuration) =>
         Effect.suspend(() => {
           connection = undefined
-          return transaction<Row>(pool, configuration, text, parameters, (own) => {
+          // A text of several statements cannot have parameters.
+          const [sent, values] =
+            configuration === undefined && setsLevel
+              ? [`set transaction ${level}; ${inline(text, parameters)}`, []]
+              : [text, parameters]
+          return transaction<Row>(pool, configuration, sent, values, (own) => {
             connection = own
           })
         })
       const isBare = mayBeBare && !isUnfit && !isStalled
       const first = isBare
         ? Effect.flatMap(attempt(), (rows) => {
-            if (Reflect.get(Object(rows[0]), "is_fit") === "true") return Effect.succeed(rows)
-            isUnfit = true
+            const found: unknown = Reflect.get(Object(rows[0]), "level")
+            isRepeatableRead = found === "repeatable read"
+            setsLevel ||= found !== "read committed" && connection?.takesSeveral === true
+            if (found !== "serializable") return Effect.succeed(rows)
+            isUnfit = !setsLevel
             return attempt(limited)
           })
         : attempt(limited)
       const fiber = yield* Effect.forkDaemon(
         first.pipe(
           // The query is sent again, in a transaction, if its connection broke or if it was sent without one. In that
-          // case the cause may be a timeout in the user's session settings.
+          // case the cause may be a timeout in the user's session settings, or a conflict under `REPEATABLE READ`.
           Effect.catchAll((failure) =>
             (isBare || failure._tag === "Broken") && !isOverdue ? attempt(limited) : Effect.fail(failure)
           ),
@@ -200,5 +227,5 @@ export const make = (pool: Pool): Session => {
     (mayBeBare: boolean): Run =>
     (text, ...parameters) =>
       send(mayBeBare, text, parameters)
-  return Object.assign(runner(false), { bare: runner(true) })
+  return Object.assign(runner(false), { bare: runner(true), isRepeatableRead: () => isRepeatableRead })
 }

@@ -19,6 +19,9 @@ const isClosable = (client: unknown): client is Closable =>
 const clientOf = (connection: unknown): Closable | undefined =>
   Predicate.hasProperty(connection, "pg") && isClosable(connection.pg) ? connection.pg : undefined
 
+/** Whether a reserved connection is one of node-postgres. */
+export const isOfPg = (connection: unknown): boolean => clientOf(connection) !== undefined
+
 /**
  * Closes the connection if that is possible. It always returns `"leave"`, which tells the caller not to interrupt the
  * running query. So a connection that cannot be closed stays out of the pool until it answers or breaks.
@@ -36,7 +39,7 @@ export const check = (sql: SqlClient.SqlClient): Effect.Effect<void, SqlError.Sq
   Effect.gen(function* () {
     // The reservation is uninterruptible, since an interrupted wait for the pool would leak the connection.
     const connection = yield* Effect.uninterruptible(Effect.scoped(sql.reserve))
-    if (clientOf(connection) !== undefined) return
+    if (isOfPg(connection)) return
     yield* Effect.logWarning(
       "GhostDB outbox: it cannot close the connections of this SQL client, so one that falls silent keeps its place in the pool until it breaks. " +
         "Turn TCP keepalive on, give the pool more than one connection, or use a version of @effect/sql-pg that is built on node-postgres"

@@ -27,5 +27,8 @@ export const abandoner = (sql: SqlClient.SqlClient): Effect.Effect<(connection: 
   )
 }
 
+/** No connection is one of node-postgres, since the driver for Effect 4 speaks PostgreSQL's protocol itself. */
+export const isOfPg = (_connection: unknown): boolean => false
+
 /** Does nothing, since this edition needs no private member of the driver whose absence it could warn of. */
 export const check = (_sql: SqlClient.SqlClient): Effect.Effect<void, SqlError.SqlError> => Effect.void
