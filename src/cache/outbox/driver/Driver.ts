@@ -117,6 +117,8 @@ export const databaseOf = (given: Driver): Database => {
       Effect.uninterruptible(attempt(() => query(text, parameters) as Promise<ReadonlyArray<Row>>))
   const pool: Pool = Effect.map(leased, (lease) => ({
     run: asEffect(lease.query),
+    // Only pg and postgres.js have pools, and the connection of a PGlite is always borrowed.
+    takesSeveral: lease.isBorrowed !== true,
     atOnce: lease.atOnce && asEffect(lease.atOnce),
     isBorrowed: lease.isBorrowed,
     abandon: () => {
