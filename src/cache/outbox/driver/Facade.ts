@@ -33,6 +33,12 @@ export const make = <A extends object>(
     // A program removes its own replacement of a method in this way, which leaves the method of the class.
     deleteProperty: (_, key) =>
       Object.hasOwn(originals, key) ? Reflect.set(members, key, originals[key]) : Reflect.deleteProperty(target, key),
+    // A spy would otherwise take the method of the class for the original, and restore that.
+    getOwnPropertyDescriptor: (_, key) => {
+      const own = Reflect.getOwnPropertyDescriptor(target, key)
+      if (!isReplaced(key)) return own
+      return { ...Reflect.getOwnPropertyDescriptor(members, key), enumerable: own?.enumerable === true }
+    },
     defineProperty: (_, key, how) => Reflect.defineProperty(isReplaced(key) ? members : target, key, how)
   })
   return proxy

@@ -8,7 +8,7 @@ import { addressOf, type Hooked, type Place, type Usage } from "./Hooked.js"
 import { Lender } from "./Lender.js"
 import * as Leases from "./PgLeases.js"
 import * as Query from "./PgQuery.js"
-import { whenFree } from "./Sender.js"
+import { unlent, whenFree } from "./Sender.js"
 
 export interface Client extends Leases.Client, Place {
   readonly connect: (...parts: Array<unknown>) => Promise<unknown> | undefined
@@ -127,6 +127,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       })
   })
 
+  const wrappedClients = new WeakSet<Client>()
   /** Wraps a client once, and gives the function to call at each checkout. */
   const hook = (client: PoolClient): (() => PoolClient) => {
     let discard = ignore
@@ -134,6 +135,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     const connection = new Connection(writer, { lender, lease, hasQueue, onWait: listeningTo(client) })
     const own: Facade.Members = { query: Query.hook(client, connection, false) }
     const wrapped = Facade.make(client, own)
+    wrappedClients.add(wrapped)
     return () => {
       // The pool gives a client a new `release` each time, which throws if it is called twice. A subclass may replace
       // it with one that commits, and gives a promise of that.
@@ -170,14 +172,31 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       bound(error, wrapped, wrapped?.release ?? done)
     })
   }
-  // The pool's `query` calls its `connect`, which the application may have replaced on the proxy, as to set a tenant.
-  // That may give any client, so the statement goes through the pool's hook even if the client has one too.
-  const query = (...parts: Array<unknown>) => pool.query.apply(members.connect === connect ? pool : connecting, parts)
-  const members: Facade.Members = { connect, query: Query.hook({ query }, ofPool(writer, { holds, hasQueue }), true) }
+  const sender = ofPool(writer, { holds, hasQueue })
+  const direct = Query.hook(pool, sender, true)
+  /**
+   * Runs the pool's `query` with a `connect` that the application has put on the proxy, as to set a tenant. That may
+   * give any client, so the statement waits here unless its client has a hook.
+   */
+  const throughConnect = (parts: Array<unknown>) => {
+    let hasWaited = false
+    const connectForQuery = (use: OnClient) =>
+      withClient(proxy, (error, client, done) => {
+        hasWaited = client !== undefined && wrappedClients.has(client)
+        use(error, client && forQuery(client), done)
+      })
+    const query = pool.query.bind(Object.create(proxy, { connect: { value: connectForQuery } }))
+    const once = unlent((statement) => {
+      const ending = sender.see(statement)
+      return ending && ((hasFailed) => (hasWaited ? undefined : ending(hasFailed)))
+    })
+    return Query.hook({ query }, once, true)(...parts)
+  }
+  const members: Facade.Members = {
+    connect,
+    query: (...parts: Array<unknown>) => (members.connect === connect ? direct(...parts) : throughConnect(parts))
+  }
   const proxy = Facade.make(pool, members)
-  const connectForQuery = (use: OnClient) =>
-    withClient(proxy, (error, client, done) => use(error, client && forQuery(client), done))
-  const connecting = Object.create(proxy, { connect: { value: connectForQuery } })
   return {
     proxy,
     lender,

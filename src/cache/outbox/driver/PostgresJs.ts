@@ -30,6 +30,7 @@ export interface Client extends Sql {
   readonly begin: (...parts: Array<unknown>) => Promise<unknown>
   readonly reserve: (...parts: Array<unknown>) => Promise<Reserved>
   readonly notify: (...parts: Array<unknown>) => Promise<unknown>
+  readonly largeObject: (...parts: Array<unknown>) => Promise<unknown>
   readonly options: Leases.Client["options"] &
     Internals.Options &
     Place & { readonly max: number; readonly socket?: unknown }
@@ -189,15 +190,17 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     )
     return cancellable(reserved, original)
   }
-  // Its query is made inside the driver, where the hook would not see that a caller is queued.
-  const notify = (...parts: Array<unknown>) => {
-    const sent = client.notify(...parts)
-    traffic.count(sent)
-    // The count handles a rejection of `sent`, which a caller who ignores it would otherwise never hear of.
-    return sent.then((result) => result)
-  }
+  /** Counts the calls of a member that makes its queries inside the driver, where the hook would not see them queue. */
+  const counted =
+    (name: "notify" | "largeObject") =>
+    async (...parts: Array<unknown>) => {
+      const sent = client[name](...parts)
+      traffic.count(sent)
+      return sent
+    }
+  const members = { begin, reserve, notify: counted("notify"), largeObject: counted("largeObject") }
   return {
-    proxy: hook(client, { sender: only ?? ofPool(writer, traffic), traffic }, { begin, notify, reserve }),
+    proxy: hook(client, { sender: only ?? ofPool(writer, traffic), traffic }, members),
     lender,
     address: writer.address,
     atRisk: "a COPY, or of a transaction that sql.file begins"

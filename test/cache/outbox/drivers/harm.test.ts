@@ -2,6 +2,8 @@
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { Readable } from "node:stream"
 import { pipeline } from "node:stream/promises"
+import { mock } from "node:test"
+import { types } from "node:util"
 import { SqlClient } from "@effect/sql"
 import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Fiber, Layer } from "effect"
@@ -352,7 +354,40 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       )
     )
 
-    it.effect("a writer gives way to notify of postgres.js", () =>
+    it.effect("a write through a replaced connect waits only once, and keeps its place, on a pinned client", () =>
+      withCache((log) =>
+        Effect.gen(function* () {
+          const pool = Outbox.driver(yield* pgPool(yield* database, { max: 1 }))
+          yield* migrate(pool)
+          yield* startIdle({ driver: pool })
+          yield* promised(async () => {
+            const client = await pool.connect()
+            const { release } = client
+            client.release = ignore
+            pool.connect = (callback) => callback(undefined, client, ignore)
+            const [write, failure] = [pool.query(rename(1)), pool.query("select 1 / 0")]
+            await write
+            assert.strictEqual(await failure.catch(({ code }) => code), "22012")
+            release()
+          })
+          assert.isEmpty(log)
+        })
+      )
+    )
+
+    it.effect("a spy that goes by property descriptors leaves the hook in place", () =>
+      Effect.gen(function* () {
+        const pool = Outbox.driver(yield* drivers["a Pool of pg"])
+        const { connect } = pool
+        const spy = mock.method(pool, "connect")
+        const client = yield* promised(() => pool.connect())
+        client.release()
+        spy.mock.restore()
+        assert.deepStrictEqual([types.isProxy(client), pool.connect === connect], [true, true])
+      }).pipe(Effect.scoped)
+    )
+
+    it.effect.each(["notify", "largeObject"])("a writer gives way to %s of postgres.js", (member) =>
       withCache((log) =>
         Effect.gen(function* () {
           const raw = yield* postgresJs(yield* database, { max: 1 })
@@ -360,7 +395,8 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           yield* migrate(raw)
           const { isAsked } = yield* startGated(yield* secondPool(raw))
           const writer = yield* Effect.fork(promised(() => libraries["postgres.js"].Kysely(sql).run(rename(1))))
-          yield* Effect.all([isAsked, hang, promised(() => sql.notify("a", "b")), Fiber.join(writer), gaveWay(log)])
+          const call = () => (member === "notify" ? sql.notify("a", "b") : sql.largeObject().then((one) => one.close()))
+          yield* Effect.all([isAsked, hang, promised(call), Fiber.join(writer), gaveWay(log)])
         })
       )
     )
