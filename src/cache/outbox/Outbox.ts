@@ -91,9 +91,9 @@ export interface LayerOptions extends OutboxOptions {
    */
   readonly replicas?: ReadonlyArray<SqlClient.SqlClient> | undefined
   /**
-   * Whether a clean restart of PostgreSQL keeps the entries of declared tables, as a database that scales to zero needs.
-   * The start of an old copy of the data directory looks the same, so flush the cache after such a restore. Give all
-   * processes the same value. Default `false`.
+   * Whether a clean restart of PostgreSQL keeps the entries of declared tables, as a database that scales to zero
+   * needs. The start of an old copy of the data directory looks the same, as does a crash that a clean restart follows
+   * unseen, so flush the cache after those. Give all processes the same value. Default `false`.
    *
    * @since 0.7.0
    */

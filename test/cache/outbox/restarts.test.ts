@@ -195,6 +195,19 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
       })
     )
 
+    it.live("warns if the server refuses a function that tells a failover", () =>
+      withCache(function* () {
+        const [server, log] = [yield* database, []]
+        const logger = Logger.add(Logger.make(({ message }) => log.push(String(message))))
+        const hasWarned = Effect.provide(ofShortLife(server, options), logger).pipe(
+          Effect.map(() => log.some((line) => /refuses pg_control_system/.test(line)))
+        )
+        assert.isFalse(yield* hasWarned)
+        yield* run(server, "revoke execute on function pg_current_wal_lsn() from public")
+        assert.isTrue(yield* hasWarned)
+      })
+    )
+
     it.live("follows an old copy whose transaction ids show it to a running process", () =>
       withCache(function* () {
         const server = yield* database

@@ -114,6 +114,9 @@ const ofExposed = (rules: ReadonlyArray<Rule>) =>
     )
   )
 
+const withoutLineage =
+  "GhostDB outbox: the server refuses pg_control_system() or pg_current_wal_lsn(), so with trustRestarts a failover, a restore or another cluster can pass for a restart. Grant them to the layer's role, or flush the cache after each of those"
+
 /** Logs what the user should change. */
 const advise = (rules: ReadonlyArray<Rule>, { declared }: Installation) =>
   Effect.gen(function* () {
@@ -157,6 +160,8 @@ export const make = ({
     const rules = all.filter(({ kinds }) => kinds !== undefined)
     yield* advise(rules, installation)
     yield* warnOfShared(all, installation)
+    const { system, timeline } = installation.signs
+    if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
     let [latest, tables] = [installation, tablesOf(rules, installation)]
     const findings = findingsOf(rules, installation, trustsRestarts)
     const { start, update } = yield* Marks.make({ backend, health, findings })
