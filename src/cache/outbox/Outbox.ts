@@ -232,7 +232,7 @@ export const reads = (...rows: ReadonlyArray<Rows>): Effect.Effect<void> =>
  * import pg from "pg"
  *
  * const db = drizzle({ client: Outbox.driver(new pg.Pool()) })
- * const outboxPool = new pg.Pool({ max: 2, connectionTimeoutMillis: 5000 })
+ * const outboxPool = new pg.Pool({ max: 2, connectionTimeoutMillis: 5000, maxLifetimeSeconds: 60 })
  * const OutboxLive = Outbox.layer([Outbox.table("users")], { driver: outboxPool })
  *
  * @category constructors
