@@ -39,6 +39,11 @@ export const make = <A extends object>(
       if (!isReplaced(key)) return own
       return { ...Reflect.getOwnPropertyDescriptor(members, key), enumerable: own?.enumerable === true }
     },
+    // A stub of the whole object looks among these keys for the methods that it has to restore.
+    ownKeys: () => {
+      const stubbed = Reflect.ownKeys(originals).filter((key) => isReplaced(key) && members[key] !== originals[key])
+      return [...new Set([...Reflect.ownKeys(target), ...stubbed])]
+    },
     defineProperty: (_, key, how) => Reflect.defineProperty(isReplaced(key) ? members : target, key, how)
   })
   return proxy
