@@ -2,7 +2,7 @@
 // @ts-nocheck: The drivers' support has no types.
 import { execFileSync } from "node:child_process"
 import { assert, describe, it } from "@effect/vitest"
-import { Context, Effect, Exit, Layer, Logger, Schedule, Schema, Scope } from "effect"
+import { Context, Effect, Exit, Layer, Schedule, Schema, Scope } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -11,7 +11,7 @@ import * as RedisServers from "../../redis/servers.js"
 import * as CountingProxy from "../../support/CountingProxy.js"
 import { freePort } from "../../support/ports.js"
 import * as Postgres from "../../support/postgres.js"
-import { items, pgClient, pgPool, promised, schema, startIdle } from "./drivers/support.js"
+import { items, pgClient, pgPool, promised, schema, startIdle, withCache } from "./drivers/support.js"
 import { isStarted, noPolls, until } from "./support.js"
 
 const ids = [1, 2, 3]
@@ -95,10 +95,7 @@ const service = ({ url }, options = {}, connect = ofCluster, table = items) =>
 
 const rename = "update items set name = 'new'"
 
-const withCache = (test) =>
-  Effect.scoped(Effect.gen(test)).pipe(
-    Effect.provide(Layer.provideMerge(TestCluster.layer(), Logger.remove(Logger.defaultLogger)))
-  )
+const inTest = (test) => withCache((log) => Effect.gen(() => test(log)))
 
 /** The loads of a process that starts, reads and ends. */
 const ofShortLife = (server, options) =>
@@ -110,7 +107,7 @@ it("trustRestarts is a boolean", () => {
 
 describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
   it.live("one event costs one invalidation", () =>
-    withCache(function* () {
+    inTest(function* () {
       const server = yield* database
       const all = yield* Effect.forEach(ids, () => service(server))
       const events = {
@@ -129,7 +126,7 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
   )
 
   it.live("a change without a note costs one invalidation too", () =>
-    withCache(function* () {
+    inTest(function* () {
       const server = yield* database
       const reader = yield* service(server)
       yield* reader.warm
@@ -142,7 +139,7 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
 
   for (const trustRestarts of [false, true]) {
     it.live(`a process that changes databases late leaves no old value, with trustRestarts: ${trustRestarts}`, () =>
-      withCache(function* () {
+      inTest(function* () {
         const old = yield* database
         const promoted = yield* Postgres.replicaOf(old)
         yield* run(promoted, "select pg_promote()")
@@ -163,7 +160,7 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
     const options = { trustRestarts: true }
 
     it.live("keeps the entries through clean restarts, also through the first after a crash", () =>
-      withCache(function* () {
+      inTest(function* () {
         const server = yield* database
         const running = yield* service(server, options)
         const loadsAfter = (event) =>
@@ -176,7 +173,7 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
     )
 
     it.live("follows a failover, another cluster and another branch, also after a clean restart", () =>
-      withCache(function* () {
+      inTest(function* () {
         const [server, other] = [yield* database, yield* database]
         const promote = Effect.gen(function* () {
           yield* Effect.sync(() => execFileSync("touch", ["data/standby.signal"], { cwd: server.folder }))
@@ -196,12 +193,9 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
     )
 
     it.live("warns if the server refuses a function that tells a failover", () =>
-      withCache(function* () {
-        const [server, log] = [yield* database, []]
-        const logger = Logger.add(Logger.make(({ message }) => log.push(String(message))))
-        const hasWarned = Effect.provide(ofShortLife(server, options), logger).pipe(
-          Effect.map(() => log.some((line) => /refuses pg_control_system/.test(line)))
-        )
+      inTest(function* (log) {
+        const server = yield* database
+        const hasWarned = Effect.map(ofShortLife(server, options), () => /refuses pg_control_system/.test(log.join()))
         assert.isFalse(yield* hasWarned)
         yield* run(server, "revoke execute on function pg_current_wal_lsn() from public")
         assert.isTrue(yield* hasWarned)
@@ -209,7 +203,7 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
     )
 
     it.live("follows an old copy whose transaction ids show it to a running process", () =>
-      withCache(function* () {
+      inTest(function* () {
         const server = yield* database
         yield* Effect.zipRight(server.save, run(server, ...Array(10).fill(rename)))
         const running = yield* service(server, options)
@@ -221,7 +215,7 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
 
   for (const cache of ["nodes", "Redis"]) {
     it.live.skipIf(cache === "Redis" && !RedisPrograms.isInstalled)(`a slow start spoils no entry, on ${cache}`, () =>
-      withCache(function* () {
+      inTest(function* () {
         const server = yield* database
         const redis = cache === "Redis" && (yield* RedisServers.start(yield* freePort))
         const connect = redis
