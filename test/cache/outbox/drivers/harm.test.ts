@@ -494,7 +494,8 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           yield* startIdle({ driver })
           yield* promised(() => raw.query("create table log (id int)"))
           const { isBlocked, unlock } = yield* lockNotes(url)
-          raw.connectionParameters.query_timeout = 1
+          // Only in pipeline mode does a timeout close the connection. Elsewhere it could end the layer's attempt early.
+          if (raw.pipeline) raw.connectionParameters.query_timeout = 1
           const waiting = yield* Effect.fork(Effect.ignore(Outbox.awaitApplied))
           yield* isBlocked
           raw.connectionParameters.query_timeout = 0
