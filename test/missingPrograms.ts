@@ -2,13 +2,14 @@
 import { isInstalled } from "./redis/programs.js"
 import * as PgBouncer from "./support/pgBouncer.js"
 import * as Postgres from "./support/postgres.js"
-import { hasBash, hasMkfifo, hasTerminal, isLinux } from "./support/tools.js"
+import { hasBash, hasGit, hasMkfifo, hasTerminal, isLinux } from "./support/tools.js"
 
 const missing = Object.entries({
   "Redis 7 or newer (redis-server, redis-cli)": isInstalled,
   PostgreSQL: Postgres.isInstalled,
   PgBouncer: PgBouncer.isInstalled,
   bash: hasBash,
+  git: hasGit,
   mkfifo: hasMkfifo,
   // No program makes up for another system.
   "script, stty and tty": hasTerminal || !isLinux

@@ -9,6 +9,9 @@ export const isLinux = process.platform === "linux"
 /** The completion script of the command is written for bash. */
 export const hasBash = isOnPath("bash")
 
+/** Mutation testing asks git which lines have changed. */
+export const hasGit = isOnPath("git")
+
 /** Node.js cannot make a named pipe. */
 export const hasMkfifo = isOnPath("mkfifo")
 

@@ -34,6 +34,7 @@ export const files: Readonly<Record<string, string>> = {
   "test/lab/bench/": "compares the main line with other clients",
   "test/lab/real/": "runs the main line on real servers",
   "test/lab/package/": "packs the main line",
+  "test/lab/mutants/": "mutates the main line",
   "test/released/": "the main line's releases",
   "test/redis/adapters.test.ts":
     "KeyValueStore and Persistence are written anew for Effect 4, with suites of their own",
@@ -60,7 +61,7 @@ export const tests: Readonly<Record<string, string>> = {
   "take no other form of a duration as a TTL": "the edition for Effect 4 takes all of Effect's forms",
   "is shared with the last release": "the recorded releases are the main line's",
   "the judges find the faults of 0.3.0": "the recorded releases are the main line's",
-  "still applies to the sources": "the planted bugs are written for the main line's sources",
+  "still applies to the sources": "the parts that can be switched off are written for the main line's sources",
   "a test clock that runs ahead of the event loop":
     "holds up the turns of the event loop, in which fibers go on in Effect 4",
   "every command ends at its deadline, and few are encoded":

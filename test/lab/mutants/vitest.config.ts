@@ -1,0 +1,21 @@
+/** The configuration with which Stryker runs the tests of a job. */
+import { defineConfig } from "vitest/config"
+import all from "../../../vitest.config.js"
+import * as Job from "./job.js"
+import { needsServers } from "./request.js"
+
+const request = Job.read("request")
+
+export default defineConfig({
+  ...all,
+  test: {
+    ...all.test,
+    include: [...request.tests],
+    env: needsServers(request) ? {} : { PATH: "", REDIS_SERVER: "" },
+    globalSetup: ["./test/globalSetup.ts"],
+    reporters: [{}],
+    poolOptions: { forks: { isolate: false } },
+    maxWorkers: 1,
+    minWorkers: 1
+  }
+})
