@@ -31,12 +31,11 @@ import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Fiber } from "effect"
 import { build, type Plugin } from "esbuild"
-import { sourcesWith } from "../simulation/plant.js"
 import * as Random from "../simulation/Random.js"
 import * as Alarms from "./alarms.js"
 import * as Costs from "./costs.js"
 import { describe, Judge, type Old, type Seen, unexplained } from "./judge.js"
-import { parts } from "./parts.js"
+import { parts, sourceWithout } from "./parts.js"
 import { type Place, places } from "./places.js"
 import { Recovery } from "./recovery.js"
 import type { Report, Work } from "./user.js"
@@ -84,11 +83,10 @@ const switchOff: Plugin = {
     if (values.without === undefined) return
     const part = parts[values.without]
     if (part === undefined) throw new Error(`--without takes one of ${Object.keys(parts).join(", ")}`)
-    const sources = sourcesWith(part)
-    onLoad({ filter: /\.ts$/ }, ({ path }) => {
-      const contents = sources.get(relative(root, path))
-      return contents === undefined ? undefined : { contents, loader: "ts" }
-    })
+    const contents = sourceWithout(part)
+    onLoad({ filter: /\.ts$/ }, ({ path }) =>
+      relative(root, path) === part.file ? { contents, loader: "ts" } : undefined
+    )
   }
 }
 

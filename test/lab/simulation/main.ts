@@ -6,13 +6,11 @@
  *
  * `--fresh`: worlds of clients that read and change the same values in every way, instead of all commands.
  *
- * `--plant`: plants bugs, one at a time, and prints how many seeds it takes to find each. `--scale`: a thousand clients and two
- * hundred nodes.
+ * `--scale`: a thousand clients and two hundred nodes.
  */
 import { parseArgs } from "node:util"
 import * as Freshness from "./freshness.js"
 import { violations } from "./invariants.js"
-import { plant } from "./plant.js"
 import * as Scenario from "./Scenario.js"
 import * as Scale from "./scale.js"
 import { shrink } from "./shrink.js"
@@ -29,7 +27,6 @@ const { values } = parseArgs({
     brief: { type: "boolean", default: false },
     fresh: { type: "boolean", default: false },
     "when-down": { type: "boolean", default: false },
-    plant: { type: "boolean", default: false },
     scale: { type: "boolean", default: false }
   }
 })
@@ -74,7 +71,6 @@ const many = (from: number, count: number): boolean => {
 }
 
 const run = (): boolean => {
-  if (values.plant) return plant(Number(values.seeds), values.fresh)
   if (values.scale) {
     console.log(Scale.table({ clients: 1000, nodes: 200, rate: 0.5 }))
     return true
