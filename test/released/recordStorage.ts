@@ -9,10 +9,11 @@ import { join, resolve } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
 import type { SqlClient } from "@effect/sql"
-import { Effect, Schema, type Scope, TestClock, TestContext } from "effect"
+import { Effect, Layer, Schema, type Scope, TestClock, TestContext } from "effect"
 import { build } from "esbuild"
-import { isolated, run, type Server, serverLayer } from "../cache/outbox/support.js"
+import { isolated, run, Server } from "../cache/outbox/support.js"
 import { inProcess } from "../support/clusters.js"
+import * as Postgres from "../support/postgres.js"
 import * as DeclaredTables from "./declaredTables.js"
 import { editions } from "./editions.js"
 import { kindsOf } from "./entries.js"
@@ -94,7 +95,7 @@ const writeJson = async (
   const found = await run(...statements).pipe(
     Effect.zipRight(find),
     isolated(),
-    Effect.provide(serverLayer),
+    Effect.provide(Layer.scoped(Server, Postgres.start())),
     Effect.runPromise
   )
   writeFileSync(join(out, file), `${JSON.stringify(found, undefined, 2)}\n`)

@@ -1,7 +1,7 @@
 /** Throw-away PostgreSQL servers on loopback. A test that needs one is skipped unless `isInstalled` holds. */
 import { type ChildProcessByStdio, execFile, spawn } from "node:child_process"
 import { once } from "node:events"
-import { chownSync, existsSync, mkdtempSync, readdirSync, realpathSync, rmSync } from "node:fs"
+import { chownSync, existsSync, mkdtempSync, readdirSync, realpathSync, renameSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { delimiter, dirname, join } from "node:path"
 import type { Readable } from "node:stream"
@@ -105,6 +105,23 @@ export const initialized: Effect.Effect<string, never, Scope.Scope> = Effect.tap
 /** Starts a server with an empty database, which ends with the scope. `settings` are those of postgresql.conf. */
 export const start = (settings: Readonly<Record<string, string>> = {}): Effect.Effect<Server, never, Scope.Scope> =>
   Effect.flatMap(initialized, (folder) => serve(folder, settings))
+
+/**
+ * As {@link start}, but copies a database that the run's first caller has made, because `initdb` takes a second of CPU
+ * time. All such servers have one system identifier, so a test that tells two clusters apart starts the other by `start`.
+ */
+export const startCopy = (settings: Readonly<Record<string, string>>): Effect.Effect<Server, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const original = join(tmpdir(), "postgres-original")
+    if (!existsSync(original)) {
+      const made = yield* initialized
+      // The renaming fails if another process was first.
+      yield* Effect.ignore(Effect.try(() => renameSync(made, original)))
+    }
+    const folder = yield* temporaryFolder
+    yield* Effect.promise(() => promisify(execFile)("cp", ["-Rp", join(original, "data"), folder], { ...user }))
+    return yield* serve(folder, settings)
+  })
 
 /** Starts a streaming replica that applies each commit `lag` milliseconds late. */
 export const replicaOf = (primary: Server, lag = 0): Effect.Effect<Server, never, Scope.Scope> =>

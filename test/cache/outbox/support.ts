@@ -12,7 +12,7 @@ import * as Series from "../../support/Series.js"
 
 export class Server extends Context.Tag("test/cache/outbox/Server")<Server, Postgres.Server>() {}
 
-export const serverLayer = Layer.scoped(Server, Postgres.start({ wal_level: "logical" }))
+export const serverLayer = Layer.scoped(Server, Postgres.startCopy({ wal_level: "logical" }))
 
 type Pool = Omit<Parameters<typeof PgClient.layer>[0], "url">
 
