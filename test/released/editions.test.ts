@@ -11,7 +11,7 @@ import { build } from "esbuild"
 import { describe, expect, it } from "vitest"
 import { root } from "../support/compiler.js"
 import { misread } from "./exchange.js"
-import { isSince, load, type Release, releases, sources } from "./releases.js"
+import { exercised, isSince, load, type Release, releases, sources } from "./releases.js"
 import { samples } from "./schemas-v3.js"
 import { withTranslated } from "./translated.js"
 
@@ -47,7 +47,7 @@ const misreadOnV4 = (name: string): Promise<unknown> =>
     return JSON.parse(readFileSync(result, "utf8"))
   })
 
-describe.each(releases.filter((name) => isSince("0.4.0-65f182a", name)))("%s and the sources", (name) => {
+describe.each(exercised(releases.filter((name) => isSince("0.4.0-65f182a", name))))("%s and the sources", (name) => {
   it("read each other's entries of many schemas on Effect 3", async () => {
     const release = await load(name)
     expect([await misread(release, sources, samples), await misread(sources, release, samples)]).toEqual([[], []])

@@ -10,6 +10,7 @@ import { inProcess } from "../support/clusters.js"
 import { type Kind, type Kinds, kindsOf } from "./entries.js"
 import {
   type Entry,
+  exercised,
   isSince,
   load,
   nodesOf,
@@ -94,9 +95,10 @@ for (const name of releases) {
   const before = await load(name)
   const recorded = recordOf(name)
   const kinds = kindsOf(name)
+  const isExercised = exercised(releases).includes(name)
   const places = [
     { at: "nodes of the sources", make: nodesOf(sources), entries: recorded.nodes },
-    { at: `nodes of ${name}`, make: nodesOf(before), entries: recorded.nodes },
+    ...(isExercised ? [{ at: `nodes of ${name}`, make: nodesOf(before), entries: recorded.nodes }] : []),
     ...(recorded.redis ? [{ at: "Redis", make: redis, entries: recorded.redis }] : [])
   ]
 
@@ -118,6 +120,7 @@ for (const name of releases) {
         })
       )
 
+      if (!isExercised) return
       for (const [who, writer, reader] of [
         ["it reads what the sources stored", sources, before],
         ["the sources read what it stored", before, sources]

@@ -26,7 +26,7 @@ import {
 } from "../cache/outbox/support.js"
 import * as Postgres from "../support/postgres.js"
 import { recorder } from "../support/recorder.js"
-import { isSince, load, type Release, releases, sources } from "./releases.js"
+import { exercised, isSince, load, type Release, releases, sources } from "./releases.js"
 import { ofTenants } from "./tenantRules.js"
 
 const old = await load("0.2.0-8f2ed6e")
@@ -179,7 +179,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     })
 
-    describe.each(ofSecondFormat)("of $name", ({ name, packing, recordedSql }) => {
+    describe.each(exercised(ofSecondFormat))("of $name", ({ name, packing, recordedSql }) => {
       const hasPresentTriggers = isSince("0.4.0-65f182a", name)
 
       for (const [whose, made, release] of [
@@ -252,7 +252,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     })
 
-    for (const { name, packing } of ofSecondFormat.filter(({ name }) => isSince("0.4.0-65f182a", name))) {
+    for (const { name, packing } of exercised(ofSecondFormat.filter(({ name }) => isSince("0.4.0-65f182a", name)))) {
       for (const [whose, made, filling, draining] of [
         [`the sources, on the SQL and entries of ${name},`, sqlOf(name, "outbox-namespaces.sql"), packing, sources],
         [

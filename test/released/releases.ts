@@ -47,6 +47,13 @@ export const previous: ReleaseName = releases[releases.length - 1]!
 export const isSince = (first: ReleaseName, release: string): boolean =>
   !releases.slice(0, releases.indexOf(first)).some((earlier) => earlier === release)
 
+/**
+ * Those of some releases whose code runs in the slow tests: the oldest and the newest, so that a run does not grow with
+ * each release. With `RELEASES=all`, as in the nightly stage `long`, all of them do.
+ */
+export const exercised = <A>(some: ReadonlyArray<A>): ReadonlyArray<A> =>
+  process.env.RELEASES === "all" ? some : some.filter((_, at) => at === 0 || at === some.length - 1)
+
 /** The file with the code of a release. */
 export const fileOf = (release: string): string => new URL(`./${release}/package.mjs`, import.meta.url).href
 

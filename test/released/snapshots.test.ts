@@ -12,7 +12,7 @@ import { build, start, until } from "../cli/support.js"
 import { freePort } from "../redis/servers.js"
 import * as Machine from "../support/Machine.js"
 import { defaults, standalone } from "../support/standalone.js"
-import { fileOf, previous, releases } from "./releases.js"
+import { exercised, fileOf, previous, releases } from "./releases.js"
 
 let command: Awaited<ReturnType<typeof build>>
 beforeAll(async () => {
@@ -87,7 +87,7 @@ const pairsOf = async (release: string, sources: Node) => {
 }
 
 // The oldest release has no snapshots.
-const pairs = await Promise.all(releases.slice(1).map((release) => pairsOf(release, current)))
+const pairs = await Promise.all(exercised(releases.slice(1)).map((release) => pairsOf(release, current)))
 
 for (const [who, writer, reader] of pairs.flat()) {
   for (const dialect of ["v1", "v2"] as const) {
