@@ -22,8 +22,8 @@ interface Job {
   readonly tests: ReadonlyArray<Test>
   /** The tests that fail without a mutant. */
   readonly red: ReadonlyArray<string>
-  /** Stryker's number of the last mutant that has silenced the worker. */
-  readonly looping: string
+  /** Stryker's numbers of the mutants that have silenced a worker. */
+  readonly looping: ReadonlyArray<string>
 }
 
 const fileOf = (part: keyof Job) => join(process.env.MUTANTS_JOB ?? "", `${part}.json`)

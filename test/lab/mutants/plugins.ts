@@ -63,7 +63,7 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
   /** Ends this process. Stryker starts another and gives it the same mutant, whose verdict it finds in the job. */
   const giveUp = ({ activeMutant }: MutantRunOptions) => {
     // The loop of an earlier mutant may go on in the worker, while a killer is tried without a mutant.
-    if (activeMutant.id !== none) Job.write("looping", activeMutant.id)
+    if (activeMutant.id !== none) Job.write("looping", [...Job.read("looping"), activeMutant.id])
     worker.kill()
     process.exit(1)
   }
@@ -80,10 +80,13 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
     return result
   }
 
-  /** An earlier mutant may have spoilt the worker, so a killer must pass without a mutant, or kill again in a new worker. */
+  /**
+   * A test that has timed out may have met a busy machine, or a worker that an earlier mutant has spoilt. So it must pass
+   * without a mutant, or fail again in a new worker.
+   */
   const runAndConfirm = async (options: MutantRunOptions, tests: ReadonlyArray<Candidate>) => {
     const result = await run(options, tests)
-    if (result.status === "survived") return result
+    if (result.status === "survived" || !(result.failureMessage ?? "timed out").includes("timed out")) return result
     const killers = tests.filter(({ id }) => result.killedBy?.includes(id))
     const without = { ...options, activeMutant: { ...options.activeMutant, id: none } }
     if (killers.length > 0 && (await run(without, killers)).status === "survived") return result
@@ -119,7 +122,7 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
     async mutantRun(options: MutantRunOptions): Promise<MutantRun> {
       const mutant = chosen.get(idOf(options.activeMutant.fileName, options.activeMutant))
       if (mutant === undefined) return { status: "survived", nrOfTests: 0 }
-      if (Job.read("looping") === options.activeMutant.id) return { status: "timeout" }
+      if (Job.read("looping").includes(options.activeMutant.id)) return { status: "timeout" }
       // A process that takes the place of another has made no dry run.
       known ??= Job.read("tests")
       const number = Number(options.activeMutant.id)

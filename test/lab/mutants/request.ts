@@ -16,6 +16,7 @@ A place is a folder or a file in src, or FILE:LINE or FILE:FIRST-LAST.
 --again           only the mutants that survived their last run, or that it did not reach
 --tests WORD      the test files whose paths contain the word, instead of the fitting ones. May be repeated
 --seconds N       gives up on a mutant after tests that take about N seconds, the likeliest killers first
+--workers N       judges N mutants at a time, by default 1. More than there are cores pay if many mutants hang
 --strict          fails unless the tests notice each mutant
 --list            prints the mutants and the test files, and runs nothing`
 
@@ -39,6 +40,7 @@ export interface Request {
   readonly seed: number
   readonly again: boolean
   readonly seconds: number | undefined
+  readonly workers: number
   readonly strict: boolean
   readonly list: boolean
 }
@@ -140,6 +142,7 @@ const parse = (args: ReadonlyArray<string>) => {
       sample: text,
       seed: text,
       seconds: text,
+      workers: text,
       tests,
       empty: flag,
       again: flag,
@@ -159,6 +162,7 @@ export const requestOf = (root: string, args: ReadonlyArray<string>): Request =>
   const sample = positive("sample", values.sample)
   const seed = positive("seed", values.seed) ?? 1
   const seconds = positive("seconds", values.seconds)
+  const workers = positive("workers", values.workers) ?? 1
   if (positionals.length === 0 && since === undefined) throw new BadRequest("Name a place, or a revision with --since.")
   if (sample === undefined && values.seed !== undefined) throw new BadRequest("--seed needs --sample.")
   if (sample !== undefined && again) throw new BadRequest("--sample takes new mutants, and --again judged ones.")
@@ -174,7 +178,7 @@ export const requestOf = (root: string, args: ReadonlyArray<string>): Request =>
   if (places.length === 0 && untested.length > 0)
     throw new BadRequest(`No folder of tests belongs to ${untested.join(", ")}. Name its tests with --tests.`)
   const tests = [...new Set(places.flatMap(testsOf))].sort()
-  return { places, untested, tests, empty, sample, seed, again, seconds, strict, list }
+  return { places, untested, tests, empty, sample, seed, again, seconds, workers, strict, list }
 }
 
 /** Without these folders, the cases that need a server are skipped: they repeat others, and take longer. */

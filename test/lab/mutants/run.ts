@@ -48,7 +48,7 @@ let judged: ReadonlyArray<Judged> = []
 if (request.list) console.log([...chosen.map((mutant) => show(mutant, "")), request.tests.join("\n")].join("\n\n"))
 else if (chosen.length > 0) {
   Job.write("chosen", chosen)
-  Job.write("looping", "")
+  Job.write("looping", [])
   await new Stryker({
     // The runner orders tests by the mutants around one that they reach, so a file is instrumented whole.
     mutate: request.empty ? all.map(({ range }) => range) : [...new Set(chosen.map(({ file }) => file))],
@@ -58,7 +58,7 @@ else if (chosen.length > 0) {
     vitest: { configFile: "test/lab/mutants/vitest.config.ts", related: false, pool: "forks" },
     inPlace: true,
     disableTypeChecks: false,
-    concurrency: 1,
+    concurrency: request.workers,
     // The runner has shorter limits of its own.
     timeoutMS: 300_000,
     dryRunTimeoutMinutes: 60,
