@@ -3,7 +3,7 @@
  * then load in a third of the time, and the programs that tests run in their own processes.
  */
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs"
-import { dirname, join, resolve } from "node:path"
+import { dirname, join, relative, resolve } from "node:path"
 import { fileURLToPath } from "node:url"
 import { type BuildOptions, build } from "esbuild"
 import type { Plugin } from "vitest/config"
@@ -40,6 +40,8 @@ const buildSources = async (outdir: string) => {
 
 /** Bundles each program with all its imports. */
 const buildPrograms = async (outdir: string) => {
+  // Each run has its own copy of these, because several may start at once.
+  const documents = write(relative(join(root, "build"), `${outdir}-of-documents`), snippets.readme())
   await build({
     ...options,
     entryPoints: [
@@ -49,7 +51,7 @@ const buildPrograms = async (outdir: string) => {
       { in: "test/lab/simulation/main.ts", out: "simulation" },
       { in: "test/lab/model/main.ts", out: "model" },
       { in: "test/lab/database/worker.ts", out: "database-worker" },
-      ...write("docs-run", snippets.readme()).map(({ file }, at) => ({ in: file, out: `document-${at}` }))
+      ...documents.map(({ file }, at) => ({ in: file, out: `document-${at}` }))
     ],
     outdir,
     bundle: true,
