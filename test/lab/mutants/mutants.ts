@@ -22,8 +22,6 @@ export interface Mutant {
   readonly file: string
   readonly first: number
   readonly last: number
-  /** Its exact place, as Stryker's option `mutate` takes it. */
-  readonly range: string
   /** The mutant's lines as they are, and as it has them. */
   readonly before: string
   readonly after: string
@@ -55,8 +53,7 @@ export const mutantsOf = (file: string, source: string, changes: ReadonlyArray<C
     const text = hash(file, before.trim(), after.trim())
     twins.set(text, (twins.get(text) ?? 0) + 1)
     const key = hash(text, twins.get(text))
-    const range = `${file}:${start.line + 1}:${start.column}-${end.line + 1}:${end.column}`
-    return { id: idOf(file, change), key, file, range, first: start.line + 1, last: end.line + 1, before, after }
+    return { id: idOf(file, change), key, file, first: start.line + 1, last: end.line + 1, before, after }
   })
 }
 

@@ -37,8 +37,8 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
   const chosen = new Map(Job.read("chosen").map((mutant) => [mutant.id, mutant]))
   const request = Job.read("request")
   const millis = 1000 * (request.seconds ?? Infinity)
-  /** The time for a new worker, and for hooks, which may start a database. */
-  const slack = needsServers(request) ? 60_000 : 10_000
+  /** The time for a new worker on a busy machine, and for hooks, which may start a database. */
+  const slack = 60_000
   let known: ReadonlyArray<Job.Test> | undefined
   /** Fires if the worker has not ended a test or a file for too long. */
   let silence: NodeJS.Timeout | undefined

@@ -50,8 +50,7 @@ else if (chosen.length > 0) {
   Job.write("chosen", chosen)
   Job.write("looping", [])
   await new Stryker({
-    // The runner orders tests by the mutants around one that they reach, so a file is instrumented whole.
-    mutate: request.empty ? all.map(({ range }) => range) : [...new Set(chosen.map(({ file }) => file))],
+    mutate: [...new Set(chosen.map(({ file }) => file))],
     plugins: [fileURLToPath(new URL("plugins.mjs", import.meta.url))],
     testRunner: "rounds",
     reporters: ["record"],
