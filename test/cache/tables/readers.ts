@@ -31,6 +31,7 @@ export interface Options {
   readonly onOutage?: "fail"
   readonly transactional?: boolean
   readonly version?: number
+  readonly clearable?: true
   readonly lock?: true
   readonly audit?: 1 | false
 }
