@@ -3,6 +3,8 @@ import { describe, expect, it } from "@effect/vitest"
 import { Data, Deferred, Effect, Exit, Fiber, Option, Ref, Schema, TestClock } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { all, counter, settle } from "../support/cache.js"
+import { inProcess } from "../support/clusters.js"
+import { afterGet, tapped } from "../support/tapped.js"
 
 const numbers = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 60, expiry: "exact" })
 
@@ -163,28 +165,16 @@ describe("getOrElseMany", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.effect("a caller that waits for a key that was found does not wait for the loader", () =>
+  it.scoped("a caller that shares the lookup of a key that was found does not wait for the loader", () =>
     Effect.gen(function* () {
       yield* numbers.put("a", 10)
-      const db = yield* GhostDB
-      const looking = yield* Deferred.make<void>()
-      const slow = { ...db, get: (key: string) => Effect.zipRight(Deferred.await(looking), db.get(key)) }
-      const batch = yield* Effect.fork(
-        Effect.provideService(
-          numbers.getOrElseMany(["a", "bb"], () => Effect.never),
-          GhostDB,
-          slow
-        )
-      )
-      yield* TestClock.adjust("1 millis")
-      const single = yield* Effect.fork(
-        Effect.provideService(numbers.getOrElse("a", Effect.dieMessage("not shared")), GhostDB, slow)
-      )
-      yield* TestClock.adjust("1 millis")
-      yield* Deferred.succeed(looking, undefined)
-      yield* TestClock.adjust("1 millis")
-      expect(yield* Fiber.join(single)).toBe(10)
-      yield* Fiber.interrupt(batch)
+      const [replies, asked] = [yield* Effect.makeLatch(), [] as Array<string>]
+      const db = yield* tapped(afterGet((key) => Effect.as(replies.await, asked.push(key))))
+      const answered: Array<number> = []
+      const batch = numbers.getOrElseMany(["a", "bb"], () => Effect.never)
+      const single = Effect.map(numbers.getOrElse("a", Effect.succeed(0)), (value) => answered.push(value))
+      yield* Effect.all([Effect.fork(inProcess(db)(Effect.all([batch, single], all))), settle, replies.open, settle])
+      expect([asked.toSorted(), answered]).toEqual([["n:a", "n:bb"], [10]])
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 

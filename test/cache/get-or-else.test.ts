@@ -16,7 +16,7 @@ import {
   Scope,
   TestClock
 } from "effect"
-import { ClientMetrics, GhostDB, GhostDBTest, KeyError, NodeServer, NoMoreServers } from "effect-ghostdb"
+import { ClientMetrics, GhostDB, GhostDBTest, KeyError, NodeServer, NoMoreServers, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { observedOnRedis } from "../redis/observed.js"
 import * as Clocks from "../support/Clocks.js"
@@ -24,6 +24,7 @@ import { all, counter, settle } from "../support/cache.js"
 import { clientOf } from "../support/clients.js"
 import { anotherProcess, inMemory, inProcess, Nodes, observedOverHttp } from "../support/clusters.js"
 import { host } from "../support/host.js"
+import { busy, tapped } from "../support/tapped.js"
 
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
 class Unavailable extends Schema.TaggedError<Unavailable>()("Unavailable", {}) {}
@@ -552,6 +553,7 @@ describe("cache-aside: the lock", () => {
         const held = yield* Effect.flatMap(GhostDB, (db) => db.get(ReservedKeys.lock("n:lock:lease")))
         yield* one.open
         yield* Fiber.join(slow)
+        yield* settle
         expect(yield* Effect.flatMap(GhostDB, (db) => db.get(ReservedKeys.lock("n:lock:lease")))).toEqual(held)
         yield* two.open
         yield* Fiber.join(successor)
@@ -715,32 +717,35 @@ describe("cache-aside: an outage", () => {
       })
     )
 
-    it.effect("callers that treat outages or broken entries differently share no lookup", () =>
+    it.scoped("callers that share a lookup each treat an outage or a broken entry by their own options", () =>
       Effect.gen(function* () {
-        const db = yield* GhostDB
-        const down = inProcess(
-          anotherProcess(db, (_, __, effect) =>
-            Effect.zipRight(Effect.fail(new NoMoreServers({ failures: [] }) as never), effect)
-          )
-        )
-        const { effect } = yield* counter
-        const [run, fail] = yield* Effect.all(
-          [
-            Effect.either(down(numbers.getOrElse("outage:both", effect))),
-            Effect.either(down(numbers.getOrElse("outage:both", effect, { onOutage: "fail" })))
-          ],
-          all
-        )
-        expect([run._tag, fail._tag]).toEqual(["Right", "Left"])
-
-        yield* GhostDB.put("n:broken", "not a number")
+        const replies = yield* Effect.makeLatch()
+        let lookups = 0
+        const db = yield* tapped((command, key, send) => {
+          if (command !== "get") return send
+          lookups++
+          return replies.whenOpen(key === "n:outage" ? busy : send)
+        })
+        const together = (reads: ReadonlyArray<Effect.Effect<number, unknown, GhostDB>>) =>
+          Effect.gen(function* () {
+            yield* replies.close
+            const callers = yield* Effect.fork(inProcess(db)(Effect.forEach(reads, Effect.isSuccess, all)))
+            yield* Effect.all([settle, replies.open])
+            return yield* Fiber.join(callers)
+          })
+        const load = Effect.succeed(1)
         const lenient = GhostDB.forSchema(Schema.Number, { prefix: "n:", onDecodeError: "miss" })
-        const [strict, put] = yield* Effect.all(
-          [Effect.either(numbers.getOrElse("broken", effect)), Effect.either(lenient.getOrElse("broken", effect))],
-          all
-        )
-        expect([strict._tag, put._tag]).toEqual(["Left", "Right"])
-      })
+        for (const [goesOn, fails] of [
+          [numbers.getOrElse("outage", load), numbers.getOrElse("outage", load, { onOutage: "fail" })],
+          [lenient.getOrElse("broken", load), numbers.getOrElse("broken", load)]
+        ] as const) {
+          yield* GhostDB.put("n:broken", "not a number")
+          expect(yield* together([goesOn, fails])).toEqual([true, false])
+          yield* GhostDB.put("n:broken", "not a number")
+          expect(yield* together([fails, goesOn])).toEqual([false, true])
+        }
+        expect(lookups).toBe(4)
+      }).pipe(Effect.provide(TestCluster.layer()))
     )
 
     it.effect("a NoMoreServers of the effect itself is its failure, not an outage of this cache", () =>

@@ -1,9 +1,10 @@
 /** Writes of this process take precedence over runs and lookups in flight for their key. */
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber, Layer, Option, Schedule, Schema, TestClock } from "effect"
+import { Effect, Fiber, Layer, Option, Schema, TestClock } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
-import { counter, settle } from "../support/cache.js"
+import { all, counter, settle } from "../support/cache.js"
 import { anotherProcess, inMemory, inProcess } from "../support/clusters.js"
+import { tapped } from "../support/tapped.js"
 
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}) {}
 
@@ -23,7 +24,7 @@ const writes: ReadonlyArray<readonly [string, Effect.Effect<unknown, unknown, Gh
 ]
 
 const near = NearCache.layer({ capacity: 10, ttl: 30 })
-/** The plain client, one behind a near cache, and one written by hand. */
+/** The plain client, one behind a near cache, and one that fails open. */
 const clients: ReadonlyArray<
   readonly [string, <A, E>(effect: Effect.Effect<A, E, GhostDB>) => Effect.Effect<A, E, GhostDB>]
 > = [
@@ -58,122 +59,108 @@ for (const [name, through] of clients) {
   })
 }
 
+const start = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.zipLeft(Effect.fork(effect), settle)
+
+/** These nodes have no fences, so only the client can keep a loaded value from replacing a later write. */
+const withoutFences = TestCluster.layer({ nodes: 1, emulateQuirks: true })
+
+/** An `add` does nothing if the key has a value. */
+const replacing = writes.filter(([name]) => name !== "GhostDB.add")
+
 it.effect("a store on a service written by hand reports its own writes", () =>
   Effect.gen(function* () {
     const old = yield* counter
     yield* old.close
-    const before = yield* Effect.fork(numbers.getOrElse("key", old.effect))
-    yield* settle
+    const before = yield* start(numbers.getOrElse("key", old.effect))
     yield* numbers.put("key", 100)
     yield* old.open
     expect(yield* Fiber.join(before)).toBe(1)
     expect(yield* numbers.get("key")).toEqual(Option.some(100))
   }).pipe(
     (effect) => Effect.flatMap(GhostDB, (db) => inProcess(anotherProcess(db))(effect)),
-    Effect.provide(inMemory())
+    Effect.provide(withoutFences)
   )
 )
 
-it.effect("a write waits while a run's value is being stored", () =>
-  Effect.gen(function* () {
-    const db = yield* GhostDB
-    const storing = yield* Deferred.make<void>()
-    const gate = yield* Effect.makeLatch(false)
-    // Only the run's value is delayed, as by a retry of its request.
-    const slow = {
-      ...db,
-      put: ((key, value, ttl) =>
-        value === 1
-          ? Effect.zipRight(Deferred.succeed(storing, undefined), gate.whenOpen(db.put(key, value, ttl)))
-          : db.put(key, value, ttl)) as typeof db.put
-    }
-    const run = yield* Effect.fork(inProcess(slow)(numbers.getOrElse("key", Effect.succeed(1))))
-    yield* Deferred.await(storing)
-    const write = yield* Effect.fork(inProcess(slow)(numbers.put("key", 100)))
-    yield* settle
-    yield* gate.open
-    yield* Fiber.join(run)
-    yield* Fiber.join(write)
-    expect(yield* numbers.get("key")).toEqual(Option.some(100))
-  }).pipe(Effect.provide(inMemory()))
-)
+/**
+ * A client, and `held`, which starts an effect and holds the requests that it sends at once: the replies to its reads,
+ * or its writes themselves. `finish` lets them go on, and gives the effect's result.
+ */
+const holding = Effect.gen(function* () {
+  let gates: { readonly replies?: Effect.Effect<void>; readonly writes?: Effect.Effect<void> } = {}
+  const db = yield* tapped((command, _, send) => {
+    if (command === "get") return Effect.zipLeft(send, gates.replies ?? Effect.void)
+    return ["put", "delete", "flush"].includes(command) ? Effect.zipRight(gates.writes ?? Effect.void, send) : send
+  })
+  const held = <A, E>(what: keyof typeof gates, effect: Effect.Effect<A, E, GhostDB>) =>
+    Effect.gen(function* () {
+      const gate = yield* Effect.makeLatch()
+      gates = { [what]: gate.await }
+      const fiber = yield* start(effect)
+      gates = {}
+      return { open: Effect.zipRight(gate.open, settle), finish: Effect.zipRight(gate.open, Fiber.join(fiber)) }
+    })
+  yield* db.get("greeting")
+  return { here: inProcess(db), held }
+})
 
-it.effect("no caller after a write joins a lookup that began while the write waited", () =>
-  Effect.gen(function* () {
-    const db = yield* GhostDB
-    const [stored, checked] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(true)]
-    const slow = {
-      ...db,
-      put: ((key, value, ttl) => Effect.zipLeft(db.put(key, value, ttl), stored.await)) as typeof db.put,
-      // What a lookup reads after the entry itself.
-      get: ((key) => (key === "c:key" ? db.get(key) : checked.whenOpen(db.get(key)))) as typeof db.get
-    }
-    const store = GhostDB.forSchema(Schema.Number, { prefix: "c:", ttl: 60, expiry: "exact", clearable: true })
-    const get = (value: number) => Effect.fork(inProcess(slow)(store.getOrElse("key", Effect.succeed(value))))
-    const run = yield* get(1)
-    yield* settle
-    yield* checked.close
-    const write = yield* Effect.fork(inProcess(slow)(store.delete("key")))
-    yield* settle
-    const during = yield* get(2)
-    yield* settle
-    yield* stored.open
-    yield* Fiber.join(write)
-    const after = yield* get(3)
-    yield* settle
-    yield* checked.open
-    yield* Fiber.join(run)
-    yield* Fiber.join(during)
-    expect(yield* Fiber.join(after)).toBe(3)
-  }).pipe(Effect.provide(inMemory()))
-)
+for (const [name, write, expected] of replacing.filter(([name]) => name !== "GhostDB.flush")) {
+  it.scoped(`${name} waits for a value that is being stored, and for one that follows meanwhile`, () =>
+    Effect.gen(function* () {
+      const { held, here } = yield* holding
+      const load = held("writes", here(numbers.getOrElse("key", Effect.succeed(1))))
+      const [first, writing, second] = [yield* load, yield* start(here(write)), yield* load]
+      yield* Effect.all([first.finish, settle, second.finish, Fiber.join(writing)])
+      expect(yield* numbers.get("key")).toEqual(expected)
+    }).pipe(Effect.provide(withoutFences))
+  )
+}
 
-it.effect("no caller after a write joins a lookup that read the entry before the write reached the node", () =>
-  Effect.gen(function* () {
-    const cluster = yield* TestCluster
-    const store = GhostDB.forSchema(Schema.Number, { prefix: "c:", ttl: 60, expiry: "exact", clearable: true })
-    const db = yield* GhostDB
-    const byHand = inProcess(anotherProcess(db))
-    const entry = { value: 200, expiresAt: 1e15 }
-    const cases: ReadonlyArray<
-      readonly [write: Effect.Effect<unknown, unknown, GhostDB>, expected: number, through: typeof byHand]
-    > = [
-      [store.put("key", 100), 100, inProcess(db)],
-      [GhostDB.putMany([["c:key", entry]]), 200, inProcess(db)],
-      [GhostDB.putMany([entry, entry].map((value, at) => [["c:key", "c:other"][at] ?? "", value])), 200, inProcess(db)],
-      [store.put("key", 100), 100, byHand],
-      [store.delete("key"), 1, inProcess(db)]
-    ]
-    for (const [write, expected, through] of cases) {
-      for (const isRetried of [false, true]) {
-        yield* store.put("key", 0)
-        const busy = { reply: "", status: 429 }
-        if (isRetried) yield* cluster.inject("node", busy, { command: ["put", "delete"], times: 1 })
-        const latency = isRetried ? "500 millis" : "1 second"
-        yield* cluster.inject("node", { latency }, { command: ["put", "delete"] })
-        const writing = yield* Effect.fork(through(write))
-        yield* settle
-        // A lookup reads the entry, and then whether its store was cleared.
-        yield* cluster.inject("node", { latency: "600 millis" }, { command: "get" })
-        const during = yield* Effect.fork(through(store.getOrElse("key", Effect.die("there is a value"))))
-        for (const _ of ["first attempt", "second attempt"]) {
-          yield* settle
-          yield* TestClock.adjust("500 millis")
+describe("callers after a write do not join a lookup that was sent", () => {
+  type Held = Effect.Effect.Success<typeof holding>["held"]
+  type Write = Effect.Effect<unknown, unknown, GhostDB>
+  const read = numbers.getOrElse("key", Effect.succeed(200))
+
+  /** Each gives what a caller after the write gets, while the reply to another caller has the value 1. */
+  const scenes: Record<string, (held: Held, write: Write) => Effect.Effect<unknown, unknown, GhostDB>> = {
+    "before it": (held, write) => Effect.flatMap(held("replies", read), ({ finish }) => readAfter(write, finish)),
+    "in the same turn of the event loop": (held, write) =>
+      Effect.gen(function* () {
+        const both = yield* held("replies", Effect.all([read, Effect.zipRight(write, read)], all))
+        return (yield* both.finish)[1]
+      }),
+    "while it was on its way": (held, write) =>
+      Effect.gen(function* () {
+        const [writing, lookup] = [yield* held("writes", write), yield* held("replies", read)]
+        return yield* readAfter(writing.finish, lookup.finish)
+      }),
+    "while it waited for a value to be stored": (held, write) =>
+      Effect.gen(function* () {
+        const storing = yield* held("writes", numbers.refresh("key", Effect.succeed(1)))
+        const [writing, lookup] = [yield* held("writes", write), yield* held("replies", read)]
+        return yield* readAfter(Effect.all([storing.open, writing.finish, storing.finish]), lookup.finish)
+      })
+  }
+
+  const readAfter = (write: Write, reply: Write) =>
+    Effect.flatMap(Effect.zipRight(write, start(read)), (after) => Effect.zipRight(reply, Fiber.join(after)))
+
+  for (const [when, scene] of Object.entries(scenes)) {
+    it.scoped(when, () =>
+      Effect.gen(function* () {
+        const { held, here } = yield* holding
+        for (const [client, through] of clients) {
+          for (const [name, write, expected] of replacing) {
+            yield* numbers.put("key", 1)
+            expect(yield* here(through(scene(held, write))), `${name} ${client}`).toBe(
+              Option.getOrElse(expected, () => 200)
+            )
+          }
         }
-        yield* Fiber.join(writing)
-        const after = yield* Effect.fork(through(store.getOrElse("key", Effect.succeed(1))))
-        yield* settle
-        yield* cluster.heal()
-        yield* TestClock.adjust("2 seconds")
-        expect([yield* Fiber.join(during), yield* Fiber.join(after)]).toEqual([0, expected])
-      }
-    }
-  }).pipe(
-    Effect.provide(
-      TestCluster.layer({ nodes: ["node"], client: { attemptTimeout: "5 seconds", retry: Schedule.recurs(1) } })
+      }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
     )
-  )
-)
+  }
+})
 
 for (const [name, effect] of writes.filter(([name]) => name !== "GhostDB.flush")) {
   for (const region of ["interruptible", "uninterruptible"] as const) {
@@ -252,24 +239,6 @@ it.effect("neither a remembered failure nor a refresh replaces a put made meanwh
     yield* open
     yield* settle
     expect(yield* exact.get("refreshed")).toEqual(Option.some(100))
-  }).pipe(Effect.provide(inMemory()))
-)
-
-it.effect("callers after a write do not join lookups sent before it", () =>
-  Effect.gen(function* () {
-    const db = yield* GhostDB
-    const gate = yield* Effect.makeLatch(true)
-    const slow = { ...db, get: (key: string) => Effect.zipLeft(db.get(key), gate.await) }
-    yield* numbers.put("key", 1)
-    yield* gate.close
-    const before = yield* Effect.fork(inProcess(slow)(numbers.getOrElse("key", Effect.succeed(3))))
-    yield* settle
-    yield* GhostDB.put("n:key", 2)
-    const after = yield* Effect.fork(inProcess(slow)(numbers.getOrElse("key", Effect.succeed(3))))
-    yield* settle
-    yield* gate.open
-    expect(yield* Fiber.join(before)).toBe(1)
-    expect(yield* Fiber.join(after)).toBe(2)
   }).pipe(Effect.provide(inMemory()))
 )
 

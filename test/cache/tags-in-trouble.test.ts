@@ -4,6 +4,7 @@ import { Effect, Option, Schema, TestClock } from "effect"
 import { GhostDB, NearCache, Ring, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { inProcess } from "../support/clusters.js"
+import { afterGet, tapped } from "../support/tapped.js"
 
 const hour = 3_600_000
 const fixed = GhostDB.forSchema(Schema.Number, { prefix: "f:", expiry: "exact", tags: ["tag"] })
@@ -113,10 +114,9 @@ it.effect("a tag version that a node has lost in a restart still ends its entrie
 it.scoped("keepStale does not undo what another process expires between its read and its write", () =>
   Effect.gen(function* () {
     const read = fixed.getOrElse("a", Effect.succeed(2), { staleFor: "1 minute" })
-    const db = yield* client
     const between = yield* Effect.cached(Effect.orDie(inProcess(yield* client)(expire)))
     yield* fixed.put("a", 1)
-    yield* inProcess({ ...db, get: (key) => Effect.zipLeft(db.get(key), between) })(soften)
+    yield* inProcess(yield* tapped(afterGet(() => between)))(soften)
     expect(yield* read).toBe(2)
     yield* fixed.put("a", 3)
     yield* Effect.zip(soften, soften)

@@ -25,7 +25,7 @@ describe("stamps while a node is away", () => {
 
   const scenario = (clear: Effect.Effect<unknown, unknown, GhostDB>, found: Effect.Effect<number, unknown, GhostDB>) =>
     Effect.gen(function* () {
-      const { node, nodes, start, stop } = yield* TestCluster
+      const { client, node, nodes, start, stop } = yield* TestCluster
       const before = yield* found
       expect(before).toBe(30)
       for (const away of nodes) {
@@ -36,7 +36,7 @@ describe("stamps while a node is away", () => {
         yield* settle
         expect(yield* found).toBe(0)
         // Another process, which missed the clear, notices it: this one has written the stamp again.
-        expect(yield* inProcess(anotherProcess(yield* GhostDB))(found)).toBe(0)
+        expect(yield* Effect.scoped(Effect.flatMap(client(), (db) => inProcess(db)(found)))).toBe(0)
       }
       yield* node(nodes[0]!)
     })

@@ -385,37 +385,6 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("after a write, nobody joins a lookup that began before its reply", () =>
-    Effect.gen(function* () {
-      const { port } = yield* Effect.flatMap(freePort, start)
-      const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })
-      const store = GhostDB.forSchema(Schema.Number, { prefix: "c:", ttl: 60, expiry: "exact", clearable: true })
-      const gate = yield* Effect.makeLatch(false)
-      // A lookup reads the entry, and then whether its store was cleared.
-      const slow: typeof db = { ...db, get: (key) => (key === "c:key" ? db.get(key) : gate.whenOpen(db.get(key))) }
-      const getThrough = (db: GhostDB["Type"]) =>
-        Effect.provideService(store.getOrElse("key", Effect.succeed(0)), GhostDB, db)
-      const entry = { value: 2, expiresAt: 1e15 }
-      const writes: ReadonlyArray<Effect.Effect<unknown, unknown, GhostDB>> = [
-        store.put("key", 2),
-        GhostDB.putMany([
-          ["c:key", entry],
-          ["c:other", entry]
-        ])
-      ]
-      for (const write of writes) {
-        yield* Effect.provideService(store.put("key", 1), GhostDB, db)
-        yield* gate.close
-        const writing = yield* Effect.fork(Effect.provideService(write, GhostDB, db))
-        const during = yield* Effect.fork(getThrough(slow))
-        yield* Fiber.join(writing)
-        expect(yield* getThrough(db)).toBe(2)
-        yield* gate.open
-        yield* Fiber.join(during)
-      }
-    })
-  )
-
   it.scopedLive("a near cache drops what others write, whoever they are", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)

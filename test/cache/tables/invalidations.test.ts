@@ -4,13 +4,13 @@
  */
 import { describe } from "@effect/vitest"
 import { Cause, Effect, Exit, Fiber, Option, Schema } from "effect"
-import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
-import type { Json } from "../../../src/core/model/Json.js"
+import { GhostDB, type GhostDBService, type TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { anotherProcess, inProcess } from "../../support/clusters.js"
 import { heal, pass, refuse } from "../../support/logged.js"
 import { sqlClient } from "../../support/privateMembers.js"
 import { recorder } from "../../support/recorder.js"
+import { afterGet, tapped } from "../../support/tapped.js"
 import {
   afterWrite,
   byKey,
@@ -55,12 +55,13 @@ const interrupted = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
 
 /** A process in which `before` and `after` run around each write. The second delays only the reply. */
 const watched = (before: (key: string) => Effect.Effect<unknown>, after: Effect.Effect<unknown>) =>
-  Effect.map(GhostDB, (db) =>
-    inProcess(
-      anotherProcess(db, (command, key, send) =>
-        command === "put" || command === "delete" ? Effect.zipRight(before(key), Effect.zipLeft(send, after)) : send
-      )
-    )
+  tapped((command, key, send) =>
+    command === "put" || command === "delete"
+      ? Effect.zipRight(
+          before(key),
+          Effect.tap(send, ({ status }) => (status === 200 ? after : Effect.void))
+        )
+      : send
   )
 
 describe("without trouble", () => {
@@ -89,18 +90,19 @@ describe("without trouble", () => {
       })
   )
 
-  for (const [when, times] of Object.entries({ "its first attempt": 2, "all its attempts": Infinity })) {
+  for (const [when, times] of Object.entries({ "its first attempt": 1, "all its attempts": Infinity })) {
     rule(
       `a tag's entry ends although its version is written again during ${when}, as by a renewal`,
       { ways: byTag, gives: "ended" },
       (way) =>
         Effect.gen(function* () {
           const [{ fill, invalidate, state }, db] = [way(), yield* GhostDB]
-          const other = yield* (yield* TestCluster).client()
           let left = times
-          const renew = (key: string, version: Option.Option<Json>) =>
-            Option.isSome(version) && left-- > 0 ? other.put(key, version.value, 3600) : Effect.void
-          const here = inProcess({ ...db, get: (key) => Effect.tap(db.get(key), (version) => renew(key, version)) })
+          const renew = (key: string) =>
+            Effect.flatMap(db.get(key), (version) =>
+              Option.isSome(version) && left-- > 0 ? db.put(key, version.value, 3600) : Effect.void
+            )
+          const here = inProcess(yield* tapped(afterGet(renew)))
           yield* Effect.all([fill, here(invalidate)])
           return yield* state
         })
@@ -207,10 +209,8 @@ describe("outages", () => {
         yield* Effect.context<TestCluster>()
       )
       let isBack = false
-      const here = yield* watched(
-        (key) => (isBack && key !== "page:1" ? Effect.delay(page, 100) : Effect.void),
-        Effect.void
-      )
+      const slowly = (key: string) => (isBack && key !== "page:1" ? Effect.delay(page, 100) : Effect.void)
+      const here = inProcess(yield* watched(slowly, Effect.void))
       const both = Effect.all([Effect.exit(invalidate), Effect.exit(pages.delete("1"))])
       yield* Effect.all([fill, page, inOutage(here(around(both)))])
       isBack = true
@@ -243,37 +243,42 @@ describe("outages", () => {
 })
 
 describe("a second write before the retry has ended", () => {
-  rule(
-    "one that fails during the retry of the first is hidden and retried too",
-    { ways: ofStores, gives: ["old", "ended", "ended"] },
-    (way) =>
-      Effect.gen(function* () {
-        const [{ fill, invalidate, state }, replies] = [way(), yield* Effect.makeLatch()]
-        const here = yield* watched(() => Effect.void, replies.await)
-        yield* Effect.all([fill, inOutage(here(invalidate)), retry, elsewhere(fill)])
-        yield* inOutage(Effect.all([Effect.exit(here(invalidate)), replies.open, settle]))
-        return [yield* elsewhere(state), yield* here(state), yield* Effect.zipRight(retry, elsewhere(state))]
-      })
-  )
+  for (const [where, wrap, ways] of [
+    ["in a client", (db: GhostDBService) => db, ofStores],
+    ["behind a wrapper", anotherProcess, ["delete", "put", "expireTags", "invalidating"]]
+  ] as const) {
+    rule(
+      `one that fails during the retry of the first is hidden and retried too, ${where}`,
+      { ways, gives: ["old", "ended", "ended"] },
+      (way) =>
+        Effect.gen(function* () {
+          const [{ fill, invalidate, state }, replies] = [way(), yield* Effect.makeLatch()]
+          const here = inProcess(wrap(yield* watched(() => Effect.void, replies.await)))
+          yield* Effect.all([fill, inOutage(here(invalidate)), retry, elsewhere(fill)])
+          yield* inOutage(Effect.all([Effect.exit(here(invalidate)), replies.open, settle]))
+          return [yield* elsewhere(state), yield* here(state), yield* Effect.zipRight(retry, elsewhere(state))]
+        })
+    )
 
-  rule(
-    "the late reply to an earlier one does not cancel the retry",
-    { ways: ofStores, gives: ["old", "ended", "ended"] },
-    (way) =>
-      Effect.gen(function* () {
-        const [{ fill, invalidate, state }, replies] = [way(), yield* Effect.makeLatch()]
-        const here = yield* watched(() => Effect.void, replies.await)
-        const earlier = [
-          names.delete("1"),
-          names.expireTags(["user:1"]),
-          names.clear,
-          invalidators["delete of memoize"]().invalidate
-        ]
-        for (const call of earlier) yield* start(here(call))
-        yield* Effect.all([pass(1), elsewhere(fill), inOutage(here(invalidate)), replies.open, settle])
-        return [yield* elsewhere(state), yield* here(state), yield* Effect.zipRight(retry, elsewhere(state))]
-      })
-  )
+    rule(
+      `the late reply to an earlier one does not cancel the retry, ${where}`,
+      { ways, gives: ["old", "ended", "ended"] },
+      (way) =>
+        Effect.gen(function* () {
+          const [{ fill, invalidate, state }, replies] = [way(), yield* Effect.makeLatch()]
+          const here = inProcess(wrap(yield* watched(() => Effect.void, replies.await)))
+          const earlier = [
+            names.delete("1"),
+            names.expireTags(["user:1"]),
+            names.clear,
+            invalidators["delete of memoize"]().invalidate
+          ]
+          for (const call of earlier) yield* start(here(call))
+          yield* Effect.all([pass(1), elsewhere(fill), inOutage(here(invalidate)), replies.open, settle])
+          return [yield* elsewhere(state), yield* here(state), yield* Effect.zipRight(retry, elsewhere(state))]
+        })
+    )
+  }
 
   const keepStale = { keepStale: true }
   for (const [what, write] of Object.entries<Effect.Effect<unknown, unknown, GhostDB>>({

@@ -5,6 +5,7 @@ import { GhostDB, type GhostDBService, TestCluster, Transactions } from "effect-
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
 import { heal, pass, refuse } from "../../support/logged.js"
+import { tapped } from "../../support/tapped.js"
 import { ofTenant, passingOn } from "../../support/wrappers.js"
 import { invalidators, ofStores, storeOf } from "./invalidators.js"
 import { elsewhere, inOutage, oneNode, retry, start, within } from "./scenes.js"
@@ -82,10 +83,10 @@ describe("every way to invalidate", () => {
     { ways: ["delete", "expireTags", "invalidating"], gives: { page: null, later: "cached" } },
     (way) =>
       Effect.gen(function* () {
-        const [{ invalidate }, db] = [way(), yield* GhostDB]
+        const { invalidate } = way()
         const [card, page] = [yield* Effect.makeLatch(true), yield* Effect.makeLatch(true)]
         const gates: Record<string, Effect.Effect<void>> = { "page:card": card.await, "page:page": page.await }
-        const here = inProcess({ ...db, delete: (key) => Effect.zipRight(gates[key] ?? Effect.void, db.delete(key)) })
+        const here = inProcess(yield* tapped((_, key, send) => Effect.zipRight(gates[key] ?? Effect.void, send)))
         const rebuilt = (key: string) => Effect.all([here(pages.delete(key)), elsewhere(pages.add(key, "cached"))])
         // Each repeat is held up while the next key is removed.
         yield* Effect.all([inOutage(here(invalidate)), rebuilt("card"), card.close, retry])
@@ -243,14 +244,12 @@ describe("a value that lives only in the cache", () => {
   /** A process whose retry of the key "1" waits for `beforeDelete`, and whose values are answered after `afterWrite`. */
   const withRetry = (beforeDelete: Effect.Effect<void>, afterWrite: Effect.Effect<void>) =>
     Effect.gen(function* () {
-      const db = yield* GhostDB
       let hasFailed = false
-      const here = inProcess({
-        ...db,
-        delete: (key) => Effect.suspend(() => Effect.zipRight(hasFailed ? beforeDelete : Effect.void, db.delete(key))),
-        put: (key, value, ttl) => Effect.zipLeft(db.put(key, value, ttl), afterWrite),
-        add: (key, value, ttl) => Effect.zipLeft(db.add(key, value, ttl), afterWrite)
+      const db = yield* tapped((command, _, send) => {
+        if (command === "delete" && hasFailed) return Effect.zipRight(beforeDelete, send)
+        return command === "put" || command === "add" ? Effect.zipLeft(send, afterWrite) : send
       })
+      const here = inProcess(db)
       yield* inOutage(here(sentOnce.deleteMany(["1", "3"])))
       hasFailed = true
       return here
@@ -284,16 +283,17 @@ describe("the renewal of a tag's version", () => {
     { gives: "long" },
     (times) =>
       Effect.gen(function* () {
-        const [db, other] = [yield* GhostDB, yield* (yield* TestCluster).client()]
+        const other = yield* GhostDB
         let left = times
         const rewrite = (key: string) =>
           key.includes("tag:") && left-- > 0
             ? Effect.flatMap(other.get(key), (version) => other.put(key, Option.getOrThrow(version), 600))
             : Effect.void
-        const here = inProcess({
-          ...db,
-          put: (key, value, ttl) => Effect.zipRight(rewrite(key), db.put(key, value, ttl))
-        })
+        const here = inProcess(
+          yield* tapped((command, key, send) =>
+            command === "put" ? Effect.zipRight(Effect.orDie(rewrite(key)), send) : send
+          )
+        )
         yield* pages.put("1", "short", { tags: ["user:1"], ttl: "1 minute" })
         yield* Effect.all([here(pages.put("2", "long", { tags: ["user:1"], ttl: "1 day" })), pass(20 * 3_600_000)])
         return left > 0 ? "no renewal" : Option.getOrNull(yield* pages.get("2"))

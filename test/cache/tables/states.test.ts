@@ -59,7 +59,7 @@ for (const [source, options] of Object.entries(sources)) {
         rule(`${what} loads just the keys whose tags cannot be read, ${how}`, { ways, gives: [] }, (way) =>
           Effect.gen(function* () {
             const [reader, keys] = [yield* way(options), named(statesWith("unreadable", "untouched"))]
-            const through = inProcess(withUnreadable(yield* GhostDB))
+            const through = inProcess(yield* withUnreadable)
             const read = wrongIn(reader, keys, served)
             return yield* Effect.zipRight(
               arrange(reader, keys),
@@ -81,7 +81,7 @@ for (const [source, options] of Object.entries(sources)) {
               yield* way({ ...options, onOutage: "fail" }),
               named(statesWith("unreadable").slice(1))
             ]
-            const through = inProcess(withUnreadable(yield* GhostDB))
+            const through = inProcess(yield* withUnreadable)
             const fresh = [...keys].filter(([, { entry }]) => entry === "fresh")
             yield* arrange(reader, new Map(fresh))
             return [...new Set(yield* Effect.forEach(fresh, ([key]) => through(reader.readAll(rowsOf([key])))))]

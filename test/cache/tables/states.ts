@@ -1,7 +1,7 @@
 /** The states in which a read may find a key: every combination of what can have happened to its entry and its tags. */
 import { Effect, TestClock } from "effect"
-import { GhostDB, type GhostDBService } from "effect-ghostdb"
-import { NoMoreServers } from "effect-ghostdb/GhostDBError"
+import { GhostDB } from "effect-ghostdb"
+import { busy, tapped } from "../../support/tapped.js"
 import type { Options, Reader } from "./readers.js"
 import { elsewhere } from "./scenes.js"
 
@@ -73,8 +73,5 @@ export const arrange = <R = never>(
     yield* Effect.all([elsewhere(change), TestClock.adjust(1)])
   })
 
-/** A wrapper for which the server of some tags is down. */
-export const withUnreadable = (db: GhostDBService): GhostDBService => ({
-  ...db,
-  get: (key) => (/user:.*unreadable/.test(key) ? Effect.fail(new NoMoreServers({ failures: [] })) : db.get(key))
-})
+/** A client for which the server of some tags is down. */
+export const withUnreadable = tapped((_, key, send) => (/user:.*unreadable/.test(key) ? busy : send))

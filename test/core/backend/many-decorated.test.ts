@@ -1,8 +1,9 @@
 /** Many keys through decorated clients, and through services written by hand. */
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Either, Exit, Fiber, Layer, Option } from "effect"
-import { GhostDB, type Json, NearCache, TestCluster } from "effect-ghostdb"
+import { Effect, Either, Exit, Fiber, Layer, Option } from "effect"
+import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
+import { afterGet, tapped } from "../../support/tapped.js"
 
 const gets = Effect.flatMap(TestCluster, (cluster) =>
   Effect.map(
@@ -69,43 +70,43 @@ describe("many keys, decorated", () => {
     }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provideMerge(TestCluster.layer()))))
   )
 
-  /** A near cache over a client whose gets wait: `open` releases those of a key. */
+  /** A near cache over a client whose replies wait: `open` releases those of a key, and `asked` lists the requests. */
   const gated = Effect.gen(function* () {
-    const gates = { a: yield* Deferred.make<void>(), b: yield* Deferred.make<void>() }
-    const db = yield* GhostDB
-    const get: typeof db.get = (key) =>
-      Effect.as(Deferred.await(key === "a" ? gates.a : gates.b), Option.some<Json>(`the value of ${key}`))
+    const [gates, asked] = [{ a: yield* Effect.makeLatch(), b: yield* Effect.makeLatch() }, [] as Array<string>]
+    yield* GhostDB.putMany(Object.entries({ a: 1, b: 2 }))
+    const db = yield* tapped(afterGet((key) => Effect.as((key === "a" ? gates.a : gates.b).await, asked.push(key))))
     const context = yield* Layer.build(
-      NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provide(Layer.succeed(GhostDB, { ...db, get })))
+      NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provide(Layer.succeed(GhostDB, db)))
     )
     const fork = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
       Effect.tap(Effect.fork(Effect.provide(effect, context)), () => settle)
-    return { fork, open: (key: "a" | "b") => Deferred.succeed(gates[key], undefined) }
+    return { asked, fork, open: (key: "a" | "b") => gates[key].open }
   })
 
   it.scoped("keys already requested by another caller may arrive before the rest", () =>
     Effect.gen(function* () {
-      const { fork, open } = yield* gated
+      const { asked, fork, open } = yield* gated
       const one = yield* fork(GhostDB.get("a"))
       const many = yield* fork(GhostDB.getMany(["a", "b"]))
       yield* open("a")
       yield* Fiber.join(one)
       yield* open("b")
-      expect([...(yield* Fiber.join(many)).values()]).toEqual([
-        Either.right(Option.some("the value of a")),
-        Either.right(Option.some("the value of b"))
-      ])
+      expect([...(yield* Fiber.join(many)).values()]).toEqual([some(1), some(2)])
+      expect(asked).toEqual(["a", "b"])
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("keys whose request another caller abandoned are requested again, which can be interrupted too", () =>
+  it.scoped("a request that its first caller has abandoned goes on for another, and ends with the last", () =>
     Effect.gen(function* () {
-      const { fork } = yield* gated
-      const one = yield* fork(GhostDB.get("a"))
-      const many = yield* fork(GhostDB.getMany(["a"]))
-      yield* Fiber.interrupt(one)
-      yield* settle
-      expect(Exit.isInterrupted(yield* Fiber.interrupt(many))).toBe(true)
+      const { asked, fork, open } = yield* gated
+      const one = yield* fork(GhostDB.getMany(["a", "b"]))
+      const [ofA, ofB] = [yield* fork(GhostDB.getMany(["a"])), yield* fork(GhostDB.getMany(["b"]))]
+      yield* Effect.all([Fiber.interrupt(one), settle, open("a")])
+      expect([...(yield* Fiber.join(ofA)).values()]).toEqual([some(1)])
+      expect(Exit.isInterrupted(yield* Fiber.interrupt(ofB))).toBe(true)
+      const later = yield* fork(GhostDB.get("b"))
+      expect(yield* Effect.zipRight(open("b"), Fiber.join(later))).toEqual(Option.some(2))
+      expect(asked).toEqual(["a", "b", "b"])
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
