@@ -5,6 +5,7 @@ import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { all, counter, settle } from "../support/cache.js"
 import { inProcess } from "../support/clusters.js"
+import { tapped } from "../support/tapped.js"
 import { ofTenant, passingOn } from "../support/wrappers.js"
 
 const storeOf = (ttl: number, prefix = "page:") =>
@@ -134,20 +135,12 @@ for (const [name, wrap] of [
 
 it.scoped("a renewal does not undo an expireTags that comes between its read and its write", () =>
   Effect.gen(function* () {
-    const [db, writer] = [yield* GhostDB, yield* (yield* TestCluster).client()]
     yield* storeOf(1, "brief:").put("a", 1)
     let renewals = 0
-    const expire = inProcess(writer)(GhostDB.expireTags(["products"]))
-    const slow: GhostDBService = {
-      ...db,
-      put: (key, value, ttl) =>
-        key === version && renewals++ === 0
-          ? Effect.zipRight(
-              Effect.promise(() => Effect.runPromise(expire)),
-              db.put(key, value, ttl)
-            )
-          : db.put(key, value, ttl)
-    }
+    const expire = Effect.orDie(inProcess(yield* GhostDB)(GhostDB.expireTags(["products"])))
+    const slow = yield* tapped((command, key, send) =>
+      command === "put" && key === version && renewals++ === 0 ? Effect.zipRight(expire, send) : send
+    )
     yield* inProcess(slow)(pages.put("a", 1))
     yield* settle
     expect(renewals).toBe(1)
