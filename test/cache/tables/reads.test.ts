@@ -1089,11 +1089,11 @@ describe("statistics", () => {
 
   rule(
     "a load in a transaction or an outage is counted",
-    { ways: loading, gives: [2, { bypassed: 1, outage: 1 }] },
+    { ways: loading, gives: [3, { bypassed: 1, outage: 2 }] },
     (way) =>
       Effect.gen(function* () {
         const { read } = yield* way()
-        yield* Effect.all([Transactions.around(read("Ann")), inject("reset"), read("Ann")])
+        yield* Effect.all([Transactions.around(read("Ann")), refuse("put"), read("Ann"), inject("reset"), read("Ann")])
         const { loads, notStored } = (yield* stats) ?? {}
         return [loads, notStored]
       })
