@@ -4,6 +4,7 @@ import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
@@ -111,8 +112,8 @@ export interface NearCacheService {
  * - A value is held after a `get` found it. Concurrent gets of a key share one request. Values are frozen because
  *   callers share them.
  * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
- *   restore them. If a write fails or is interrupted, a node may still carry it out, so the key is not held for twice
- *   the client's `deadline`. Writes of other processes are seen when the `ttl` ends, or through `invalidations`.
+ *   restore them. If a write fails or is interrupted, a node may still carry it out, so its keys are not held for
+ *   twice the client's `deadline`. Writes of other processes are seen when the `ttl` ends, or through `invalidations`.
  * - Reads inside a load, locks, and the lookups of callers that wait for a lock bypass the near cache.
  * - Hits and misses are counted in `stats` and in `ghostdb.client.near_cache.hits` and `.misses`.
  *
@@ -222,7 +223,6 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     hold,
     now,
     drop,
-    dropAll,
     setNotified,
     answerUntil: entries.answerUntil,
     find: (key: string, withTimeLeft: boolean) => {
@@ -249,6 +249,11 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
       if (result === undefined) entries.distrust(key, 2 * deadline)
       // A write that was not stored leaves the existing entry and its expiry unchanged.
       else if (["STORED", "REMOVED", "NOT_FOUND"].includes(result)) entries.willLive(key, millisOf(ttl))
+    },
+    /** Drops all keys after a flush has ended. Unless all nodes have confirmed it, one may still carry it out. */
+    flushed: (isConfirmed: boolean) => {
+      dropAll()
+      if (!isConfirmed) entries.distrustAll(2 * deadline)
     }
   }
 }
@@ -261,8 +266,8 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
   const forkWrite = yield* BackgroundWrites.make((write) => ClientContext.fork(context, write))
   const invalidations = yield* connect(options.invalidations, forkWrite, tier)
 
-  const flush = Effect.onExit(admin.flush, () => {
-    tier.dropAll()
+  const flush = Effect.onExit(admin.flush, (exit) => {
+    tier.flushed(Exit.isSuccess(exit) && exit.value === "FLUSHED")
     return invalidations.all
   })
   const near = withMiddleware(backend, {

@@ -38,7 +38,17 @@ const commands = (backend: Backend, { get, getMany, peek }: NearReads.Reads, aro
 const dropping =
   (tier: Tier): AroundWrite =>
   (targets, options, write) =>
-    Effect.onExit(write(options), (exit) => drop(tier, targets, options, exit))
+    Effect.suspend(() => {
+      // A client that fails open makes up the results of an outage, so they do not count as a node's answers.
+      let isMadeUp = false
+      const onDropped = () => {
+        isMadeUp = true
+        options?.onDropped?.()
+      }
+      return Effect.onExit(write({ ...options, onDropped }), (exit) =>
+        drop(tier, targets, options, isMadeUp ? Exit.succeed([]) : exit)
+      )
+    })
 
 const drop = (
   tier: Tier,

@@ -18,6 +18,8 @@ export interface NearEntries {
   readonly drop: (key: string) => void
   /** Does not hold the key for this time: a node may still carry out a write of it. */
   readonly distrust: (key: string, lifetime: number) => void
+  /** {@link distrust} for all keys: a node may still carry out a flush. */
+  readonly distrustAll: (lifetime: number) => void
   /**
    * Records the TTL of an entry that has just been written, so that later reads of it are not held beyond its expiry.
    */
@@ -64,6 +66,7 @@ export const make = (
   const distrusted = new Lru<string, number>(10_000)
   const ends = new Lru<string, number>(Math.max(capacity, 10_000))
   let until = Infinity
+  let allDistrustedUntil = -Infinity
   return {
     answerUntil: (time) => {
       until = time
@@ -77,7 +80,7 @@ export const make = (
     timeLeft: (key) => (held.get(key)?.expiresAt ?? 0) - now(),
     hold: (key, value, holdFor) => {
       const time = now()
-      if ((distrusted.get(key) ?? time) > time) return
+      if (allDistrustedUntil > time || (distrusted.get(key) ?? time) > time) return
       const end = ends.get(key) ?? Infinity
       // The TTL that `willLive` recorded has passed, so it is forgotten. Real servers expire late, and if one still has
       // the entry, this read has restarted its TTL.
@@ -94,6 +97,9 @@ export const make = (
     },
     distrust: (key, lifetime) => {
       distrusted.set(key, now() + lifetime)
+    },
+    distrustAll: (lifetime) => {
+      allDistrustedUntil = now() + lifetime
     },
     willLive: (key, livesFor) => {
       // If the entry lives longer than the near cache may hold it, its end need not be noted.
