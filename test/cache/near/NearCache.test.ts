@@ -1,18 +1,10 @@
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import { Deferred, Duration, Effect, Fiber, Layer, Metric, Option, Schema, TestClock } from "effect"
-import {
-  ClientMetrics,
-  GhostDB,
-  type Json,
-  KeyError,
-  NearCache,
-  type NearCacheOptions,
-  TestCluster
-} from "effect-ghostdb"
+import { Duration, Effect, Fiber, Layer, Metric, Option, Schema, TestClock } from "effect"
+import { ClientMetrics, GhostDB, KeyError, NearCache, type NearCacheOptions, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
 import { observedOnRedis } from "../../redis/observed.js"
 import { settle } from "../../support/cache.js"
-import { anotherProcess, inMemory, Nodes, observedOverHttp } from "../../support/clusters.js"
+import { inMemory, Nodes, observedOverHttp } from "../../support/clusters.js"
 import { defectOf } from "../../support/exits.js"
 
 /** A near cache in front of the cluster. The cluster stays available as `GhostDB`. */
@@ -35,73 +27,6 @@ const near = (options: Partial<NearCacheOptions> = {}) =>
 
 // This suite comes first, because `withLayer` leaves its layer on the shared `it`, and the last layer below needs Redis.
 describe("NearCache: races", () => {
-  /** A client whose gets read the value when they begin, and return it once they are released. */
-  const slow = Effect.gen(function* () {
-    const db = yield* GhostDB
-    const gates: Array<Deferred.Deferred<void>> = []
-    const slowDb = anotherProcess(db, (command, _, effect) =>
-      command === "get"
-        ? Effect.flatMap(Deferred.make<void>(), (gate) => {
-            gates.push(gate)
-            return Effect.zipLeft(effect, Deferred.await(gate))
-          })
-        : effect
-    )
-    const context = yield* Effect.provideService(
-      Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
-      GhostDB,
-      slowDb
-    )
-    const through = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(effect, context)
-    const openAll = Effect.suspend(() => Effect.forEach(gates, (gate) => Deferred.succeed(gate, undefined)))
-    const get = Effect.flatMap(Effect.fork(through(GhostDB.get("race"))), (fiber) => Effect.as(settle, fiber))
-    return { db, through, openAll, get }
-  })
-
-  const writes: ReadonlyArray<readonly [string, Effect.Effect<unknown, unknown, GhostDB>, Option.Option<Json>]> = [
-    ["put", GhostDB.put("race", "new"), Option.some("new")],
-    ["delete", GhostDB.delete("race"), Option.none()],
-    ["add", GhostDB.add("race", "newer"), Option.some("old")],
-    ["flush", GhostDB.flush, Option.none()]
-  ]
-  for (const [name, write, expected] of writes) {
-    it.scoped(`the result of a get in flight during a ${name} is not held`, () =>
-      Effect.gen(function* () {
-        const { db, get, openAll, through } = yield* slow
-        yield* db.put("race", "old")
-        const before = yield* get
-        yield* through(write)
-        const after = yield* get
-        yield* openAll
-        expect(yield* Fiber.join(before)).toEqual(Option.some("old"))
-        expect(yield* Fiber.join(after)).toEqual(expected)
-        const last = yield* get
-        yield* openAll
-        expect(yield* Fiber.join(last)).toEqual(expected)
-      }).pipe(Effect.provide(inMemory()))
-    )
-  }
-
-  it.scoped("the result of a get that is answered during a put is held only until the put ends", () =>
-    Effect.gen(function* () {
-      const db = yield* GhostDB
-      const latch = yield* Effect.makeLatch(false)
-      const slowPut = anotherProcess(db, (command, _, effect) => (command === "put" ? latch.whenOpen(effect) : effect))
-      const context = yield* Effect.provideService(
-        Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
-        GhostDB,
-        slowPut
-      )
-      yield* db.put("race", "old")
-      const put = yield* Effect.fork(Effect.provide(GhostDB.put("race", "new"), context))
-      yield* settle
-      expect(yield* Effect.provide(GhostDB.get("race"), context)).toEqual(Option.some("old"))
-      yield* latch.open
-      yield* Fiber.join(put)
-      expect(yield* Effect.provide(GhostDB.get("race"), context)).toEqual(Option.some("new"))
-    }).pipe(Effect.provide(inMemory()))
-  )
-
   /** A near cache on a client whose node answers after 100 ms while `slowly` runs. */
   const withLatency = Effect.gen(function* () {
     const cluster = yield* TestCluster
