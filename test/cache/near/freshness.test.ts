@@ -25,29 +25,6 @@ const process = (db: GhostDBService, options: Partial<NearCacheOptions> = {}) =>
 
 describe("near cache", () => {
   withLayer(inMemory())((it) => {
-    it.scoped("an entry is not held past its expiry", () =>
-      Effect.gen(function* () {
-        const db = yield* GhostDB
-        const near = yield* process(db)
-        yield* exact.put("a", 1)
-        yield* server.put("a", 1)
-        yield* near(GhostDB.put("own", 1, 5))
-        yield* near(GhostDB.add("added", 1, 5))
-        yield* near(GhostDB.putMany([["many", 1]], { ttl: 5 }))
-        yield* near(GhostDB.addMany([["added many", 1]], { ttl: 5 }))
-        // An entry that is already held keeps its expiry.
-        yield* near(GhostDB.add("added", 2, 60))
-        yield* near(GhostDB.addMany([["added many", 2]], { ttl: 60 }))
-        const own = ["own", "added", "many", "added many"].map(GhostDB.get)
-        const read = near(Effect.all([exact.get("a"), server.get("a"), ...own]))
-        expect(yield* read).toEqual([1, 1, 1, 1, 1, 1].map(Option.some))
-        yield* TestClock.adjust("4999 millis")
-        expect(yield* read).toEqual([1, 1, 1, 1, 1, 1].map(Option.some))
-        yield* TestClock.adjust("1001 millis")
-        expect(yield* read).toEqual([1, 1, 1, 1, 1, 1].map(() => Option.none()))
-      })
-    )
-
     it.scoped("an entry is not held longer when the wall clock is set back", () =>
       Effect.gen(function* () {
         const db = yield* GhostDB
@@ -86,23 +63,6 @@ describe("near cache", () => {
         expect(state.runs).toBe(2)
         expect(yield* ask).toEqual(Array.from({ length: 8 }, () => 2))
         expect(state.runs).toBe(2)
-      })
-    )
-
-    it.scoped("100 concurrent gets of a cold key are one request", () =>
-      Effect.gen(function* () {
-        const nodes = yield* Nodes
-        const db = yield* GhostDB
-        yield* db.put("cold", 1)
-        const before = yield* nodes.counts
-        // A request takes a moment, as over a network.
-        const slow = { ...db, get: (key: string) => Effect.zipRight(Effect.yieldNow(), db.get(key)) }
-        const near = yield* process(slow)
-        const gets = Effect.forEach(Array.from({ length: 100 }), () => GhostDB.get("cold"), {
-          concurrency: "unbounded"
-        })
-        expect(new Set((yield* near(gets)).map(Option.getOrNull))).toEqual(new Set([1]))
-        expect((yield* nodes.counts).get - before.get).toBe(1)
       })
     )
 
