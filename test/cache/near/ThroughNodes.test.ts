@@ -217,6 +217,14 @@ describe("near caches on nodes that cannot tell", () => {
     }).pipe(Effect.provide(published))
   )
 
+  it.scoped("replace notices that together outgrow the board by one for all keys", () =>
+    Effect.gen(function* () {
+      const { near, plain } = yield* start
+      for (const letter of "abc") yield* Effect.zipRight(near.db.put(letter.repeat(25_000), 1), pass(200))
+      expect(Option.getOrNull(yield* plain.get(ReservedKeys.notices))).toMatchObject([{ keys: null }])
+    }).pipe(Effect.provide(published))
+  )
+
   it.scoped("hold nothing while they cannot read the notices, though their client fails open", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster

@@ -119,6 +119,7 @@ describe("near cache", () => {
         const { size } = yield* nearCache.stats
         expect(size).toBeGreaterThanOrEqual(3)
         expect(size).toBeLessThanOrEqual(5)
+        expect(yield* nearCache.bytes).toBeGreaterThan(size * 2000)
         expect(yield* nearCache.bytes).toBeLessThanOrEqual(10_000)
         yield* nearCache.clear
         expect(yield* nearCache.bytes).toBe(0)

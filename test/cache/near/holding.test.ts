@@ -3,6 +3,7 @@ import { describe } from "@effect/vitest"
 import { Effect, Fiber, Layer, Option, Schema, TestClock } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { inProcess } from "../../support/clusters.js"
+import { recorder } from "../../support/recorder.js"
 import { passingOn } from "../../support/wrappers.js"
 import { start } from "../tables/scenes.js"
 import { table } from "../tables/table.js"
@@ -84,6 +85,21 @@ describe("a read", () => {
   }
 
   const rule = table<keyof typeof reads, Call<unknown>, never, never>(reads, Layer.empty)
+
+  for (const [does, reachesClient] of Object.entries({ "reaches a client": true, "answers by itself": false })) {
+    const title = `through a service that ${does} logs ${reachesClient ? "no" : "one"} warning that nothing is held`
+    rule(title, { gives: reachesClient ? 0 : 1 }, (read) =>
+      Effect.gen(function* () {
+        const [{ db }, { layer, lines }] = [yield* (yield* makeServer()).connect(), recorder()]
+        const { run } = yield* nearCacheOn(
+          reachesClient ? passingOn(db) : { ...db, get: () => Effect.succeed(Option.some(1)) }
+        )
+        yield* Effect.all([db.put("plain:0", 1), db.put("plain:1", 1)])
+        yield* Effect.provide(run(Effect.all([read, read])), layer)
+        return lines.filter(({ text }) => text.includes("holds nothing")).length
+      })
+    )
+  }
 
   for (const [beneath, wrap] of [
     ["a client", <A>(db: A) => db],

@@ -7,7 +7,7 @@ import { describe } from "@effect/vitest"
 import { Effect, Fiber, Layer, Option, type Scope } from "effect"
 import { type CacheNode, GhostDB, type GhostDBOptions, type GhostDBService, Invalidations } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
+import { anotherProcess, inProcess } from "../../support/clusters.js"
 import { pass } from "../../support/logged.js"
 import { ofTenant } from "../../support/wrappers.js"
 import { start } from "../tables/scenes.js"
@@ -241,6 +241,10 @@ describe("a write that another near cache publishes, through a wrapper that rena
 const onBoard: Setup = { writer: "near", channel: throughNodes, node: { emulateQuirks: true }, heard: pass(320) }
 
 describe("a write that another near cache puts on the notice board", () => rules(onBoard, few))
+
+// Like Redis, a service that spreads no client gives the channel no connection on which to ask for writes.
+describe("a write on the notice board of a service of the user's own", () =>
+  rules({ ...onBoard, node: {}, wrap: anotherProcess }, ["plain put"]))
 
 /** A scene whose reader can lose its channel. The channel is down while `inOutage` runs an effect, and back after it. */
 type Unsteady = Scene & {
