@@ -1,11 +1,13 @@
 /** The keys that a server may have lost the last writes of. */
-import { expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import { Effect, TestClock } from "effect"
+import type { Fault } from "../../src/core/model/GhostDBError.js"
 import * as Deadlines from "../../src/core/runtime/Deadlines.js"
 import * as Fibers from "../../src/core/runtime/Fibers.js"
 import type { OnReply } from "../../src/redis/connection/Connection.js"
 import { type RepairEnvironment, Repairs } from "../../src/redis/consistency/Repairs.js"
 import { contentOf, LastWrites, nothing } from "../../src/redis/servers/LastWrites.js"
+import type { Route } from "../../src/redis/servers/Server.js"
 
 it("knows what each key that was written should hold, whatever its letters and length", () => {
   const keys = ["", "a", "é", "日本", "😀", "line\nline", "\u0000", "x".repeat(100_000)]
@@ -44,6 +46,8 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
   const open: Array<readonly [key: string, onReply: OnReply]> = []
   const seen = { gets: 0, removed: 0, warnings: Array.of<unknown>() }
   const away = new Set<string>()
+  /** The next removals fail with these faults. */
+  const refusals: Array<Fault> = []
   const settled = new LastWrites()
   const route = {
     server: { wrote: (key: string, content: number) => settled.add(key, content) },
@@ -52,8 +56,9 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
       open.push([key, onReply])
     },
     send: (_: string, __: unknown, onReply: OnReply) => {
-      seen.removed++
-      onReply(undefined, 1)
+      const refusal = refusals.shift()
+      if (refusal === undefined) seen.removed++
+      onReply(refusal, 1)
     }
   }
   const of = (key: string) => ({ connection: away.has(key[0]!) ? undefined : {} })
@@ -76,7 +81,19 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     }
     return most
   }
-  return { away, doubt: () => repairs.doubt({ name: "lossy", writes }), repairs, reply, seen, settled }
+  return {
+    away,
+    open,
+    refusals,
+    repairs,
+    reply,
+    seen,
+    settled,
+    writes,
+    doubt: () => repairs.doubt({ name: "lossy", writes }),
+    /** Repairs a key as a command on it does. */
+    command: (key: string) => repairs.repair(key, route as unknown as Route, () => {})
+  }
 })
 
 const keysOn = (server: string, length: number) => Array.from({ length }, (_, i) => `${server}${i}`)
@@ -119,5 +136,56 @@ it.scoped("gives a repair up that is refused 60 times, and logs that", () =>
     }
     expect(seen).toMatchObject({ gets: 60, warnings: [{ text: expect.stringContaining("refuses their repair") }] })
     expect(repairs.isDoubtful("a")).toBe(true)
+    // The next failover begins anew.
+    doubt()
+    reply(() => [undefined, "old"])
+    expect(seen.removed).toBe(1)
   })
 )
+
+describe("the repair of a key whose last write was the value new", () => {
+  type Scene = Effect.Effect.Success<ReturnType<typeof repairsOf>>
+  const answer = ({ open }: Scene, value: string) => open.shift()?.[1](undefined, value)
+  const refusal: Fault = { reason: "BadReply", detail: "NOPERM" }
+
+  /** Each case says what happens after the first read is sent, what the server holds then, and whether that must go. */
+  const cases: Record<string, readonly [(scene: Scene) => unknown, holds: string | null, isRemoved: boolean]> = {
+    "keeps that value": [() => {}, "new", false],
+    "keeps that value under a load's claim": [() => {}, "new \t ", false],
+    "removes another value": [() => {}, "old", true],
+    "removes nothing where there is no entry": [() => {}, null, false],
+    "does not believe a server that has been replaced since it was asked": [
+      (scene) => [scene.doubt(), answer(scene, "new")],
+      "old",
+      true
+    ],
+    ...Object.fromEntries(
+      ["new", "other"].map((held) => [
+        `removes the value ${held} if another server may have lost the write of other`,
+        [({ doubt, writes }: Scene) => [writes.add("a", contentOf("other")), doubt()], held, true] as const
+      ])
+    ),
+    "keeps what was written after a command's own repair": [
+      ({ command, open }) => [command("a"), open.pop()?.[1](undefined, "new")],
+      "newer",
+      false
+    ],
+    "tries a removal again that has failed": [({ refusals }) => refusals.push(refusal), "old", true],
+    "reads again after a failure": [({ open }) => open.shift()?.[1](refusal, undefined), "old", true]
+  }
+
+  for (const [title, [meanwhile, holds, isRemoved]] of Object.entries(cases)) {
+    it.scoped(title, () =>
+      Effect.gen(function* () {
+        const scene = yield* repairsOf(["a"])
+        scene.doubt()
+        meanwhile(scene)
+        for (const _ of [1, 2]) {
+          scene.reply(() => [undefined, holds])
+          yield* TestClock.adjust("1 second")
+        }
+        expect([scene.seen.removed > 0, scene.repairs.isDoubtful("a")]).toEqual([isRemoved, false])
+      })
+    )
+  }
+})
