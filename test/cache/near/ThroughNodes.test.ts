@@ -102,6 +102,8 @@ describe("a near cache that hears of writes from the nodes", () => {
           yield* putAll(plain, value)
           yield* pass(1)
           expect(yield* near.values).toEqual([value])
+          yield* Effect.all([GhostDB.deleteMany(keys), pass(1)])
+          expect(yield* near.values).toEqual([null])
         })
       yield* cluster.stop("node-2")
       yield* pass(2000)
@@ -132,18 +134,22 @@ describe("a near cache that hears of writes from the nodes", () => {
     fetch: FetchTransport.layer,
     "an HttpClient": Layer.provide(HttpClientTransport.layer, FetchHttpClient.layer)
   })) {
-    it.scopedLive(`hears a node that is added, over ${name}`, () =>
+    const isReplaced = name === "sockets"
+    it.scopedLive(`hears a node that is added${isReplaced ? ", and one that takes its place" : ""}, over ${name}`, () =>
       Effect.gen(function* () {
-        const nodes = (yield* NodeServer.cluster({ nodes: 2 })).map(({ address }) => address)
+        const nodes = (yield* NodeServer.cluster({ nodes: 3 })).map(({ address }) => address)
         const lists = yield* Queue.unbounded<ReadonlyArray<string>>()
         const near = yield* nearOf(yield* Client.make({ nodes: nodes.slice(0, 1), changes: Stream.fromQueue(lists) }))
-        const plain = yield* Client.make({ nodes })
         yield* near.values
-        yield* Queue.offer(lists, nodes)
-        for (const value of [1, 2]) {
-          yield* putAll(plain, value)
-          yield* until(Effect.map(near.values, (values) => values.join() === `${value}`))
-          yield* until(Effect.map(Effect.zipRight(near.values, near.size), (size) => size === keys.length))
+        for (const added of isReplaced ? [1, 2] : [1]) {
+          const list = nodes.filter((_, at) => at === 0 || at === added)
+          const plain = yield* Client.make({ nodes: list })
+          yield* Queue.offer(lists, list)
+          for (const value of [added, -added]) {
+            yield* putAll(plain, value)
+            yield* until(Effect.map(near.values, (values) => values.join() === `${value}`))
+            yield* until(Effect.map(Effect.zipRight(near.values, near.size), (size) => size === keys.length))
+          }
         }
       }).pipe(Effect.provide(transport))
     )

@@ -1,5 +1,5 @@
 /** What a near cache holds and for how long, and which callers share a request. `../tables/table.ts` explains a row. */
-import { describe } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Layer, Option, Schema, TestClock } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { inProcess } from "../../support/clusters.js"
@@ -56,7 +56,9 @@ describe("an entry that has five seconds to live", () => {
         const [{ db, readsOf }, other] = [yield* server.connect(), yield* server.connect()]
         const lower = yield* nearCacheOn(db, { absenceTtl: 5 })
         const { run } = nearCaches === 1 ? lower : yield* nearCacheOn(lower.db, { absenceTtl: undefined })
-        yield* Effect.all([inProcess(other.db)(theirs), lower.run(own), lower.run(read), TestClock.adjust(delay)])
+        yield* Effect.all([inProcess(other.db)(theirs), lower.run(own), lower.run(read)])
+        // The end also applies when the entry is read a second time.
+        yield* Effect.all([lower.clear, lower.run(read), TestClock.adjust(delay)])
         yield* Effect.all([run(read), TestClock.adjust(4999 - delay)])
         return [yield* readsOf(run(read)), yield* Effect.zipRight(TestClock.adjust(1), readsOf(run(read)))]
       })
@@ -166,3 +168,37 @@ describe("a read", () => {
     })
   }
 })
+
+describe("a caller with other needs than the get in flight", () => {
+  const like = (options: { readonly readTimeout?: "1 second"; readonly tags?: ["tag"] }) =>
+    GhostDB.forSchema(Schema.Number, { prefix: "plain:", ttl: 5, expiry: "exact", ...options })
+
+  const stores = {
+    "it does not wait as long": like({ readTimeout: "1 second" }),
+    "it must tell an outage from a miss": like({ tags: ["tag"] })
+  }
+
+  table(stores, Layer.empty)("neither waits for it nor shares its failure", { gives: [true, 1] }, (store) =>
+    Effect.gen(function* () {
+      const { db, heldUp } = yield* (yield* makeServer()).connect({ failOpen: true })
+      const { run } = yield* nearCacheOn(db)
+      yield* inProcess(db)(store.put("1", 1))
+      const { finish } = yield* heldUp((wait) => () => Effect.zipRight(wait, noAnswer), run(GhostDB.get("plain:1")))
+      const later = yield* start(run(store.get("1")))
+      const hasEnded = Option.isSome(yield* Fiber.poll(later))
+      return [hasEnded, Option.getOrNull(yield* Effect.zipRight(finish, Fiber.join(later)))]
+    })
+  )
+})
+
+it.scoped("an entry that is held costs no request for a tag that is only guessed from its key", () =>
+  Effect.gen(function* () {
+    const { db, readsOf } = yield* (yield* makeServer()).connect()
+    const { run } = yield* nearCacheOn(db)
+    yield* run(Effect.all([exact.put("held", 1), exact.get("held")]))
+    const declaring = (id: string) => Effect.as(GhostDB.dependsOn([`row:${id}`]), 1)
+    yield* run(Effect.forEach(["11", "12", "13"], (id) => exact.getOrElse(id, declaring(id))))
+    // The store has learned to guess, as the read of an entry that is not held shows.
+    expect(yield* Effect.forEach(["other", "held"], (id) => readsOf(run(exact.getSomes([id]))))).toEqual([2, 0])
+  })
+)
