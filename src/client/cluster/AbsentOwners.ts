@@ -43,8 +43,8 @@ export interface Absence {
 
 export interface Absences {
   readonly of: (owner: string) => Absence
-  /** For how long a node has counted as dead; undefined if it is live. */
-  readonly awayFor: (node: string) => number | undefined
+  /** The start of the latest command that a node has answered; `-Infinity` if there is none. */
+  readonly answeredAt: (node: string) => number
   /** The time since which a dead node is assumed to have accepted no writes; undefined if it may still accept some. */
   readonly idleSince: (node: string) => number | undefined
   /** Records that the node has answered a command that began at `startedAt`. */
@@ -73,7 +73,8 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
   const absences = new Map<string, Absence>()
 
   /** For each node, the start of the latest command that it has answered. */
-  const answeredAt = new Map<string, number>()
+  const answers = new Map<string, number>()
+  const answeredAt = (node: string) => answers.get(node) ?? -Infinity
 
   const of = (owner: string): Absence => {
     const absence = absences.get(owner) ?? { terms: new Map(), newTerms: new Map(), fallbacks: new Set() }
@@ -91,10 +92,11 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     }
     for (const node of nodes.removedSince(before)) {
       absences.delete(node)
-      answeredAt.delete(node)
+      answers.delete(node)
     }
   })
 
+  /** For how long a node has counted as dead; undefined if it is live. */
   const awayFor = (node: string): number | undefined => {
     const diedAt = absences.get(node)?.diedAt
     return diedAt === undefined ? undefined : Fibers.now(clock) - diedAt
@@ -105,7 +107,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     // A node times out only after an attempt has waited in vain, and no attempt waits beyond the deadline.
     const waited = hasTimedOut(state) ? Math.min(attemptTimeout, deadline) : 0
     return {
-      sinceHeard: Math.min(maxAge, Fibers.now(clock) - (answeredAt.get(owner) ?? -Infinity)),
+      sinceHeard: Math.min(maxAge, Fibers.now(clock) - answeredAt(owner)),
       sinceLost: (awayFor(owner) ?? 0) + waited,
       isDown: ClusterState.isDown(state) && of(owner).mayBeBack !== true
     }
@@ -113,13 +115,13 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
 
   return {
     of,
-    awayFor,
+    answeredAt,
     // A node that has timed out may still serve other clients, so `"whenDown"` counts only from a refused connection.
     // The default counts from any death, so that a lost machine does not make a returning owner hide its entries (a
     // quarantine).
     idleSince: (node) => absences.get(node)?.[failover === "whenDown" ? "downAt" : "diedAt"],
     answered: (node, startedAt) => {
-      if (startedAt > (answeredAt.get(node) ?? -Infinity)) answeredAt.set(node, startedAt)
+      if (startedAt > answeredAt(node)) answers.set(node, startedAt)
     },
     newTerm: (node, { age, owner, term }) => {
       if (!ref.current.nodes.has(owner)) return false
