@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Exit, Fiber, Option, TestClock } from "effect"
+import { Deferred, Effect, Exit, Fiber, Option, Stream, TestClock } from "effect"
 import { CacheNode, GhostDB, type NodeFault, NoMoreServers, TestCluster, type TestClusterOptions } from "effect-ghostdb"
 
 const layer = (options: TestClusterOptions = {}) => TestCluster.layer({ nodes: 1, ...options })
@@ -218,12 +218,14 @@ describe.concurrent("another client", () => {
   it.effect("acts as another process: it shares only the nodes", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
-      const other = yield* cluster.client({ failureThreshold: 1 })
+      const other = yield* cluster.client()
       yield* other.put("key", 1)
       expect(yield* GhostDB.get("key")).toEqual(Option.some(1))
-      yield* cluster.inject("node-1", "refuse", { times: 1 })
-      yield* Effect.exit(other.get("key"))
-      expect(yield* GhostDB.get("key")).toEqual(Option.some(1))
+      yield* cluster.inject("node-1", "refuse")
+      yield* Effect.flip(other.get("key"))
+      const deadCount = (topology: typeof other.topology) =>
+        Effect.map(Stream.runHead(topology), (first) => Option.getOrThrow(first).dead.length)
+      expect([yield* deadCount(other.topology), yield* deadCount((yield* GhostDB).topology)]).toEqual([1, 0])
     }).pipe(Effect.scoped, Effect.provide(layer()))
   )
 })
