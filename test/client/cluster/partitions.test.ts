@@ -4,7 +4,7 @@
  * the entries that nobody has written stay.
  */
 import { describe } from "@effect/vitest"
-import { type Event, flush, orders, plainPut, type Story, test, troubles, waysByKey } from "./partitions.js"
+import { flush, orders, plainPut, type Story, test, troubles, waysByKey } from "./partitions.js"
 
 describe("clients that lose a running node", () => {
   for (const way of [...waysByKey, flush]) test(`and write by ${way.name}`, orders, { ways: [way], nodes: 2 })
@@ -12,13 +12,17 @@ describe("clients that lose a running node", () => {
   test(`with failover: "whenDown"`, orders, { ways: waysByKey, nodes: 3, failover: "whenDown" })
 })
 
-const isTrouble = (event: Event) => !event.endsWith(" a")
-
-/** Whether the trouble begins between the first loss and the last return. `partitions.more.test.ts` has the rest. */
-const isInside = (story: Story) => story[0] === "A loses a" && story.findIndex(isTrouble) < 4
+/**
+ * Whether both clients lack the node at some time, and the trouble begins between the first loss and the last return.
+ * `partitions.more.test.ts` also has the other stories.
+ */
+const isDense = (story: Story) =>
+  story[0] === "A loses a" &&
+  story.indexOf("B loses a") < story.indexOf("A regains a") &&
+  story.slice(0, 4).some((event) => !event.endsWith(" a"))
 
 describe("clients that lose a node, while", () => {
   for (const [name, stories] of Object.entries(troubles)) {
-    test(name, stories.filter(isInside), { ways: [plainPut], nodes: 3 })
+    test(name, stories.filter(isDense), { ways: [plainPut], nodes: 3 })
   }
 })

@@ -14,7 +14,7 @@ type Who = (typeof clients)[number]
 const names = ["a", "b", "c"] as const
 type Name = (typeof names)[number]
 
-export type Event = `${Who} ${"loses" | "regains"} ${Name}` | `${Name} ${"stops" | "starts" | "starts empty"}`
+type Event = `${Who} ${"loses" | "regains"} ${Name}` | `${Name} ${"stops" | "starts" | "starts empty"}`
 export type Story = ReadonlyArray<Event>
 
 /** Every order of the events in which each of the given stories keeps its own order. */
@@ -75,7 +75,7 @@ interface Copy {
   readonly write: (row: number) => Call<boolean>
 }
 
-export interface Way {
+interface Way {
   readonly name: string
   readonly copy: (nth: number) => Copy
   /** Whether a write ends all entries. Each row then needs a world of its own. */
@@ -132,7 +132,7 @@ export const waysByKey: ReadonlyArray<Way> = Object.entries({
 
 export const flush: Way = { name: "flush", copy: loaded(() => gives("FLUSHED", GhostDB.flush)), endsAll: true }
 
-export interface Options {
+interface Options {
   /** The rows take these ways in turn. */
   readonly ways: ReadonlyArray<Way>
   readonly nodes: 2 | 3

@@ -208,6 +208,53 @@ describe("nodes that are stopped together and started in turn", () => {
     }))
 })
 
+describe("a handoff whose client is cut off halfway loses no hint, and no other entry", () => {
+  const key = keyOf(["a", "b"])
+
+  // The messages are a Status, a Collect for each peer, an Invalidate, a Confirm and a Settle.
+  for (const passed of [1, 2, 3, 4, 5]) {
+    for (const cut of [names, ["a"], ["b"]] as ReadonlyArray<ReadonlyArray<Name>>) {
+      test(`from ${cut}, after ${passed} messages`, ({ job, start, stop }) =>
+        Effect.gen(function* () {
+          yield* job(putAll)
+          yield* stop("a")
+          yield* job((db) => db.delete(key))
+          yield* start("a")
+          let sent = 0
+          const way: Way = (node, command) => {
+            if (command === "handover") sent++
+            return sent > passed && cut.includes(node) ? "Unreachable" : undefined
+          }
+          expect(yield* job((db) => Effect.orElseSucceed(get(key)(db), () => null), way)).toBeNull()
+          expect(sent).toBeGreaterThan(passed)
+          expect(yield* job(get(key))).toBeNull()
+          yield* TestClock.adjust("1 second")
+          yield* job(get(key))
+          expect(yield* job(getAll)).toEqual(keys.map((one) => (one === key ? null : "old")))
+        }))
+    }
+  }
+})
+
+describe("a node that returns while a peer is dead", () => {
+  const [own, ofPeer] = [keyOf(["a", "c"]), keyOf(["b", "c"])]
+
+  for (const obstacle of ["Refused", "Unreachable", "silence"] as const) {
+    test(`serves its entries without a wait if the peer died before it left: ${obstacle}`, ({ client, start, stop }) =>
+      Effect.gen(function* () {
+        let isDead = false
+        const db = yield* client((node) => (isDead && node === "b" ? obstacle : undefined))
+        yield* putAll(db)
+        isDead = true
+        yield* passing(db.get(ofPeer))
+        yield* Effect.zipRight(stop("a"), start("a"))
+        const timed = Effect.all([TestClock.currentTimeMillis, get(own)(db), TestClock.currentTimeMillis])
+        const [before, found, after] = yield* passing(timed)
+        expect([found, after - before]).toEqual(["old", 0])
+      }))
+  }
+})
+
 describe("a node that is removed for good", () => {
   const remaining = ["a", "c"]
   const [deleted, written] = [keyOf(["a", "b"]), keyOf(["a", "c"])]
