@@ -366,6 +366,23 @@ describe("what a job has loaded into a fallback node while the owner ran", () =>
       expect(yield* job(load(key, "new"), without("a", "silence"))).toBe("new")
     }))
 
+  test("is not served if the job saw the owner end, and was cut off when it returned", ({ client, job, start, stop }) =>
+    Effect.gen(function* () {
+      let isCut = false
+      yield* Effect.scoped(
+        Effect.gen(function* () {
+          const db = yield* client((node) => (isCut && node === "a" ? "Unreachable" : undefined))
+          yield* Effect.zipRight(stop("a"), passing(db.get(key)))
+          isCut = true
+          yield* Effect.zipRight(start("a"), job(get(key)))
+          yield* passing(load(key, "old")(db))
+        })
+      )
+      yield* job(put(key, "new"))
+      yield* stop("a")
+      expect(yield* job(load(key, "new"))).toBe("new")
+    }))
+
   test("but jobs share the entries of a service that has lost a silent owner as well", ({ client, job }) =>
     Effect.gen(function* () {
       const service = yield* client(without("a", "silence"))
