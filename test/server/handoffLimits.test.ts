@@ -52,6 +52,23 @@ describe("the hints of a fallback node take bounded memory", () => {
       })
   )
 
+  it.effect(
+    "a tag version that such a node hides again gets another epoch, so that no entry of 0.2.0 is valid again",
+    () =>
+      Effect.gen(function* () {
+        const [node, Key] = [yield* CacheNode.make(), "\u0001tag:a"]
+        const get = node.handle("get", JSON.stringify({ Gobj: { Key }, Fence: "" }))
+        // The first read may be answered with the request to try the awaited node.
+        const epoch = Effect.map(Effect.zipRight(get, get), ({ body }) => JSON.parse(body).Fence.split("-")[3])
+        yield* TestClock.adjust("1 second")
+        yield* node.handle("handover", JSON.stringify({ Known: 0, Away: 500, Kept: {}, Unreached: { other: 0 } }))
+        const before = yield* epoch
+        yield* node.handle("put", put(Key, { at: 1, id: "a" }))
+        for (let at = 0; at < 10; at++) yield* node.handle("put", put(`${at}${"k".repeat(500_000)}`, 1))
+        expect(yield* epoch).not.toBe(before)
+      })
+  )
+
   it("a long value is not read as a tag version", () => {
     expect(madeAt("\u0001tag:a", '{"at":1}')).toBe(1)
     expect(madeAt("\u0001tag:a", JSON.stringify({ at: 1, more: Array(10_000).fill({}) }))).toBeUndefined()

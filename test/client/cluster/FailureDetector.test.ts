@@ -1,6 +1,6 @@
-import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Fiber, Option, Schedule } from "effect"
-import { GhostDB } from "effect-ghostdb"
+import { assert, describe, expect, it } from "@effect/vitest"
+import { Array as Arr, Effect, Fiber, Option, Schedule, TestClock } from "effect"
+import { GhostDB, TestCluster } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import * as HostileServer from "../../support/HostileServer.js"
 import { client, failureOf, greet, isLive, revivals, scene, topologyWhere } from "../../support/scene.js"
@@ -138,3 +138,21 @@ describe.concurrent("suspect failures", () => {
     })
   )
 })
+
+it.effect(
+  "a node that has missed one reply is found dead when it later hangs, though each command runs out of time",
+  () =>
+    Effect.gen(function* () {
+      const cluster = yield* TestCluster
+      const deadAfterGet = Effect.gen(function* () {
+        const get = yield* Effect.fork(Effect.flip(GhostDB.get("key")))
+        yield* Effect.zipRight(TestClock.adjust("5 seconds"), Fiber.join(get))
+        return (yield* topologyNow).dead.length
+      })
+      yield* GhostDB.put("key", 1)
+      yield* cluster.inject("node-1", "hang", { times: 1 })
+      expect(yield* deadAfterGet).toBe(0)
+      yield* cluster.inject("node-1", "hang")
+      expect(yield* deadAfterGet).toBe(1)
+    }).pipe(Effect.provide(TestCluster.layer({ nodes: 1, client: { deadline: "1 second" } })))
+)

@@ -22,6 +22,21 @@ const is = (text: string) => Option.exists((value) => value === text)
 const client = { revive: Schedule.spaced("100 millis"), replicas: 10 } as const
 
 describe.concurrent("a fallback node's keys are deleted when the owner is back", () => {
+  it.effect("once, and not again after a later outage", () =>
+    Effect.gen(function* () {
+      const cluster = yield* TestCluster
+      const fallback = yield* cluster.node("node-1")
+      const deletesAfter = Effect.fnUntraced(function* (use: Effect.Effect<unknown, unknown, GhostDB>) {
+        yield* Effect.zipRight(cluster.stop("node-2"), use)
+        const before = (yield* fallback.commandCounts).delete
+        yield* Effect.zipRight(cluster.start("node-2"), TestClock.adjust("1 second"))
+        return (yield* fallback.commandCounts).delete - before
+      })
+      expect(yield* deletesAfter(putAll("during"))).toBeGreaterThan(0)
+      expect(yield* deletesAfter(getAll)).toBe(0)
+    }).pipe(Effect.provide(TestCluster.layer({ nodes: 2, emulateQuirks: true, client })))
+  )
+
   for (const onRevival of ["keep", "flush"] as const) {
     it.effect(`no old value reappears at the owner's next outage (onRevival: "${onRevival}")`, () =>
       Effect.gen(function* () {

@@ -4,10 +4,11 @@
  * the entries that nobody has written stay.
  */
 import { describe } from "@effect/vitest"
-import { flush, orders, plainPut, type Story, test, troubles, waysByKey } from "./partitions.js"
+import { flush, orders, plainPut, type Story, test, troubles, waysByKey, waysWithLoads } from "./partitions.js"
 
 describe("clients that lose a running node", () => {
   for (const way of [...waysByKey, flush]) test(`and write by ${way.name}`, orders, { ways: [way], nodes: 2 })
+  test("while the other one loads", orders, { ways: waysWithLoads, nodes: 2, hasSlowLoads: true })
   test("for seconds", orders, { ways: waysByKey, nodes: 3, gap: 2000 })
   test(`with failover: "whenDown"`, orders, { ways: waysByKey, nodes: 3, failover: "whenDown" })
 })

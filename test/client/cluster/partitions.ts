@@ -1,6 +1,6 @@
 /** Plays stories in which two clients lose and regain nodes, and judges what they read. */
 import { expect, it } from "@effect/vitest"
-import { Deferred, Duration, Effect, Either, Logger, LogLevel, Option, Schedule, Schema } from "effect"
+import { Deferred, Duration, Effect, Either, Fiber, Logger, LogLevel, Option, Schedule, Schema } from "effect"
 import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.js"
 import { settle } from "../../support/cache.js"
@@ -130,6 +130,9 @@ export const waysByKey: ReadonlyArray<Way> = Object.entries({
   "expireTags, with the entry on the fallback node": tagged(keyOn.b)
 }).map(([name, copy]) => ({ name, copy }))
 
+/** The ways whose rows are loaded after a miss. */
+export const waysWithLoads = waysByKey.filter(({ copy }) => copy(0).fill === undefined)
+
 export const flush: Way = { name: "flush", copy: loaded(() => gives("FLUSHED", GhostDB.flush)), endsAll: true }
 
 interface Options {
@@ -142,6 +145,8 @@ interface Options {
    * its hints on, which would make up for a handoff that has missed them.
    */
   readonly gap?: number
+  /** Whether each row is written while the other client loads it. */
+  readonly hasSlowLoads?: boolean
 }
 
 const revive = 20
@@ -209,15 +214,36 @@ const world = Effect.fnUntraced(function* ({ failover = "standIn", nodes: count 
   }
 })
 
-/** Who writes a row in a gap, in this order. Gap 0 is before the first event. */
-type Writers = (gap: number) => ReadonlyArray<Who>
+/** What happens to a row. Gap 0 is before the first event. */
+interface Plan {
+  /** Who writes the row in a gap, in this order. */
+  readonly writers: (gap: number) => ReadonlyArray<Who>
+  /** A load that gets the row at the start of one gap, and returns it at the end of another. Until then nobody reads. */
+  readonly slow?: { readonly who: Who; readonly from: number; readonly to: number }
+}
+
+const once = (who: Who, at: number) => (gap: number) => (gap === at ? [who] : [])
 
 /** A row is written once, by either client between two events, or by both in every gap. */
-const writersIn = (story: Story): ReadonlyArray<Writers> => [
-  ...story.slice(1).flatMap((_, at) => clients.map((who) => (gap: number) => (gap === at + 1 ? [who] : []))),
-  () => ["A", "B"],
-  () => ["B", "A"]
+const plansOf = (story: Story): ReadonlyArray<Plan> => [
+  ...story.slice(1).flatMap((_, at) => clients.map((who) => ({ writers: once(who, at + 1) }))),
+  { writers: () => ["A", "B"] },
+  { writers: () => ["B", "A"] }
 ]
+
+/** A load of either client spans one or two events, and the other client writes in any of the gaps that it touches. */
+const slowPlansOf = (story: Story): ReadonlyArray<Plan> => {
+  const gaps = [...story.keys(), story.length]
+  const spans = gaps.flatMap((from) => gaps.slice(from + 1, from + 3).map((to) => ({ from, to })))
+  return spans.flatMap((span) =>
+    gaps.slice(span.from, span.to + 1).flatMap(
+      (at): ReadonlyArray<Plan> => [
+        { writers: once("A", at), slow: { ...span, who: "B" } },
+        { writers: once("B", at), slow: { ...span, who: "A" } }
+      ]
+    )
+  )
+}
 
 /** Whether the story allows a node to lose entries that nobody has written: it is emptied, or the hints for it are. */
 const mayLose = (story: Story, node: Name) => {
@@ -230,17 +256,18 @@ const mayLose = (story: Story, node: Name) => {
 const playRows = Effect.fnUntraced(function* (
   story: Story,
   options: Options,
-  plans: ReadonlyArray<{ readonly way: Way; readonly writers: Writers }>,
+  plans: ReadonlyArray<Plan & { readonly way: Way }>,
   time: Effect.Effect.Success<typeof steppedClock>
 ) {
   const { as, happen, isSplit, isWhole } = yield* world(options)
   const isStrict = options.failover === "whenDown"
   const broken: Array<string> = []
   let gap = 0
-  const rows = plans.map(({ way, writers }, nth) => ({
-    ...way.copy(nth),
-    way,
-    writers,
+  const rows = plans.map((plan, nth) => ({
+    ...plan,
+    ...plan.way.copy(nth),
+    /** Lets the slow load end, while there is one. */
+    release: undefined as Effect.Effect<unknown, unknown> | undefined,
     value: 0,
     /** The oldest value that each client may still read. */
     least: { A: 0, B: 0 },
@@ -263,9 +290,11 @@ const playRows = Effect.fnUntraced(function* (
       )
     })
 
+  const isReadable = ({ release, slow }: Row) => slow === undefined || (gap >= slow.to && release === undefined)
+
   const read = (rows: ReadonlyArray<Row>) =>
     Effect.forEach(clients, (who) =>
-      each(who, rows, (row) =>
+      each(who, rows.filter(isReadable), (row) =>
         Effect.map(row.read(Effect.succeed(row.value)), (value) => {
           if (Number(value) < row.least[who]) report(row, `${who} reads ${value}, not ${row.least[who]}`)
         })
@@ -282,15 +311,30 @@ const playRows = Effect.fnUntraced(function* (
       })
     )
 
+  const beginLoad = Effect.fnUntraced(function* (who: Who, row: Row) {
+    const [begun, gate] = [yield* Deferred.make<void>(), yield* Deferred.make<void>()]
+    const load = Effect.as(Effect.zipRight(Deferred.succeed(begun, undefined), Deferred.await(gate)), row.value)
+    const fiber = yield* Effect.fork(as[who](row.read(load)))
+    yield* Deferred.await(begun)
+    row.release = Effect.zipRight(Deferred.succeed(gate, undefined), Fiber.join(fiber))
+  })
+
   const playGap = Effect.gen(function* () {
     if (isWhole()) for (const { least } of rows) least.A = least.B = Math.max(least.A, least.B)
     // The reads before a write leave the old value on each node that a client uses.
     yield* read(rows.filter((row) => gap === 0 || row.value > 0 || row.writers(gap).length > 0))
+    for (const row of rows) if (row.slow?.from === gap) yield* beginLoad(row.slow.who, row)
     for (const turn of [0, 1]) {
       const due = (who: Who) => rows.filter((row) => row.writers(gap)[turn] === who)
       for (const who of clients) yield* write(who, due(who))
       yield* read(clients.flatMap(due))
     }
+    const ending = rows.filter(({ slow }) => slow?.to === gap)
+    for (const row of ending) {
+      yield* row.release ?? Effect.void
+      row.release = undefined
+    }
+    yield* read(ending)
   })
 
   // Each node has an entry that nobody writes. Reading it also makes a client notice that the node is away.
@@ -336,8 +380,8 @@ const playRows = Effect.fnUntraced(function* (
  * write some, and read those again. `turn` says which way the first row takes.
  */
 const play = (story: Story, options: Options, turn: number) => {
-  const plans = writersIn(story).map((writers, at) => ({
-    writers,
+  const plans = (options.hasSlowLoads ? slowPlansOf : plansOf)(story).map((plan, at) => ({
+    ...plan,
     way: options.ways[(turn + at) % options.ways.length]!
   }))
   const worlds = options.ways.some(({ endsAll }) => endsAll) ? plans.map((plan) => [plan]) : [plans]

@@ -163,6 +163,25 @@ describe("nodes that are stopped together and started in turn", () => {
       ])
     }))
 
+  test("serve their entries again, also to other SDKs, as soon as the last one is in use", ({
+    job,
+    nodes,
+    start,
+    stop
+  }) =>
+    Effect.gen(function* () {
+      const Key = keyOf(["a", "c"])
+      const isServed = Effect.map(nodes.a.handle("get", JSON.stringify({ Gobj: { Key } })), ({ body }) =>
+        body.includes("old")
+      )
+      yield* job(putAll)
+      for (const name of ["a", "b"] as const) yield* stop(name)
+      yield* Effect.zipRight(start("a"), job(get(Key)))
+      expect(yield* isServed).toBe(false)
+      yield* Effect.zipRight(start("b"), job(get(keyOf(["b"]))))
+      expect(yield* isServed).toBe(true)
+    }))
+
   test("drop the hidden entries, and only those, if the awaited node has lost its list", ({
     drops,
     job,
