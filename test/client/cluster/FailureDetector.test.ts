@@ -1,7 +1,8 @@
 import { assert, describe, expect, it } from "@effect/vitest"
 import { Array as Arr, Effect, Fiber, Option, Schedule, TestClock } from "effect"
-import { GhostDB, TestCluster } from "effect-ghostdb"
+import { Client, GhostDB, TestCluster } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
+import * as FakeTransport from "../../support/FakeTransport.js"
 import * as HostileServer from "../../support/HostileServer.js"
 import { client, failureOf, greet, isLive, revivals, scene, topologyWhere } from "../../support/scene.js"
 
@@ -155,4 +156,15 @@ it.effect(
       yield* cluster.inject("node-1", "hang")
       expect(yield* deadAfterGet).toBe(1)
     }).pipe(Effect.provide(TestCluster.layer({ nodes: 1, client: { deadline: "1 second" } })))
+)
+
+it.scoped("a node that never answers is found dead even if the transport ends no request", () =>
+  Effect.gen(function* () {
+    const transport = FakeTransport.layer(() => Effect.never)
+    const db = yield* Effect.provide(Client.make({ nodes: ["a"], revive: Schedule.stop }), transport)
+    const get = yield* Effect.fork(Effect.flip(db.get("key")))
+    yield* Effect.zipRight(TestClock.adjust("1 minute"), Fiber.join(get))
+    const { dead } = yield* Effect.provideService(topologyNow, GhostDB, db)
+    expect(dead).toMatchObject([{ node: "a", failure: { reason: "AttemptTimeout" } }])
+  })
 )

@@ -494,6 +494,16 @@ test("a plain SDK's delete on a fallback node counts for this client, and for th
     expect(yield* job(get(Key))).toBeNull()
   }))
 
+test("a fallback node lists an owner's entries among its own until the owner is back", ({ job, nodes, start, stop }) =>
+  Effect.gen(function* () {
+    const key = keyOf(["a", "b"])
+    const listed = Effect.map(nodes.b.entries, (entries) => entries.map(({ key }) => key))
+    yield* Effect.zipRight(stop("a"), job(put(key, "new")))
+    expect(yield* listed).toEqual([key])
+    yield* Effect.zipRight(start("a"), job(get(key)))
+    expect(yield* listed).toEqual([])
+  }))
+
 describe("a node that has just started", () => {
   const key = keyOf(["a"])
 
