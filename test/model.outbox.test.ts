@@ -9,15 +9,12 @@ import * as Postgres from "./support/postgres.js"
 const saved = "test/lab/model/outbox/found.jsonl"
 
 describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("with the outbox", { timeout }, () => {
-  it("the first programs get no old value and make no needless load", async () => {
-    expect(await model("--outbox", "--seeds", `${outboxSeeds}`, "--stories", "0")).toMatch(
-      /^\d+ programs, \d{3,} reads, \d{3,} loads, \d{2,} commits, \d+ s: no finding\n$/
-    )
-  })
-
-  it("the programs that once failed break no rule", async () => {
+  it("the programs that once failed and those of the first seeds get no old value and make no needless load", async () => {
     const programs = readFileSync(saved, "utf8").trim().split("\n")
-    const clean = programs.map((line) => `${JSON.parse(line).name}: no finding\n`)
-    expect(await model("--outbox", "--programs", saved)).toBe(clean.join(""))
+    const output = await model("--outbox", "--programs", saved, "--seeds", `${outboxSeeds}`, "--stories", "0")
+    expect(output.trim().split("\n")).toEqual([
+      ...programs.map((line) => `${JSON.parse(line).name}: no finding`),
+      expect.stringMatching(/^\d+ programs, \d{3,} reads, \d{3,} loads, \d{2,} commits, \d+ s: no finding$/)
+    ])
   })
 })

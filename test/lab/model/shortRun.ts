@@ -5,4 +5,4 @@ export const shortRun = [
 ] as const
 
 /** So many seeds of the outbox's model run for each change, beside its saved programs. */
-export const outboxSeeds = 8
+export const outboxSeeds = 16

@@ -127,6 +127,8 @@ export interface Transaction {
   readonly actions: ReadonlyArray<Call>
   /** How long it stays open after its actions. */
   readonly takes?: number
+  /** It also stays open until this time, so that its end can meet other writes. */
+  readonly until?: number
   readonly rollsBack?: true
 }
 

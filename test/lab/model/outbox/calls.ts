@@ -144,11 +144,12 @@ const writing = (scene: Scene, waits: boolean, body: (mark: string) => Run<unkno
 const transaction = (scene: Scene, plan: Plan.Transaction) =>
   writing(scene, true, (mark) =>
     Effect.gen(function* () {
-      const { actions, rollsBack, takes } = plan
+      const { actions, rollsBack, takes, until = 0 } = plan
       const body = Effect.gen(function* () {
         scene.say(scene.mark === undefined ? "begins a transaction" : "sets a savepoint")
         for (const call of actions) yield* run({ ...scene, mark }, call)
         yield* pause(takes)
+        if (until > scene.moment()) yield* pause(until - scene.moment())
         if (rollsBack) yield* Effect.fail("it rolls back")
       })
       const result = yield* Effect.either(inTransaction(scene, plan, body))

@@ -58,7 +58,11 @@ class Episode {
   readonly troubles: Array<Trouble> = []
   private readonly subject: Read
   private readonly table: Table
+  /** The tables that the subject does not read. */
+  private readonly unread: ReadonlyArray<Table>
   private readonly processes: ReadonlyArray<number>
+  /** The processes that have a pool behind `Outbox.driver`. */
+  private readonly hooked: ReadonlyArray<number>
 
   constructor(
     private readonly random: Draw,
@@ -71,7 +75,9 @@ class Episode {
     const read = sourcesOf(setting, store).map(({ table }) => table)
     const lacking = read.filter((table) => setting.processes.some(({ lacks }) => lacks === table))
     this.table = random.pick([...read, ...lacking, ...lacking])
+    this.unread = tables.filter((table) => !read.includes(table))
     this.processes = [...setting.processes.keys()]
+    this.hooked = this.processes.filter((at) => setting.processes[at]!.hasDriver)
   }
 
   private step(after: number, ...actions: ReadonlyArray<Action>): void {
@@ -187,6 +193,33 @@ class Episode {
     this.step(long.takes + 400, ...this.reads())
   }
 
+  /**
+   * One process writes while an older transaction is open, at the time of its commit, and after it. A writer waits only
+   * for the transactions from its own on, so the older one depends on what these waits share and leave behind.
+   */
+  private overlapping(): void {
+    const { hooked, random, subject, table, unread } = this
+    const process = random.pick(hooked.length > 0 && random.chance(0.8) ? hooked : this.processes)
+    const id = subject.keys[0]!
+    // These writes have other rows, since a statement that meets a lock fails. If they can, they also have other
+    // tables, since their invalidation of the subject would hide a missing one.
+    const later = () =>
+      ({
+        process,
+        do: "put",
+        table: random.pick(unread.length > 0 ? unread : tables),
+        id: random.pick(keys.filter((key) => key !== id)),
+        ...flag(random, 0.15, "isAround")
+      }) as const
+    const older: Transaction = { do: "transaction", actions: [{ do: "put", table, id }], until: this.now + 160 }
+    if (random.chance(0.6)) this.step(100, { process, ...older }, ...this.reads())
+    else this.step(100, older, later(), { process, do: "awaitApplied" }, ...this.reads())
+    this.step(20, later(), ...(random.chance(0.25) ? [{ process, do: "awaitApplied" } as const] : []))
+    this.step(random.int(36, 38), later())
+    for (let left = 5; left > 0; left--) this.step(1, later())
+    this.step(400, ...this.reads())
+  }
+
   private troubled(): void {
     const { random } = this
     const is = random.pick(["outage", "outage", "cut", "cut", "pause", "reset"] as const)
@@ -286,6 +319,7 @@ class Episode {
         [6, this.plain],
         [4, this.race],
         [2, this.overtaken],
+        [this.hooked.length > 0 ? 8 : 3, this.overlapping],
         [3, this.troubled],
         [2, this.restart],
         [1.5, this.unnoticed],
@@ -315,7 +349,7 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
       ...several(random.pick([1, 2, 2, 2, 3]), () => ({
         ...processPlan(random, stores),
         ...flag(kinds, shareOfSecrets, "hasSecret"),
-        ...flag(drivers, 0.3, "hasDriver"),
+        ...flag(drivers, 0.45, "hasDriver"),
         ...flag(pools, 0.6, "hasOwnPool")
       })),
       ...(seed % 10 === 0
