@@ -142,6 +142,8 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
             list: () => sql`select 1 from owners where id in ${sql([1, 2])} and id > ${0}`,
             called: () => sql`select owner(${1})`.values(),
             listed: () => sql`select owner(id) from items where id in ${sql([1, 2])}`,
+            row: () => sql`select ${sql({ a: "x", b: "y" })} from owners`,
+            failed: () => sql`select 1 / (id - ${1}) from owners`.catch(() => {}),
             cursor: async () => {
               for await (const _ of sql`select id from owners where id = ${1}`.cursor());
             }

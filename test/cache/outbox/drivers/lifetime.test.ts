@@ -75,6 +75,26 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
         )
     )
 
+    it.effect("a caller who gets no connection gets the driver's reason", () =>
+      Effect.gen(function* () {
+        const missing = (yield* Server).url.replace(/postgres$/, "missing")
+        const [pool, sql] = [Outbox.driver(yield* pgPool(missing)), Outbox.driver(yield* postgresJs(missing))]
+        const byCallback = (driver) => new Promise((resolve, reject) => driver.connect((error) => (error ? reject(error) : resolve())))
+        const calls = {
+          "a pool's query": () => pool.query(rename(1)),
+          "a pool's promise": () => pool.connect(),
+          "a pool's callback": () => byCallback(pool),
+          "a client's promise": () => Outbox.driver(new pg.Client(missing)).connect(),
+          "a client's callback": () => byCallback(Outbox.driver(new pg.Client(missing))),
+          unsafe: () => sql.unsafe(rename(1)),
+          begin: () => sql.begin(ignore),
+          reserve: () => sql.reserve()
+        }
+        for (const [name, call] of Object.entries(calls))
+          assert.match(yield* promised(() => call().then(() => "no error", String)), /"missing" does not exist/, name)
+      }).pipe(Effect.scoped)
+    )
+
     it.effect("writes wait for a layer that runs on an SQL client of Effect", () =>
       withCache(() =>
         Effect.gen(function* () {
@@ -94,9 +114,18 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
       withCache(() =>
         Effect.gen(function* () {
           const start = (driver) => Effect.flip(Layer.build(Outbox.layer([items], { driver })))
-          const error = yield* start(yield* pgPool(`${yield* database}_missing`))
-          assert.instanceOf(error, Outbox.DriverError)
-          assert.match(error.message, /database "\w+_missing" does not exist/)
+          const missing = (yield* Server).url.replace(/postgres$/, "missing")
+          const subclassed = Object.assign(yield* pgPool(missing), {
+            connect() {
+              return pg.Pool.prototype.connect.call(this)
+            }
+          })
+          const sql = yield* postgresJs(missing)
+          for (const driver of [yield* pgPool(missing), subclassed, sql]) {
+            const error = yield* start(driver)
+            assert.instanceOf(error, Outbox.DriverError)
+            assert.match(error.message, /database "missing" does not exist/)
+          }
           assert.strictEqual((yield* start(yield* drivers["a Pool of pg"]))._tag, "NotMigrated")
         })
       )
