@@ -139,7 +139,7 @@ it("an emptied function returns a harmless value of its type, and each line keep
     "export class Counter { constructor() { this.add() } async add() { run() } empty() {} }"
   ]
   writeFileSync(path, source.join("\n"))
-  const [{ mutants, text }] = emptiable([path])
+  const { mutants, text } = emptiable([path])[0]!
   expect(mutants.map(({ after, first }) => `${first}: ${after}`)).toEqual([
     "2: return Effect.void",
     "4: return []",
