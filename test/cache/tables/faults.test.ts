@@ -9,7 +9,7 @@ import { GhostDB } from "effect-ghostdb"
 import { inProcess } from "../../support/clusters.js"
 import { busy, tapped } from "../../support/tapped.js"
 import { passingOn } from "../../support/wrappers.js"
-import { looking, type Options, type Reader, readers, serving } from "./readers.js"
+import { loading, looking, type Options, type Reader, readers, serving } from "./readers.js"
 import { behindNearCache, oneNode } from "./scenes.js"
 import { table } from "./table.js"
 
@@ -28,6 +28,8 @@ interface Fault {
   readonly spared?: number
   readonly invalidate: (reader: Reader) => Call<unknown>
   readonly fails: Fails
+  /** The ways that are tried, by default all that look a key up. */
+  readonly ways?: ReadonlyArray<keyof typeof readers>
 }
 
 const remove = ({ key, store }: Reader) => store.delete(key)
@@ -86,31 +88,35 @@ const rightFor = (fails: Fails) => ({
   cached: fails === "never" ? "cached cached cached 4" : "1 cached cached 4"
 })
 
+/** All other ways are built on these. Only the first two take a lock. */
+const locking = ["getOrElse", "getOrElseMany"] as const
+const basic = [...locking, "get", "getMany", "Resolver.cached"] as const
+
 describe("a lookup cannot read", () => {
   for (const [what, fault] of Object.entries<Fault>({
     "the entry": entry,
     "a listed tag": tag,
-    "a tag of the key": { ...tag, options: { tags: (_, id) => [`user:${id}`] } },
-    "a tag that it has guessed": { ...ofValue, fails: "never" },
+    "a tag of the key": { ...tag, options: { tags: (_, id) => [`user:${id}`] }, ways: basic },
+    "a tag that it has guessed": { ...ofValue, fails: "never", ways: basic },
     "the version of its store": {
       ...tag,
       options: { clearable: true },
       keys: /prefix:/,
       invalidate: ({ store }) => store.clear
     },
-    "the lock": { ...entry, options: { ...listed, lock }, keys: /lock:/, fails: "never" },
-    "the entry under its lock": { ...entry, options: { lock }, spared: 1, fails: "never" },
-    "a tag under the lock": { ...tag, options: { ...listed, lock }, spared: 1, fails: "never" }
+    "the lock": { ...entry, options: { ...listed, lock }, keys: /lock:/, fails: "never", ways: loading },
+    "the entry under its lock": { ...entry, options: { lock }, spared: 1, fails: "never", ways: locking },
+    "a tag under the lock": { ...tag, options: { ...listed, lock }, spared: 1, fails: "never", ways: locking }
   })) {
     const gives = rightFor(fault.fails)
     const ofLooking = { ...gives, absent: unstored, outdated: unstored }
     const except = [{ ways: looking, gives: ofLooking, because: "it stores nothing" }]
-    rule(what, { ways: serving, gives, except }, readsAfter(fault))
+    rule(what, { ways: fault.ways ?? serving, gives, except }, readsAfter(fault))
   }
 })
 
 describe("other clients", () => {
-  const ways = ["getOrElse", "getOrElseMany"] as const
+  const ways = locking
   const failOpen: Through = (call) => GhostDB.failOpen(call)
   const wrapped: Through = (call) => Effect.flatMap(GhostDB, (db) => inProcess(passingOn(db))(call))
 

@@ -149,20 +149,33 @@ describe("an earlier load does not replace the entry of a later one", () => {
   )
 })
 
-describe("a load whose lock meets an outage does not wait for its put, which still arrives", () => {
+rule("with timeout.soft, a batch waits for the reload of each key", { ways: sharing, gives: "new,new" }, (way) =>
+  Effect.gen(function* () {
+    const { readAll } = yield* way({ staleFor: "1 hour", timeout: { soft: "1 second" } })
+    yield* Effect.all([readAll({ 1: "stale", 2: "stale" }), pass(hour + 1)])
+    for (const key of [1, 2]) yield* start(readAll({ [key]: Effect.delay(Effect.succeed("new"), 100 * key) }))
+    const batch = yield* start(readAll({ 1: "needless", 2: "needless" }))
+    return yield* Effect.zipRight(Effect.all([pass(100), pass(100)]), Fiber.join(batch))
+  })
+)
+
+describe("a load whose lock meets an outage does not wait for its put, which arrives and holds up no later write", () => {
   // The first read is the lookup.
   for (const [when, failing] of Object.entries({ "when it reads the lock": 2, "when it reads the entry again": 3 })) {
-    rule(when, { ways: sharing, gives: ["Ann", "Ann"] }, (way) =>
+    rule(when, { ways: sharing, gives: ["Ann", "Ann", "REMOVED"] }, (way) =>
       Effect.gen(function* () {
-        const [{ cached, read }, puts] = [yield* way({ lock: true }), yield* Effect.makeLatch()]
+        const [{ cached, key, read, store }, puts] = [yield* way({ lock: true }), yield* Effect.makeLatch()]
         let gets = 0
-        const db = yield* tapped((command, _, send) => {
-          if (command === "put") return puts.whenOpen(send)
-          return command === "get" && ++gets === failing ? busy : send
-        })
+        const here = inProcess(
+          yield* tapped((command, _, send) => {
+            if (command === "put") return puts.whenOpen(send)
+            return command === "get" && ++gets === failing ? busy : send
+          })
+        )
         return [
-          yield* within(1, inProcess(db)(read("Ann"))),
-          yield* Effect.zipRight(Effect.all([puts.open, settle]), cached)
+          yield* within(1, here(read("Ann"))),
+          yield* Effect.zipRight(Effect.all([puts.open, settle]), cached),
+          yield* within(1, here(store.delete(key)))
         ]
       })
     )
