@@ -4,7 +4,7 @@ import { Effect, Option, TestClock } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { nearCacheOn } from "../cache/near/processes.js"
-import { all, distinct, writers } from "../cache/near/writers.js"
+import { distinct, writers } from "../cache/near/writers.js"
 import { table, without } from "../cache/tables/table.js"
 import { inProcess } from "../support/clusters.js"
 import { recorder } from "../support/recorder.js"
@@ -41,7 +41,7 @@ const twoProcesses = Effect.fnUntraced(function* (port: number) {
 })
 
 describe.skipIf(!isInstalled)("a near cache on Redis", () => {
-  const ways = without(all, "a put that is too large for the node")
+  const ways = [...distinct, "put", "expire with keepStale", "clear of KeyValueStore"] as const
 
   rule(
     "a value or an absence that is held ends with another process's write",

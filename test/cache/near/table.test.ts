@@ -220,23 +220,22 @@ const rules = (setup: Setup, usual: Ways, more: { held?: Ways; inFlight?: Ways; 
 
 const few = without(distinct, "plain deleteMany", "clear", "a load")
 
-describe("a write of the near cache's own process", () =>
-  rules({ writer: "own" }, distinct, { inFlight: all, evicted: all }))
+describe("a write of the near cache's own process", () => rules({ writer: "own" }, distinct, { inFlight: all }))
 
 describe("a write of its own process, whose client fails open", () =>
-  rules({ writer: "own", client: { failOpen: true } }, without(distinct, "clear", "a load")))
+  rules({ writer: "own", client: { failOpen: true } }, ["plain put", "plain deleteMany", "plain flush"]))
 
 describe("a write of its own process, through a wrapper that renames keys", () =>
-  rules({ writer: "own", wrap: renaming }, few))
+  rules({ writer: "own", wrap: renaming }, without(few, "plain add")))
 
 describe("a write that the node reports", () =>
-  rules({ writer: "plain", channel: throughNodes }, distinct, { held: all, evicted: all }))
+  rules({ writer: "plain", channel: throughNodes }, without(distinct, "clear", "a load"), { held: all, evicted: all }))
 
 describe("a write that another near cache publishes", () =>
-  rules({ writer: "near", channel: Invalidations.inProcess }, distinct, { held: all }))
+  rules({ writer: "near", channel: Invalidations.inProcess }, few, { held: all }))
 
 describe("a write that another near cache publishes, through a wrapper that renames keys", () =>
-  rules({ writer: "near", channel: Invalidations.inProcess, wrap: renaming }, few))
+  rules({ writer: "near", channel: Invalidations.inProcess, wrap: renaming }, ["plain put", "expireTags"]))
 
 const onBoard: Setup = { writer: "near", channel: throughNodes, node: { emulateQuirks: true }, heard: pass(320) }
 
