@@ -232,17 +232,30 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       "a library's transaction": (write) => Transactions.around(write),
       awaitApplied: (write) =>
         Effect.tap(write, () =>
-          Effect.map(Effect.orDie(Effect.flip(Outbox.awaitApplied)), ({ message }) => assert.match(message, /the log says why/))
+          Effect.map(Effect.orDie(Effect.flip(Outbox.awaitApplied)), ({ message }) =>
+            assert.match(message, /the log says why/)
+          )
         )
     })) {
       it.effect(`by ${way} finds PostgreSQL's reason in the log when a query has failed, and needs no poll`, () =>
         Effect.gen(function* () {
           const { layer, lines } = recorder()
-          yield* Effect.all([track, Effect.provide(start([ofUsers()], noPolls), layer), Outbox.awaitApplied, fill(users, [1])])
+          yield* Effect.all([
+            track,
+            Effect.provide(start([ofUsers()], noPolls), layer),
+            Outbox.awaitApplied,
+            fill(users, [1])
+          ])
           // A tracked transaction reads the table only if it has many rows.
-          const write = run("insert into users select generate_series(1, 2500)", `alter table ${notes} rename size to other`)
+          const write = run(
+            "insert into users select generate_series(1, 2500)",
+            `alter table ${notes} rename size to other`
+          )
           yield* Effect.provide(wait(write), layer)
-          assert.match(lines.find(({ text }) => text.includes("left to the next poll"))!.text, /column .*size.* does not exist/)
+          assert.match(
+            lines.find(({ text }) => text.includes("left to the next poll"))!.text,
+            /column .*size.* does not exist/
+          )
           yield* Effect.all([run(`alter table ${notes} rename other to size`), isRemoved(1)])
         }).pipe(isolated())
       )

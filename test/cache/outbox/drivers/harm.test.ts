@@ -261,7 +261,6 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           })
         )
       )
-
     }
 
     for (const [name, open] of Object.entries({ ...pools, "a Client of pg": pgClient })) {
@@ -536,30 +535,36 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
     )
 
     for (const isBroken of [false, true])
-      it.effect(`a reserved connection of postgres.js ${isBroken ? "breaks" : "gets a write"} while the layer has borrowed it`, () =>
-        withCache(() =>
-          Effect.gen(function* () {
-            const url = yield* database
-            const sql = Outbox.driver(yield* postgresJs(url, { max: 1 }))
-            yield* migrate(sql)
-            yield* Effect.zipRight(startIdle({ driver: sql }), fill(1))
-            const reserved = yield* promised(() => sql.reserve())
-            const { isBlocked, unlock } = yield* lockNotes(url)
-            const first = yield* Effect.fork(promised(() => reserved`create table log (id int)`))
-            yield* isBlocked
-            const write = (on) => on.unsafe(`${rename(1)} returning id`).then((rows) => [...rows])
-            const held = isBroken ? undefined : write(reserved)
-            if (isBroken) {
-              const admin = yield* pgClient(url)
-              const end = "select pg_terminate_backend(pid) from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()"
-              yield* promised(() => admin.query(end))
-            }
-            yield* Effect.zipRight(unlock, Fiber.join(first))
-            if (isBroken) reserved.release()
-            assert.deepStrictEqual([yield* promised(() => held ?? write(sql)), yield* isCached(1)], [[{ id: 1 }], false])
-            if (!isBroken) reserved.release()
-          })
-        )
+      it.effect(
+        `a reserved connection of postgres.js ${isBroken ? "breaks" : "gets a write"} while the layer has borrowed it`,
+        () =>
+          withCache(() =>
+            Effect.gen(function* () {
+              const url = yield* database
+              const sql = Outbox.driver(yield* postgresJs(url, { max: 1 }))
+              yield* migrate(sql)
+              yield* Effect.zipRight(startIdle({ driver: sql }), fill(1))
+              const reserved = yield* promised(() => sql.reserve())
+              const { isBlocked, unlock } = yield* lockNotes(url)
+              const first = yield* Effect.fork(promised(() => reserved`create table log (id int)`))
+              yield* isBlocked
+              const write = (on) => on.unsafe(`${rename(1)} returning id`).then((rows) => [...rows])
+              const held = isBroken ? undefined : write(reserved)
+              if (isBroken) {
+                const admin = yield* pgClient(url)
+                const end =
+                  "select pg_terminate_backend(pid) from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()"
+                yield* promised(() => admin.query(end))
+              }
+              yield* Effect.zipRight(unlock, Fiber.join(first))
+              if (isBroken) reserved.release()
+              assert.deepStrictEqual(
+                [yield* promised(() => held ?? write(sql)), yield* isCached(1)],
+                [[{ id: 1 }], false]
+              )
+              if (!isBroken) reserved.release()
+            })
+          )
       )
 
     it.effect("on shared postgres.js, the layer enters neither a COPY nor a transaction that makes a function", () =>

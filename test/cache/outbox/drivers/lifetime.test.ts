@@ -79,7 +79,8 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
       Effect.gen(function* () {
         const missing = (yield* Server).url.replace(/postgres$/, "missing")
         const [pool, sql] = [Outbox.driver(yield* pgPool(missing)), Outbox.driver(yield* postgresJs(missing))]
-        const byCallback = (driver) => new Promise((resolve, reject) => driver.connect((error) => (error ? reject(error) : resolve())))
+        const byCallback = (driver) =>
+          new Promise((resolve, reject) => driver.connect((error) => (error ? reject(error) : resolve())))
         const calls = {
           "a pool's query": () => pool.query(rename(1)),
           "a pool's promise": () => pool.connect(),

@@ -73,8 +73,10 @@ const overlapping = (start) =>
     const url = yield* database
     const raw = yield* pgPool(url)
     yield* install(raw)
-    const [begin, replies] = [yield* Gates.beforeRows(url), Gates.beforeReplies(Number(new URL(url).port))]
-    return { begin, replies, other: libraries["a Pool of pg"].promises(raw), own: yield* start(url, replies.open) }
+    const replies = Gates.beforeReplies(Number(new URL(url).port))
+    const own = yield* start(url, replies.open)
+    // This gate ends first, since a pool cannot end while one of its writes stands there.
+    return { begin: yield* Gates.beforeRows(url), replies, own, other: libraries["a Pool of pg"].promises(raw) }
   })
 
 const inTurn = ["the older commits first", "the younger commits first"]
@@ -111,7 +113,11 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
             const { begin, other, own, replies } = yield* overlapping(start)
             const wrong: Array<string> = []
 
-            const overlap = (db: Library, { first, isOwn, order, second }: (typeof overlaps)[number]) =>
+            const overlap = (
+              db: Library,
+              { first, isOwn, order, second }: (typeof overlaps)[number],
+              isAwaited: boolean
+            ) =>
               Effect.gen(function* () {
                 const whose = isOwn ? "this process" : "another program"
                 const check = (what: string, isRight) =>
@@ -127,6 +133,8 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
                   isOwn ? check("the older", write(db, first, older)) : write(other, first, older)
                 )
                 yield* pass
+                // This wait covers all transactions, so it moves the cursors past the one that is open.
+                if (isAwaited) yield* Outbox.awaitApplied
                 const two = yield* begin(younger, check("the younger", write(db, second, younger)))
                 const both = /the older/.test(order) ? [one, two] : [two, one]
                 if (together.includes(order)) {
@@ -153,7 +161,7 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
 
             // The first pool gets all cases, and the others a part. The libraries take turns.
             for (const [at, one] of overlaps.filter((_, at) => place === 0 || at % 3 === place).entries())
-              yield* overlap(own[at % own.length], one)
+              yield* overlap(own[at % own.length], one, at % 3 === 1)
             assert.deepStrictEqual([wrong, log], [[], []])
           })
         )
@@ -164,33 +172,46 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
         Effect.gen(function* () {
           const { begin, other, own, replies } = yield* overlapping(pools["a Pool of pg"])
           const [db] = own
-          const repeated = (times: number, last: number) =>
-            `do 'begin for i in 1..${times} loop update items set owner = 1 where id between 4 and ${last}; end loop; end'`
-          const sizes = {
-            "one note": repeated(1, 4),
-            "more notes than one query sees": repeated(201, 4),
-            "more rows than one batch": repeated(64, 19)
-          }
-          for (const [size, text] of Object.entries(sizes)) {
+          /** Changes the items of a range so many times, each time in a transaction of its own. */
+          const repeated = (times: number, first: number, last = first) =>
+            `for i in 1..${times} loop update items set owner = 1 where id between ${first} and ${last}; commit; end loop;`
+          const block = (...loops: ReadonlyArray<string>) => `do 'begin ${loops.join(" ")} end'`
+          // One query sees 200 notes, and a batch has 1,000 rows.
+          const sizes = [
+            { size: "one note", backlog: "", later: 1 },
+            { size: "more notes than one query sees", backlog: repeated(201, 5, 9), later: 1 },
+            { size: "more rows than one batch", backlog: repeated(68, 5, 19), later: 201 }
+          ]
+          /** The items of the first and of the last transaction that a wait is for. */
+          const ends = [passing, 4]
+          for (const { backlog, later, size } of sizes) {
+            const text = block(repeated(1, ends[0]), backlog, repeated(1, ends[1]))
             const waits = {
-              "a write": { before: Effect.void, wait: promised(() => db.run(text)) },
+              "a write": { before: Outbox.awaitApplied, wait: promised(() => db.run(text)) },
               awaitApplied: { before: promised(() => other.run(text)), wait: Outbox.awaitApplied }
             }
             for (const [name, { before, wait }] of Object.entries(waits)) {
               for (let [passed, isOver] = [0, false]; !isOver; passed++) {
                 yield* fill(older, younger, untouched)
                 const open = yield* begin(older, write(other, transaction, older))
-                yield* Effect.zipRight(write(db, statement, passing), before)
+                yield* Effect.all([write(db, statement, passing), fill(...ends), before])
                 let waiter: Fiber.Fiber<unknown>
-                const start = Effect.map(Effect.forkScoped(wait), (fiber) => {
-                  waiter = fiber
-                  return Fiber.join(fiber)
-                })
+                const start = Effect.map(
+                  Effect.forkScoped(Effect.zipRight(wait, Effect.filter(ends, isCached))),
+                  (fiber) => {
+                    waiter = fiber
+                    return Fiber.join(fiber)
+                  }
+                )
                 const deliver = yield* replies.hold(start, passed)
                 isOver = deliver === undefined
 
                 // A transaction from before the wait commits, and so does one that began after it.
-                yield* Effect.all([open.letThrough, open.result, write(other, statement, younger)])
+                yield* Effect.all([
+                  open.letThrough,
+                  open.result,
+                  promised(() => other.run(block(repeated(later, younger))))
+                ])
                 const isFound = Effect.zipRight(
                   Outbox.awaitApplied,
                   Effect.filter([older, younger, untouched], isCached)
@@ -199,8 +220,9 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
                 const late = name === "awaitApplied" ? Fiber.join(yield* Effect.fork(isFound)) : isFound
                 yield* promised(() => new Promise(setImmediate))
                 deliver?.()
-                yield* Fiber.join(waiter)
-                assert.deepStrictEqual(yield* late, [untouched], `${name} with ${size}, after ${passed} replies`)
+                const where = `${name} with ${size}, after ${passed} replies`
+                assert.isEmpty(yield* Fiber.join(waiter), where)
+                assert.deepStrictEqual(yield* late, [untouched], where)
               }
             }
           }
