@@ -16,7 +16,7 @@ const trigger = `
 export const beforeRows = (url: string) =>
   Effect.gen(function* () {
     const keeper = yield* pgClient(url)
-    const ask = (text: string) => promised<{ readonly rowCount: number }>(() => keeper.query(text))
+    const ask = (text: string) => promised(() => keeper.query(text))
     yield* ask(trigger)
     return <A, E, R>(id: number, write: Effect.Effect<A, E, R>) =>
       Effect.gen(function* () {
