@@ -63,10 +63,14 @@ export const make = (
   now: () => number
 ): NearEntries => {
   const held = new Lru<string, Held>(capacity, maxBytes, (_, { bytes }) => bytes)
-  const distrusted = new Lru<string, number>(10_000)
+  let allDistrustedUntil = -Infinity
+  const distrustAllUntil = (time: number) => {
+    allDistrustedUntil = Math.max(allDistrustedUntil, time)
+  }
+  // If a key has to make room, all keys are distrusted in its place.
+  const distrusted = new Lru<string, number>(10_000, Infinity, undefined, (_, time) => distrustAllUntil(time))
   const ends = new Lru<string, number>(Math.max(capacity, 10_000))
   let until = Infinity
-  let allDistrustedUntil = -Infinity
   return {
     answerUntil: (time) => {
       until = time
@@ -98,9 +102,7 @@ export const make = (
     distrust: (key, lifetime) => {
       distrusted.set(key, now() + lifetime)
     },
-    distrustAll: (lifetime) => {
-      allDistrustedUntil = now() + lifetime
-    },
+    distrustAll: (lifetime) => distrustAllUntil(now() + lifetime),
     willLive: (key, livesFor) => {
       // If the entry lives longer than the near cache may hold it, its end need not be noted.
       if (livesFor >= lifetime) ends.delete(key)

@@ -2,6 +2,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Layer, Option, Schema, TestClock } from "effect"
 import { GhostDB } from "effect-ghostdb"
+import * as NearEntries from "../../../src/cache/near/NearEntries.js"
+import { Miss } from "../../../src/core/model/Answer.js"
 import { inProcess } from "../../support/clusters.js"
 import { recorder } from "../../support/recorder.js"
 import { passingOn } from "../../support/wrappers.js"
@@ -202,3 +204,16 @@ it.scoped("an entry that is held costs no request for a tag that is only guessed
     expect(yield* Effect.forEach(["other", "held"], (id) => readsOf(run(exact.getSomes([id]))))).toEqual([2, 0])
   })
 )
+
+it("a key whose write has failed is not held for its time, however many other writes fail", () => {
+  let now = 0
+  const entries = NearEntries.make({ capacity: 10, maxBytes: Infinity, lifetime: 1000 }, () => now)
+  const isHeld = () => {
+    entries.hold("0", new Miss(), Infinity)
+    return entries.find("0") !== undefined
+  }
+  for (let key = 0; key <= 20_000; key++) entries.distrust(`${key}`, 10)
+  expect(isHeld()).toBe(false)
+  now = 10
+  expect(isHeld()).toBe(true)
+})
