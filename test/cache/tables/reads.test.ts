@@ -87,6 +87,33 @@ describe("entries", () => {
       })
   )
 
+  rule(
+    "nor are they beside keys that have no entry, an own one, or a third version's",
+    { ways: serving, gives: ["b1,b2,own,b4,b5", ["2=a2", "3=a3"], ["4=c4"]] },
+    (way) =>
+      Effect.gen(function* () {
+        const [first, second, third] = [
+          yield* way({ version: 1 }),
+          yield* way({ version: 2 }),
+          yield* way({ version: 3 })
+        ]
+        const keyOf = (id: string) => first.key.replace("1", id)
+        const fill = ({ store }: Reader, id: string, row: string) => store.getOrElse(keyOf(id), Effect.succeed(row))
+        const left = ({ store }: Reader) =>
+          Effect.map(store.getSomes(["1", "2", "3", "4", "5"].map(keyOf)), (found) =>
+            [...found].map(([key, row]) => `${key.replace(/\D/g, "")}=${row}`)
+          )
+        yield* Effect.all([
+          fill(first, "2", "a2"),
+          fill(first, "3", "a3"),
+          fill(second, "3", "own"),
+          fill(third, "4", "c4")
+        ])
+        const rows = yield* second.readAll({ 1: "b1", 2: "b2", 3: "b3", 4: "b4", 5: "b5" })
+        return [rows, yield* left(first), yield* left(third)]
+      })
+  )
+
   rule("an entry that does not decode is a miss", { gives: "Ann" }, (way) =>
     Effect.gen(function* () {
       const { key, read } = yield* way({ version: 1 })
@@ -455,6 +482,47 @@ describe("nested values", () => {
       }).pipe(inA)
     )
   }
+
+  // Only the value tells these tags, so the page cannot have them from the key.
+  const byValue: Options = { tags: (name) => [`name:${name}`] }
+  const places = {
+    "that is stored": <A, E, R>(read: Effect.Effect<A, E, R>) => read,
+    "in a transaction": <A, E, R>(read: Effect.Effect<A, E, R>) => Transactions.around(read)
+  }
+
+  for (const [where, around] of Object.entries(places)) {
+    rule(
+      `a page inherits the tag of each value of a load ${where}`,
+      { ways: storing, gives: ["old", "new", "old", "new", "old", "new"] },
+      (way) =>
+        Effect.gen(function* () {
+          const { readAll } = yield* way(byValue)
+          const endedBy = (name: string, rows: Readonly<Record<string, string>>) =>
+            Effect.zipRight(
+              Effect.all([pages.delete("1"), page(Effect.as(around(readAll(rows)), "old"))]),
+              pageAround(GhostDB.expireTags([`name:${name}`]))
+            )
+          return [
+            ...(yield* endedBy("Ann", { 1: "Ann" })),
+            ...(yield* endedBy("Bea", { 2: "Bea", 3: "Cem" })),
+            ...(yield* endedBy("Eve", { 4: "Dan", 5: "Eve" }))
+          ]
+        })
+    )
+  }
+
+  rule(
+    "a page that joins a load inherits the tag that its own call names for the value",
+    { ways: ["getOrElse", "lookup", "getOrElseMany"], gives: ["old", "new"] },
+    (way) =>
+      Effect.gen(function* () {
+        const { read } = yield* way()
+        const { finish } = yield* heldUp((row) => read(row))
+        const joined = yield* start(page(read("not loaded", byValue)))
+        yield* Effect.all([finish, Fiber.join(joined)])
+        return yield* pageAround(GhostDB.expireTags(["name:old"]))
+      })
+  )
 
   rule(
     "pages that are made at once all inherit the tag",
