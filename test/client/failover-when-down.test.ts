@@ -91,6 +91,37 @@ describe(`failover: "whenDown"`, () => {
     })
   )
 
+  const faults = ["Refused", "ConnectTimeout"] as const
+  for (const [ofFirst, ofSecond] of faults.flatMap((one) => faults.map((other) => [one, other] as const))) {
+    it.scoped(`passes two owners only if both are down: ${ofFirst}, then ${ofSecond}`, () =>
+      Effect.gen(function* () {
+        const three = ["a", "b", "c"]
+        const owner = Ring.owner(Ring.make(three), key)
+        const next = Ring.owner(Ring.make(three.filter((node) => node !== owner)), key)
+        const last = yield* CacheNode.make()
+        const transport = FakeTransport.layer((node, command, body) =>
+          node === owner || node === next
+            ? Effect.fail({ reason: node === owner ? ofFirst : ofSecond, detail: "" })
+            : last.handle(command, body)
+        )
+        const db = yield* Effect.provide(Client.make({ nodes: three, failover: "whenDown" }), transport)
+        // A flush goes to all nodes, so the client finds both dead.
+        yield* retried(db.flush)
+        const commands: Record<string, Effect.Effect<unknown, unknown>> = {
+          get: db.get(key),
+          add: db.add(key, "new"),
+          delete: db.delete(key),
+          put: db.put(key, "new")
+        }
+        const areDown = ofFirst === "Refused" && ofSecond === "Refused"
+        for (const [name, command] of Object.entries(commands))
+          expect(Either.isRight(yield* retried(command)), name).toBe(areDown)
+        expect(yield* last.size).toBe(areDown ? 1 : 0)
+        expect(yield* retried(db.flush)).toEqual(Either.right(areDown ? "FLUSHED" : "ERR_FLUSH"))
+      })
+    )
+  }
+
   for (const later of ["ConnectTimeout", "Refused"] as const) {
     it.scoped(`awaits the hints of a peer that was only silent when the owner left, and then has ${later}`, () =>
       Effect.gen(function* () {
