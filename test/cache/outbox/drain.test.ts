@@ -4,6 +4,7 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Layer, Schema, Stream } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
+import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
 import { recorder } from "../../support/recorder.js"
 import * as SilentProxy from "./SilentProxy.js"
@@ -310,9 +311,17 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("finds a note that commits after later ones, however long its transaction was", () =>
+    it.effect("finds a note that commits after later ones, and by a sweep one that a dump has restored", () =>
       Effect.gen(function* () {
-        yield* start([ofUsers()])
+        let skipped = 0n
+        const clock = yield* Effect.map(Effect.clock, (real) =>
+          Clocks.make({
+            wall: Date.now,
+            monotonic: () => real.unsafeCurrentTimeNanos() + skipped,
+            sleep: (time) => real.sleep(time)
+          })
+        )
+        yield* Effect.withClock(start([ofUsers()]), clock)
         const commit = yield* leaveOpen("insert into users (id) values (1)")
         for (const id of [2, 3]) assert.deepStrictEqual(yield* invalidatedBy(`insert into users values (${id})`), [id])
         yield* commit
@@ -323,6 +332,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* until(Effect.map(count(`data ->> 'id' = '${id}'`), (left) => left === 0))
         }
         assert.isEmpty(yield* cached(users, [1]))
+
+        // This note's transaction id is behind all cursors.
+        yield* fill(users, [6])
+        yield* run(`insert into ${notes} (id, rule, xid, size, data) overriding system value
+          values (-1, 'users', 3, 1, jsonb_build_object('id', '6'))`)
+        skipped = 60_000_000_000n
+        yield* isRemoved(6)
       }).pipe(isolated())
     )
 

@@ -69,6 +69,19 @@ it.effect("a moment in which every query is refused does not switch off the sign
   })
 )
 
+it.effect("a sign that the server refuses switches off no other sign", () =>
+  Effect.gen(function* () {
+    const signsWithout = (refused: string) => {
+      const send = (text: string): Effect.Effect<string, { readonly code: string }> =>
+        text.includes(refused) ? Effect.fail({ code: "42501" }) : Effect.succeed(text)
+      const expression = LostCommits.make()((text) => Effect.flatMap(send(text), () => Effect.succeed([])), send)
+      return Effect.map(expression, (text) => text.match(/\b(?:startedAt|recovery|database|address|branch)\b/g)?.join())
+    }
+    assert.strictEqual(yield* signsWithout("pg_last_wal_replay_lsn"), "startedAt,database,address,branch")
+    assert.strictEqual(yield* signsWithout("inet_server_addr"), "startedAt,recovery,database,branch")
+  })
+)
+
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a declared table", (it) => {
     it.effect("has no old value after a restore, not even at the first read", () =>

@@ -1,9 +1,10 @@
 /** A tracked transaction applies its own notes before it returns. The layers here never poll after their start. */
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Fiber, Schema } from "effect"
+import { Duration, Effect, Fiber, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
+import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
 import {
   becomesHealthy,
@@ -52,6 +53,30 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         assert.deepStrictEqual(yield* removedBy(run("truncate users")), [3, 4])
         yield* drained
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
+    )
+
+    it.effect("is served by each layer in turn, which deletes the applied notes before it ends", () =>
+      Effect.gen(function* () {
+        yield* Effect.all([track, run(Outbox.migration([ofUsers()]))])
+        for (const id of [1, 3]) {
+          const polled = yield* Effect.makeLatch()
+          // No sleep ends on this clock, so the layer stays in the pause after its first deletion.
+          const clock = Clocks.make({
+            wall: Date.now,
+            monotonic: () => 0n,
+            sleep: (time) =>
+              Effect.zipRight(Duration.toMillis(time) === 3_600_000 ? polled.open : Effect.void, Effect.never)
+          })
+          yield* Effect.gen(function* () {
+            yield* Effect.withClock(Layer.build(Outbox.layer([ofUsers()], noPolls)), clock)
+            yield* polled.await
+            assert.deepStrictEqual(yield* removedBy(run(`insert into users values (${id})`)), [id])
+            yield* drained
+            assert.deepStrictEqual(yield* removedBy(run(`insert into users values (${id + 1})`)), [id + 1])
+          }).pipe(Effect.scoped)
+          assert.strictEqual(yield* count(), 0)
+        }
+      }).pipe(isolated())
     )
 
     it.effect("fails if the query for its notes is cancelled, since its commit would roll back", () =>

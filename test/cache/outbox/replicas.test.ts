@@ -1,7 +1,9 @@
 /** The outbox with replicas that are late, silent or down. */
-import { assert, describe, layer } from "@effect/vitest"
+import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
+import * as Replicas from "../../../src/cache/outbox/apply/Replicas.js"
+import * as Health from "../../../src/cache/outbox/check/Health.js"
 import * as Postgres from "../../support/postgres.js"
 import * as SilentProxy from "./SilentProxy.js"
 import {
@@ -41,6 +43,22 @@ const postponedAgain = (rule: string, times: number) =>
   Effect.flatMap(metric("notes", rule, "postponed"), (before) =>
     until(Effect.map(metric("notes", rule, "postponed"), (now) => now >= before + times))
   )
+
+it.live("a replica whose answers are overdue gets no further query, and is asked again once it has answered", () =>
+  Effect.gen(function* () {
+    const [key, answers] = [{ id: "1", noted: "now" }, yield* Effect.makeLatch()]
+    let queries = 0
+    const present = () => {
+      queries++
+      return Effect.as(answers.await, [key])
+    }
+    const ask = Replicas.make([() => ({ present }) as never], yield* Health.make([], 1000), yield* Effect.scope)
+    const hasNote = Effect.map(ask([key], true), (digitsOf) => digitsOf(key) === "1")
+    assert.deepStrictEqual([yield* hasNote, yield* hasNote, yield* hasNote], [false, false, false])
+    assert.strictEqual(queries, 2)
+    yield* Effect.zipRight(answers.open, until(hasNote))
+  }).pipe(Effect.scoped)
+)
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox with replicas", (it) => {

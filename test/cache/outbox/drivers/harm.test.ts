@@ -13,6 +13,8 @@ import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
 import * as Pool from "../../../../src/cache/outbox/connection/Pool.js"
 import * as Session from "../../../../src/cache/outbox/connection/Session.js"
+import { Usage } from "../../../../src/cache/outbox/driver/Hooked.js"
+import { ofPostgresJs } from "../../../../src/cache/outbox/driver/PostgresJs.js"
 import * as RedisPrograms from "../../../redis/programs.js"
 import * as RedisServers from "../../../redis/servers.js"
 import * as Postgres from "../../../support/postgres.js"
@@ -443,12 +445,26 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       )
     )
 
-    it.effect("the layer's own pool needs no listener for errors", () =>
+    it.effect("the layer's own pool or client needs no listener for errors, nor does a client whose write waits", () =>
       withCache(() =>
         Effect.gen(function* () {
           const url = yield* database
           const [own, admin] = [yield* pgPool(`${url}?application_name=layer`), yield* pgClient(url)]
           yield* migrate(admin)
+
+          // An event without a listener throws. pg reports a lost connection twice, and a wait may end in between.
+          const [ofLayer, ofWriter] = [yield* pgClient(url), yield* pgClient(url)]
+          const lose = (client) => client.emit("error", new Error("lost"))
+          yield* Effect.gen(function* () {
+            const { answers, isAsked } = yield* startGated(ofLayer.removeAllListeners("error"))
+            const client = Outbox.driver(ofWriter.removeAllListeners("error"))
+            const writer = yield* Effect.fork(promised(() => client.query(rename(1))))
+            yield* isAsked
+            lose(ofWriter)
+            yield* Effect.zipRight(answers.open, Fiber.join(writer))
+          }).pipe(Effect.scoped)
+          for (const client of [ofWriter, ofLayer]) lose(client)
+
           yield* startIdle({ driver: own.removeAllListeners("error") })
           yield* terminate(admin, "application_name = 'layer'")
           yield* until(Effect.sync(() => own.totalCount === 0))
@@ -607,7 +623,19 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           const copy = sql`copy (select pg_advisory_xact_lock(1)) to stdout`.readable()
           yield* promised(() => sql.unsafe(rename(1)))
           assert.isFalse(yield* isCached(1))
-          yield* promised(() => other.query("select pg_advisory_unlock(1)").then(async () => (await copy).toArray()))
+
+          // The outbox's first query takes the free connection, so its second one could be put behind the COPY.
+          const raw = yield* postgresJs(url)
+          const { lender, proxy } = ofPostgresJs(raw, new Usage())
+          const second = proxy`copy (select pg_advisory_xact_lock(1)) to stdout`.readable()
+          const blocked = "select from pg_stat_activity where wait_event = 'advisory' and datname = current_database()"
+          yield* until(promised(async () => (await other.query(blocked)).rows.length === 2))
+          const [lease, unsafe] = [yield* promised(() => lender.lease()), mock.method(raw, "unsafe")]
+          const queries = [lease.query("select 1", []), lease.query("select 2", [])]
+          const sentAtOnce = unsafe.mock.callCount()
+          yield* promised(() => other.query("select pg_advisory_unlock(1)"))
+          yield* promised(() => Promise.all([...queries, ...[copy, second].map(async (one) => (await one).toArray())]))
+          assert.strictEqual(sentAtOnce, 1)
         })
       )
     )

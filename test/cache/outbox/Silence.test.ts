@@ -1,0 +1,20 @@
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import * as Silence from "../../../src/cache/outbox/apply/Silence.js"
+import * as Health from "../../../src/cache/outbox/check/Health.js"
+import { until } from "./support.js"
+
+it.live("a writer in a caller's way goes on waiting while Redis confirms one probe's removal after the other", () =>
+  Effect.gen(function* () {
+    let removals = 0
+    const redis = {
+      context: {},
+      takesClaims: () => true,
+      getMany: () => Effect.succeed([]),
+      delete: () => Effect.sync(() => removals++)
+    }
+    const givingWay = yield* Silence.make([redis as never], yield* Health.make([], 1000))
+    const wait = Effect.as(until(Effect.sync(() => removals > 1)), "applied")
+    assert.strictEqual(yield* givingWay(wait, () => true), "applied")
+  }).pipe(Effect.scoped)
+)
