@@ -20,6 +20,14 @@ import type { StateRef } from "./StateRef.js"
  */
 export type Terms = Map<string, number>
 
+/** When a fallback node has answered this client's writes in an owner's place. Each of them has left a hint there. */
+export interface Writes {
+  readonly first: number
+  readonly last: number
+  /** Whether the owner refused connections at each write, and no fallback node had reported its return. */
+  readonly wasDown: boolean
+}
+
 export interface Absence {
   /** When the owner was found dead; undefined while it is live. */
   diedAt?: number | undefined
@@ -39,12 +47,14 @@ export interface Absence {
   readonly newTerms: Terms
   /** The nodes that this client has asked in the owner's place. */
   readonly fallbacks: Set<string>
+  /** For each of those nodes, the writes whose hints this client has not passed on. */
+  readonly writes: Map<string, Writes>
 }
 
 export interface Absences {
   readonly of: (owner: string) => Absence
-  /** The start of the latest command that a node has answered; `-Infinity` if there is none. */
-  readonly answeredAt: (node: string) => number
+  /** For how long a node has counted as dead; undefined if it is live. */
+  readonly awayFor: (node: string) => number | undefined
   /** The time since which a dead node is assumed to have accepted no writes; undefined if it may still accept some. */
   readonly idleSince: (node: string) => number | undefined
   /** Records that the node has answered a command that began at `startedAt`. */
@@ -73,11 +83,15 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
   const absences = new Map<string, Absence>()
 
   /** For each node, the start of the latest command that it has answered. */
-  const answers = new Map<string, number>()
-  const answeredAt = (node: string) => answers.get(node) ?? -Infinity
+  const answeredAt = new Map<string, number>()
 
   const of = (owner: string): Absence => {
-    const absence = absences.get(owner) ?? { terms: new Map(), newTerms: new Map(), fallbacks: new Set() }
+    const absence = absences.get(owner) ?? {
+      terms: new Map(),
+      newTerms: new Map(),
+      fallbacks: new Set(),
+      writes: new Map()
+    }
     absences.set(owner, absence)
     return absence
   }
@@ -88,18 +102,29 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
       if (ClusterState.isDown(state)) of(node).downAt ??= Fibers.now(clock)
       else if (absences.has(node)) of(node).downAt = undefined
       if (death !== undefined) of(node).diedAt ??= Fibers.now(clock)
-      else if (absences.has(node)) Object.assign(of(node), { diedAt: undefined, mayBeBack: false })
+      else if (absences.has(node)) Object.assign(of(node), { diedAt: undefined, mayBeBack: false }).writes.clear()
     }
     for (const node of nodes.removedSince(before)) {
       absences.delete(node)
-      answers.delete(node)
+      answeredAt.delete(node)
     }
   })
 
-  /** For how long a node has counted as dead; undefined if it is live. */
   const awayFor = (node: string): number | undefined => {
     const diedAt = absences.get(node)?.diedAt
     return diedAt === undefined ? undefined : Fibers.now(clock) - diedAt
+  }
+
+  const isStillDown = (owner: string): boolean =>
+    ClusterState.isDown(ref.current.nodes.get(owner)) && of(owner).mayBeBack !== true
+
+  const wrote = (owner: string, node: string): void => {
+    const absence = absences.get(owner)
+    // A reply may arrive after the handoff that has passed the write's hint on.
+    if (absence?.diedAt === undefined) return
+    const last = Fibers.now(clock)
+    const { first = last, wasDown = true } = absence.writes.get(node) ?? {}
+    absence.writes.set(node, { first, last, wasDown: wasDown && isStillDown(owner) })
   }
 
   const sightingOf = (owner: string): Sighting => {
@@ -107,21 +132,21 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     // A node times out only after an attempt has waited in vain, and no attempt waits beyond the deadline.
     const waited = hasTimedOut(state) ? Math.min(attemptTimeout, deadline) : 0
     return {
-      sinceHeard: Math.min(maxAge, Fibers.now(clock) - answeredAt(owner)),
+      sinceHeard: Math.min(maxAge, Fibers.now(clock) - (answeredAt.get(owner) ?? -Infinity)),
       sinceLost: (awayFor(owner) ?? 0) + waited,
-      isDown: ClusterState.isDown(state) && of(owner).mayBeBack !== true
+      isDown: isStillDown(owner)
     }
   }
 
   return {
     of,
-    answeredAt,
+    awayFor,
     // A node that has timed out may still serve other clients, so `"whenDown"` counts only from a refused connection.
     // The default counts from any death, so that a lost machine does not make a returning owner hide its entries (a
     // quarantine).
     idleSince: (node) => absences.get(node)?.[failover === "whenDown" ? "downAt" : "diedAt"],
     answered: (node, startedAt) => {
-      if (startedAt > answeredAt(node)) answers.set(node, startedAt)
+      if (startedAt > (answeredAt.get(node) ?? -Infinity)) answeredAt.set(node, startedAt)
     },
     newTerm: (node, { age, owner, term }) => {
       if (!ref.current.nodes.has(owner)) return false
@@ -142,7 +167,10 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
       if (owners.length === 0) return protocol
       for (const owner of owners) of(owner).fallbacks.add(node)
       const absent = encodeAbsent(owners.map((owner) => ({ owner, term: of(owner).terms.get(node) ?? 0 })))
-      return onFallback(protocol, absent, () => encodeSeen(owners.map(sightingOf)))
+      const onHint = () => {
+        for (const owner of owners) wrote(owner, node)
+      }
+      return onFallback(protocol, absent, () => encodeSeen(owners.map(sightingOf)), onHint)
     }
   }
 }

@@ -13,11 +13,6 @@ type Awaited = ReadonlyMap<string, number>
 export type HandoffState = {
   /** When a client last brought the node up to date. */
   readonly settledAt: number
-  /**
-   * The earliest loss of contact that the last handoff has made up for. Before that time, keys may have been written on
-   * a peer that had ended, or had lost its hints, when the client of that handoff lost this node.
-   */
-  readonly coveredFrom: number
 } & (
   | { readonly _tag: "Serving" }
   /** The node has been away. It redirects this package's clients until one of them has tried all its peers. */
@@ -77,7 +72,7 @@ const isAfter = (time: number, other: number): boolean => time > other + 0.001
 const nobody: Awaited = new Map()
 
 /** The state of a node on its first run. No client can have written its keys elsewhere, so it needs no handoff. */
-export const initial: HandoffState = { _tag: "Serving", settledAt: -Infinity, coveredFrom: -Infinity }
+export const initial: HandoffState = { _tag: "Serving", settledAt: -Infinity }
 
 export const awaitedOf = (self: HandoffState): Awaited => (self._tag === "Serving" ? nobody : self.awaited)
 
@@ -90,12 +85,11 @@ export const behindSince = (self: HandoffState): number | undefined => {
 }
 
 /**
- * Whether the node needs a handoff: it is `Returning`, or no handoff has covered `lostAt`, the time at which the asking
- * client lost contact with it.
+ * Whether the node needs a handoff: it is `Returning`, or has had no handoff since `lostAt`, the time at which the
+ * asking client lost contact with it.
  */
 export const isBehind = (self: HandoffState, lostAt: number | undefined): boolean =>
-  self._tag === "Returning" ||
-  (lostAt !== undefined && (!isAfter(self.settledAt, lostAt) || isAfter(self.coveredFrom, lostAt)))
+  self._tag === "Returning" || (lostAt !== undefined && !isAfter(self.settledAt, lostAt))
 
 /**
  * The state after the node was out of reach, from `at` on if that is known. If no handoff has ended an earlier absence,
@@ -104,7 +98,6 @@ export const isBehind = (self: HandoffState, lostAt: number | undefined): boolea
 export const left = (self: HandoffState, at: number | undefined): HandoffState => ({
   _tag: "Returning",
   settledAt: self.settledAt,
-  coveredFrom: self.coveredFrom,
   leftAt: leftAtOf(self) ?? at,
   awaited: awaitedOf(self)
 })
@@ -117,12 +110,12 @@ export const paused = (self: HandoffState, since: number, now: number): HandoffS
   left(self, now - since >= longPause ? Math.max(since, self.settledAt) : undefined)
 
 /** The node has started again without its entries. */
-export const wiped = ({ settledAt }: HandoffState): HandoffState => left({ ...initial, settledAt }, undefined)
+export const wiped = ({ settledAt }: HandoffState): HandoffState => left({ _tag: "Serving", settledAt }, undefined)
 
 const awaiting = (self: HandoffState, awaited: Awaited): HandoffState => {
   if (self._tag === "Returning") return { ...self, awaited }
-  const times = { settledAt: self.settledAt, coveredFrom: self.coveredFrom }
-  return awaited.size === 0 ? { _tag: "Serving", ...times } : { _tag: "Quarantined", ...times, awaited }
+  const { settledAt } = self
+  return awaited.size === 0 ? { _tag: "Serving", settledAt } : { _tag: "Quarantined", settledAt, awaited }
 }
 
 /** The state after the node has dropped every entry that may be outdated. It then waits for no peer's hints. */
@@ -156,22 +149,19 @@ export const settled = (
   const reached = peers.filter(({ isReached }) => isReached)
   const earlier = reported(self, reached)
   if (!isBehind(self, lostAt)) return earlier
-  const leftAt = leftAtOf(self)
-  const since = Math.min(lostAt ?? now, leftAt ?? now)
-  const serve = (awaited: Awaited, coveredFrom: number, ...actions: ReadonlyArray<Action>): Transition => ({
-    state: awaiting({ _tag: "Serving", settledAt: now, coveredFrom }, awaited),
+  const serve = (awaited: Awaited, ...actions: ReadonlyArray<Action>): Transition => ({
+    state: awaiting({ _tag: "Serving", settledAt: now }, awaited),
     actions: [...earlier.actions, ...actions, "DropFallbackEntries"]
   })
-  const dropAll = serve(nobody, -Infinity, "DropAllEntries")
 
+  const leftAt = leftAtOf(self)
+  const since = Math.min(lostAt ?? now, leftAt ?? now)
   // If a peer's hints begin after this node left, the peer may have served its keys and forgotten what was written.
-  if (reached.some(({ at }) => isAfter(at, since))) return dropAll
+  if (reached.some(({ at }) => isAfter(at, since))) return serve(nobody, "DropAllEntries")
 
   const awaited = new Map(awaitedOf(earlier.state))
-  if ((lostAt ?? leftAt) === undefined) return serve(awaited, -Infinity)
-  const coveredFrom = peers.reduce((from, { at }) => (isAfter(at, since) ? from : Math.max(from, at)), -Infinity)
   const missing = peers.filter(({ at, isReached }) => !isReached && isAfter(at, since))
-  if (missing.length === 0) return serve(awaited, coveredFrom)
+  if (missing.length === 0 || (lostAt ?? leftAt) === undefined) return serve(awaited)
   for (const { node } of missing) awaited.set(node, Math.min(awaited.get(node) ?? since, since))
-  return awaited.size > maxPeers ? dropAll : serve(awaited, coveredFrom, "HideEntries")
+  return awaited.size > maxPeers ? serve(nobody, "DropAllEntries") : serve(awaited, "HideEntries")
 }

@@ -1,6 +1,6 @@
 /** Plays stories in which two clients lose and regain nodes, and judges what they read. */
 import { expect, it } from "@effect/vitest"
-import { Deferred, Duration, Effect, Either, Fiber, Logger, LogLevel, Option, Schedule, Schema } from "effect"
+import { Clock, Deferred, Duration, Effect, Either, Fiber, Logger, LogLevel, Option, Schedule, Schema } from "effect"
 import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.js"
 import { settle } from "../../support/cache.js"
@@ -14,7 +14,9 @@ type Who = (typeof clients)[number]
 const names = ["a", "b", "c"] as const
 type Name = (typeof names)[number]
 
-type Event = `${Who} ${"loses" | "regains"} ${Name}` | `${Name} ${"stops" | "starts" | "starts empty"}`
+type Event =
+  | `${Who} ${"loses" | "is refused by" | "regains"} ${Name}`
+  | `${Name} ${"stops" | "starts" | "starts empty" | "pauses"}`
 export type Story = ReadonlyArray<Event>
 
 /** Every order of the events in which each of the given stories keeps its own order. */
@@ -178,7 +180,8 @@ const steppedClock = Effect.map(Deferred.make<void>(), (first) => {
 const world = Effect.fnUntraced(function* ({ failover = "standIn", nodes: count }: Options) {
   const nodes = yield* Effect.all({ a: CacheNode.make(), b: CacheNode.make(), c: CacheNode.make() })
   const down = new Set<string>()
-  const lost = { A: new Set<string>(), B: new Set<string>() }
+  const lost = { A: new Map<string, "Unreachable" | "Refused">(), B: new Map<string, "Unreachable" | "Refused">() }
+  const hooks: { beforeSettle: Effect.Effect<void> } = { beforeSettle: Effect.void }
   const client = (who: Who) =>
     Effect.provide(
       Client.make({
@@ -190,22 +193,27 @@ const world = Effect.fnUntraced(function* ({ failover = "standIn", nodes: count 
         metrics: false
       }),
       FakeTransport.layer((node, command, body) => {
-        const reason = lost[who].has(node) ? "Unreachable" : down.has(node) ? "Refused" : undefined
-        return reason === undefined ? nodes[node as Name].handle(command, body) : Effect.fail({ reason, detail: "" })
+        const reason = lost[who].get(node) ?? (down.has(node) ? "Refused" : undefined)
+        if (reason !== undefined) return Effect.fail({ reason, detail: "" })
+        const reply = nodes[node as Name].handle(command, body)
+        return command === "handover" && body.includes('"Known"') ? Effect.zipRight(hooks.beforeSettle, reply) : reply
       })
     )
   const [A, B] = [inProcess(yield* client("A")), inProcess(yield* client("B"))]
   const reaches = (who: Who, node: Name) => !lost[who].has(node) && !down.has(node)
   return {
     as: { A, B },
+    hooks,
     happen: (event: Event) =>
       Effect.suspend(() => {
         const [subject, verb, object = ""] = event.split(" ")
         if (subject === "A" || subject === "B") {
-          lost[subject][verb === "loses" ? "add" : "delete"](object)
+          if (verb === "regains") lost[subject].delete(object)
+          else lost[subject].set(event.slice(-1), verb === "loses" ? "Unreachable" : "Refused")
           return Effect.void
         }
         const node = nodes[subject as Name]
+        if (verb === "pauses") return Effect.map(Clock.currentTimeMillis, (now) => node.unsafePaused(now - 1, now))
         down[verb === "stops" ? "add" : "delete"](subject as Name)
         return verb === "stops" ? node.stop : node.start({ keep: object !== "empty" })
       }),
@@ -245,12 +253,21 @@ const slowPlansOf = (story: Story): ReadonlyArray<Plan> => {
   )
 }
 
-/** Whether the story allows a node to lose entries that nobody has written: it is emptied, or the hints for it are. */
+/**
+ * Whether the story allows a node to lose entries that nobody has written: it is emptied, or the hints for it are, or a
+ * client regains it and cannot get the hints for its own writes.
+ */
 const mayLose = (story: Story, node: Name) => {
   const before = story.slice(0, Math.max(0, story.indexOf("b starts empty")))
   const isAway =
     before.some((event) => event.endsWith("loses a")) && !clients.every((who) => before.includes(`${who} regains a`))
-  return story.includes(`${node} starts empty`) || (node === "a" && isAway)
+  const lacksHints = clients.some((who) => {
+    const isAt = (from: Event, to: Event) =>
+      story.includes(from) && story.indexOf(from) < regainedAt && regainedAt < story.indexOf(to)
+    const regainedAt = story.indexOf(`${who} regains a`)
+    return isAt("b stops", "b starts") || isAt(`${who} loses b`, `${who} regains b`)
+  })
+  return story.includes(`${node} starts empty`) || (node === "a" && (isAway || lacksHints))
 }
 
 const playRows = Effect.fnUntraced(function* (
@@ -402,4 +419,35 @@ export const test = (name: string, stories: ReadonlyArray<Story>, options: Optio
       const broken = yield* Effect.forEach(stories, (story, at) => play(story, options, at))
       expect(broken.flat()).toEqual([])
     })
+  )
+
+type Step = Event | `${Who} reads ${Name}` | `B ${"loads" | "writes" | "writes before the next Settle"}`
+
+/**
+ * Plays steps in which the clients do only what is named, and which end with B cut off from `a`. B then regains `a`,
+ * and reads an entry that it may have written, and one that nobody has. Both had the value 0.
+ */
+export const readsOfLateClient = (steps: ReadonlyArray<Step>) =>
+  Effect.flatMap(steppedClock, (time) =>
+    Effect.gen(function* () {
+      const { as, happen, hooks } = yield* world({ ways: [], nodes: 3 })
+      const [written, untouched] = [keyOn.a(0), keyOn.a(1)]
+      const write = Effect.asVoid(Effect.orDie(as.B(GhostDB.put(written, 1))))
+      yield* as.A(Effect.forEach([written, untouched], (key) => GhostDB.put(key, 0)))
+      for (const step of [...steps, "B regains a", "B reads a"] as const) {
+        const [who, verb, object] = step.split(" ")
+        if (verb === "reads") yield* as[who as Who](GhostDB.get(keyOn[object as Name](2)))
+        else if (verb === "loads") yield* as.B(store.getOrElse(keyOn.a(3), Effect.succeed(0)))
+        else if (verb !== "writes") yield* happen(step as Event)
+        else if (object === undefined) yield* write
+        else hooks.beforeSettle = Effect.zipLeft(write, Effect.sync(time.tick))
+        yield* time.pass(revive)
+      }
+      const read = (key: string) =>
+        Effect.map(
+          as.B(GhostDB.get(key)),
+          Option.getOrElse(() => "miss")
+        )
+      return { written: yield* read(written), untouched: yield* read(untouched) }
+    }).pipe(Effect.scoped, Effect.withClock(time.clock), Logger.withMinimumLogLevel(LogLevel.None))
   )
