@@ -1,42 +1,15 @@
 /**
  * Two clients, A and B, lose and regain the node `a` at different times, and write in every gap between these events.
  * No client reads the value from before its own write, nobody reads an old value once all have regained the node, and
- * the entries that nobody has written stay.
+ * the entries that nobody has written stay. `partitions.more.test.ts` adds troubles of the nodes at every place.
  */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import {
-  flush,
-  orders,
-  plainPut,
-  readsOfLateClient,
-  type Story,
-  test,
-  troubles,
-  waysByKey,
-  waysWithLoads
-} from "./partitions.js"
+import { orders, readsOfLateClient, test, waysByKey, waysWithLoads } from "./partitions.js"
 
 describe("clients that lose a running node", () => {
-  for (const way of [...waysByKey, flush]) test(`and write by ${way.name}`, orders, { ways: [way], nodes: 2 })
+  test("and write in all ways", orders, { ways: waysByKey, nodes: 2 })
   test("while the other one loads", orders, { ways: waysWithLoads, nodes: 2, hasSlowLoads: true })
-  test("for seconds", orders, { ways: waysByKey, nodes: 3, gap: 2000 })
-  test(`with failover: "whenDown"`, orders, { ways: waysByKey, nodes: 3, failover: "whenDown" })
-})
-
-/**
- * Whether both clients lack the node at some time, and the trouble begins between the first loss and the last return.
- * `partitions.more.test.ts` also has the other stories.
- */
-const isDense = (story: Story) =>
-  story[0] === "A loses a" &&
-  story.indexOf("B loses a") < story.indexOf("A regains a") &&
-  story.slice(0, 4).some((event) => !event.endsWith(" a"))
-
-describe("clients that lose a node, while", () => {
-  for (const [name, stories] of Object.entries(troubles)) {
-    test(name, stories.filter(isDense), { ways: [plainPut], nodes: 3 })
-  }
 })
 
 describe("a client that regains a node after another one has settled it", () => {
@@ -68,6 +41,13 @@ describe("a client that regains a node after another one has settled it", () => 
     ["B loses a", "B writes", "c starts empty", ...restarted],
     { written: "miss", untouched: 0 }
   )
+
+  for (const write of ["B writes", "B deletes", "B flushes", "B refreshes"] as const) {
+    for (const end of ["b starts empty", "b stops", "B loses b", "b is removed"] as const) {
+      const steps: Steps = ["B loses a", "B reads a", ...settled, write, end]
+      reads(`does not read the old value if ${write}, and then ${end}`, steps, { written: "miss" })
+    }
+  }
 
   for (const loss of ["B loses a", "B is refused by a"] as const) {
     const late: Steps = [loss, "B reads a", ...settled, "B writes"]

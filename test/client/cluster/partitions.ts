@@ -1,6 +1,20 @@
 /** Plays stories in which two clients lose and regain nodes, and judges what they read. */
 import { expect, it } from "@effect/vitest"
-import { Clock, Deferred, Duration, Effect, Either, Fiber, Logger, LogLevel, Option, Schedule, Schema } from "effect"
+import {
+  Clock,
+  Deferred,
+  Duration,
+  Effect,
+  Either,
+  Fiber,
+  Logger,
+  LogLevel,
+  Option,
+  Queue,
+  Schedule,
+  Schema,
+  Stream
+} from "effect"
 import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.js"
 import { settle } from "../../support/cache.js"
@@ -16,7 +30,7 @@ type Name = (typeof names)[number]
 
 type Event =
   | `${Who} ${"loses" | "is refused by" | "regains"} ${Name}`
-  | `${Name} ${"stops" | "starts" | "starts empty" | "pauses"}`
+  | `${Name} ${"stops" | "starts" | "starts empty" | "pauses" | "is removed"}`
 export type Story = ReadonlyArray<Event>
 
 /** Every order of the events in which each of the given stories keeps its own order. */
@@ -116,11 +130,8 @@ const allDone = (call: Call<ReadonlyMap<string, Either.Either<unknown, unknown>>
 /** A batch also has a key of another node, which nobody reads. */
 const withOther = (key: string) => [keyOn.b(999), key]
 
-/** The cheapest way, for the stories that have many orders. */
-export const plainPut: Way = { name: "GhostDB.put", copy: plain((key, row) => done(GhostDB.put(key, row))) }
-
 export const waysByKey: ReadonlyArray<Way> = Object.entries({
-  [plainPut.name]: plainPut.copy,
+  "GhostDB.put": plain((key, row) => done(GhostDB.put(key, row))),
   "GhostDB.add": plain((key, row) => gives("STORED", GhostDB.add(key, row))),
   "GhostDB.delete": loaded((key) => done(GhostDB.delete(key))),
   put: loaded((key, row) => done(store.put(key, row))),
@@ -182,10 +193,15 @@ const world = Effect.fnUntraced(function* ({ failover = "standIn", nodes: count 
   const down = new Set<string>()
   const lost = { A: new Map<string, "Unreachable" | "Refused">(), B: new Map<string, "Unreachable" | "Refused">() }
   const hooks: { beforeSettle: Effect.Effect<void> } = { beforeSettle: Effect.void }
+  const lists = yield* Effect.all({
+    A: Queue.unbounded<ReadonlyArray<string>>(),
+    B: Queue.unbounded<ReadonlyArray<string>>()
+  })
   const client = (who: Who) =>
     Effect.provide(
       Client.make({
         nodes: names.slice(0, count),
+        changes: Stream.fromQueue(lists[who]),
         replicas,
         failover,
         retry: Schedule.stop,
@@ -211,6 +227,10 @@ const world = Effect.fnUntraced(function* ({ failover = "standIn", nodes: count 
           if (verb === "regains") lost[subject].delete(object)
           else lost[subject].set(event.slice(-1), verb === "loses" ? "Unreachable" : "Refused")
           return Effect.void
+        }
+        if (object === "removed") {
+          const rest = names.filter((name) => name !== subject)
+          return Effect.forEach(clients, (who) => Queue.offer(lists[who], rest), { discard: true })
         }
         const node = nodes[subject as Name]
         if (verb === "pauses") return Effect.map(Clock.currentTimeMillis, (now) => node.unsafePaused(now - 1, now))
@@ -421,7 +441,10 @@ export const test = (name: string, stories: ReadonlyArray<Story>, options: Optio
     })
   )
 
-type Step = Event | `${Who} reads ${Name}` | `B ${"loads" | "writes" | "writes before the next Settle"}`
+type Step =
+  | Event
+  | `${Who} reads ${Name}`
+  | `B ${"loads" | "writes" | "deletes" | "flushes" | "refreshes" | "writes before the next Settle"}`
 
 /**
  * Plays steps in which the clients do only what is named, and which end with B cut off from `a`. B then regains `a`,
@@ -438,6 +461,9 @@ export const readsOfLateClient = (steps: ReadonlyArray<Step>) =>
         const [who, verb, object] = step.split(" ")
         if (verb === "reads") yield* as[who as Who](GhostDB.get(keyOn[object as Name](2)))
         else if (verb === "loads") yield* as.B(store.getOrElse(keyOn.a(3), Effect.succeed(0)))
+        else if (verb === "deletes") yield* as.B(GhostDB.delete(written))
+        else if (verb === "flushes") yield* as.B(GhostDB.flush)
+        else if (verb === "refreshes") yield* as.B(store.refresh(written, Effect.succeed(1)))
         else if (verb !== "writes") yield* happen(step as Event)
         else if (object === undefined) yield* write
         else hooks.beforeSettle = Effect.zipLeft(write, Effect.sync(time.tick))
