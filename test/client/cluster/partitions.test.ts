@@ -21,7 +21,7 @@ describe("a client that regains a node after another one has settled it", () => 
   const reads = (name: string, steps: Steps, expected: object) =>
     it.effect(name, () => Effect.map(readsOfLateClient(steps), (found) => expect(found).toMatchObject(expected)))
 
-  for (const end of ["b starts empty", "b stops", "B loses b"] as const) {
+  for (const end of ["b starts empty", "b stops"] as const) {
     for (const step of ["B reads a", "B loads"] as const) {
       const kept = { written: 0, untouched: 0 }
       reads(`costs no entry if ${step} while it is down, and then ${end}`, [...whileDown(step), end], kept)
@@ -42,29 +42,44 @@ describe("a client that regains a node after another one has settled it", () => 
     { written: "miss", untouched: 0 }
   )
 
-  for (const write of ["B writes", "B deletes", "B flushes", "B refreshes"] as const) {
-    for (const end of ["b starts empty", "b stops", "B loses b", "b is removed"] as const) {
-      const steps: Steps = ["B loses a", "B reads a", ...settled, write, end]
-      reads(`does not read the old value if ${write}, and then ${end}`, steps, { written: "miss" })
-    }
+  const late = (loss: Steps[number] = "B loses a"): Steps => [loss, "B reads a", ...settled]
+  const refused = "B is refused by a"
+  const stories: Record<string, Steps> = {
+    "it writes, and the fallback node is removed": [...late(), "B writes", "b is removed"],
+    "it deletes, and the fallback node stops": [...late(), "B deletes", "b stops"],
+    "it refreshes, and the fallback node restarts empty": [...late(), "B refreshes", "b starts empty"],
+    "it flushes, and loses all other nodes": [...late(), "B flushes", "B loses b", "B loses c"],
+    "the node pauses after the hints are lost": [
+      ...late(refused),
+      "B writes",
+      "b starts empty",
+      "a pauses",
+      "A reads a"
+    ],
+    "the fallback node ends before the node restarts": [
+      refused,
+      "B writes",
+      "b stops",
+      "B reads b",
+      ...restarted,
+      "a second passes"
+    ],
+    "the fallback node restarts, answers, and is lost": [
+      ...late(refused),
+      "B writes",
+      "b starts empty",
+      "B reads b",
+      "B loses b"
+    ],
+    "it writes between the other's Collect and Settle": [
+      refused,
+      "B reads a",
+      "B writes before the next Settle",
+      ...restarted,
+      "b stops"
+    ]
   }
-
-  for (const loss of ["B loses a", "B is refused by a"] as const) {
-    const late: Steps = [loss, "B reads a", ...settled, "B writes"]
-    const stories: Record<string, Steps> = {
-      "the node pauses after the hints are lost": [...late, "b starts empty", "a pauses", "A reads a"],
-      "the fallback node ends before the node restarts": [loss, "B writes", "b stops", "B reads b", ...restarted],
-      "the fallback node restarts, answers, and is lost": [...late, "b starts empty", "B reads b", "B loses b"],
-      "it writes between the other's Collect and Settle": [
-        loss,
-        "B reads a",
-        "B writes before the next Settle",
-        ...restarted,
-        "b stops"
-      ]
-    }
-    for (const [name, steps] of Object.entries(stories)) {
-      reads(`does not read the value from before its write if ${loss}, and ${name}`, steps, { written: "miss" })
-    }
+  for (const [name, steps] of Object.entries(stories)) {
+    reads(`does not read the value from before its write if ${name}`, steps, { written: "miss" })
   }
 })

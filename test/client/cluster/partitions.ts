@@ -442,6 +442,7 @@ export const test = (name: string, stories: ReadonlyArray<Story>, options: Optio
   )
 
 type Step =
+  | "a second passes"
   | Event
   | `${Who} reads ${Name}`
   | `B ${"loads" | "writes" | "deletes" | "flushes" | "refreshes" | "writes before the next Settle"}`
@@ -459,7 +460,8 @@ export const readsOfLateClient = (steps: ReadonlyArray<Step>) =>
       yield* as.A(Effect.forEach([written, untouched], (key) => GhostDB.put(key, 0)))
       for (const step of [...steps, "B regains a", "B reads a"] as const) {
         const [who, verb, object] = step.split(" ")
-        if (verb === "reads") yield* as[who as Who](GhostDB.get(keyOn[object as Name](2)))
+        if (step === "a second passes") yield* time.pass(1000)
+        else if (verb === "reads") yield* as[who as Who](GhostDB.get(keyOn[object as Name](2)))
         else if (verb === "loads") yield* as.B(store.getOrElse(keyOn.a(3), Effect.succeed(0)))
         else if (verb === "deletes") yield* as.B(GhostDB.delete(written))
         else if (verb === "flushes") yield* as.B(GhostDB.flush)
