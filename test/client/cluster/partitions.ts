@@ -281,13 +281,16 @@ const mayLose = (story: Story, node: Name) => {
   const before = story.slice(0, Math.max(0, story.indexOf("b starts empty")))
   const isAway =
     before.some((event) => event.endsWith("loses a")) && !clients.every((who) => before.includes(`${who} regains a`))
-  const lacksHints = clients.some((who) => {
-    const isAt = (from: Event, to: Event) =>
-      story.includes(from) && story.indexOf(from) < regainedAt && regainedAt < story.indexOf(to)
-    const regainedAt = story.indexOf(`${who} regains a`)
-    return isAt("b stops", "b starts") || isAt(`${who} loses b`, `${who} regains b`)
-  })
-  return story.includes(`${node} starts empty`) || (node === "a" && (isAway || lacksHints))
+  const isBetween = (from: Event, event: Event, to: Event) =>
+    story.includes(from) && story.indexOf(from) < story.indexOf(event) && story.indexOf(event) < story.indexOf(to)
+  const lacksHints = (who: Who) =>
+    node === "a"
+      ? isBetween("b stops", `${who} regains a`, "b starts") ||
+        isBetween(`${who} loses b`, `${who} regains a`, `${who} regains b`)
+      : node === "b" &&
+        isBetween("b stops", `${who} loses a`, "b starts") &&
+        isBetween(`${who} loses a`, "b starts", `${who} regains a`)
+  return story.includes(`${node} starts empty`) || (node === "a" && isAway) || clients.some(lacksHints)
 }
 
 const playRows = Effect.fnUntraced(function* (
