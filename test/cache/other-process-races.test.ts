@@ -5,9 +5,10 @@ import { CacheNode, Client, GhostDB, type GhostDBService, NearCache, TestCluster
 import * as Redis from "effect-ghostdb/Redis"
 import { isInstalled } from "../redis/programs.js"
 import { freePort, start } from "../redis/servers.js"
-import { settle } from "../support/cache.js"
+import { counter, settle } from "../support/cache.js"
 import { inProcess } from "../support/clusters.js"
 import * as FakeTransport from "../support/FakeTransport.js"
+import { afterGet, tapped } from "../support/tapped.js"
 
 /** Two processes on one node. `hold` keeps back the first one's next reply to a get of a key with an entry. */
 const twoProcesses = Effect.gen(function* () {
@@ -74,6 +75,27 @@ it.scoped("a caller after another process's put does not get the old value that 
     expect([yield* Fiber.join(before), yield* Fiber.join(after)]).toEqual([100, 120])
   })
 )
+
+for (const entry of ["missing", "stale"]) {
+  it.scoped(`two processes with a lock load a ${entry} entry once, whichever reply to one of them is late`, () =>
+    Effect.gen(function* () {
+      const lock = { poll: Schedule.spaced("50 millis") }
+      const store = GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 60, staleFor: "1 hour", lock })
+      // A process reads the entry, the lock, the entry again, and the lock before it releases that.
+      for (const late of [1, 2, 3, 4]) {
+        const [key, gate, { effect, state }] = [`${late}`, yield* Effect.makeLatch(false), yield* counter]
+        if (entry === "stale") yield* Effect.zipRight(store.put(key, 0), TestClock.adjust("61 seconds"))
+        let replies = 0
+        const slow = inProcess(yield* tapped(afterGet(() => (++replies === late ? gate.await : Effect.void))))
+        const read = Effect.zipRight(store.getOrElse(key, effect), GhostDB.awaitIdle)
+        const readers = [yield* started(slow(read)), yield* started(read)]
+        expect(replies).toBe(late)
+        yield* Effect.all([gate.open, settle, TestClock.adjust(50), Effect.forEach(readers, Fiber.join)])
+        expect([state.runs, yield* store.get(key)], `reply ${late}`).toEqual([1, Option.some(1)])
+      }
+    }).pipe(Effect.provide(TestCluster.layer()))
+  )
+}
 
 it.scoped("an outer value is not cached if the tag of its two inner values expired between their reads", () =>
   Effect.gen(function* () {

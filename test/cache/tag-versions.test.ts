@@ -3,7 +3,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema, type Scope, TestClock } from "effect"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import { all, counter, settle } from "../support/cache.js"
+import { all, counter, settle, valueOrError } from "../support/cache.js"
 import { inProcess } from "../support/clusters.js"
 import { tapped } from "../support/tapped.js"
 import { ofTenant, passingOn } from "../support/wrappers.js"
@@ -68,6 +68,30 @@ for (const [name, wrap] of [
         yield* endless.put("a", 1)
         yield* pass(1000 * 86_400)
         expect(yield* endless.get("a")).toEqual(Option.some(1))
+      })
+    )
+
+    scenario(
+      "a stale value is served to the end of staleFor, however it was stored and whoever made its version",
+      Effect.gen(function* () {
+        const options = { expiry: "exact", ttl: 60, staleFor: "10 days" } as const
+        const keys: Array<string> = []
+        const storeFor = (key: string) => GhostDB.forSchema(Schema.Number, { ...options, tags: [key] })
+        const writes: Record<string, (key: string) => Effect.Effect<unknown, unknown, GhostDB>> = {
+          put: (key) => storeFor(key).put(key, 1),
+          load: (key) => storeFor(key).getOrElse(key, Effect.succeed(1)),
+          batch: (key) => storeFor(key).getOrElseMany([key], () => Effect.succeed(new Map([[key, 1]])))
+        }
+        for (const [way, write] of Object.entries(writes)) {
+          const [own, found] = [`${way} with its own version`, `${way} with a short version`]
+          yield* GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 1, tags: [found] }).put("brief", 0)
+          yield* Effect.forEach([own, found], write)
+          keys.push(own, found)
+        }
+        yield* pass(10 * 86_400)
+        for (const key of keys) {
+          expect(yield* valueOrError(storeFor(key).getOrElse(key, Effect.fail("down"))), key).toBe(1)
+        }
       })
     )
 

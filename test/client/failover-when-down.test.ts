@@ -1,6 +1,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Either, Fiber, Option, Schema, TestClock } from "effect"
 import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
+import { counter } from "../support/cache.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 
 const names = ["a", "b"] as const
@@ -137,6 +139,36 @@ describe(`failover: "whenDown"`, () => {
         yield* TestClock.adjust("2 seconds")
         yield* nodes.a.start({ keep: true })
         expect(yield* retried(one.db.get(key))).toEqual(Either.right(Option.none()))
+      })
+    )
+  }
+
+  const tags = ["0", "1", "2", "3", "4", "5", "6", "7"].filter((tag) => Ring.owner(ring, ReservedKeys.tag(tag)) === "a")
+  const plain = GhostDB.forSchema(Schema.Number, { expiry: "exact" })
+  const tagged = GhostDB.forSchema(Schema.Number, { expiry: "exact", tags })
+  type Step = (load: Effect.Effect<number>) => Effect.Effect<unknown, unknown, GhostDB>
+  const ways: ReadonlyArray<readonly [name: string, store: typeof plain, write: Step]> = [
+    ["a put", plain, (load) => Effect.flatMap(load, (value) => plain.put(key, value))],
+    ["an add", plain, (load) => Effect.flatMap(load, (value) => plain.add(key, value))],
+    ["a load", plain, (load) => plain.getOrElse(key, load)],
+    ["a batch", plain, (load) => plain.getOrElseMany([key], () => Effect.map(load, (one) => new Map([[key, one]])))],
+    ["a load with tags", tagged, (load) => tagged.getOrElse(key, load)]
+  ]
+  for (const [name, store, write] of ways) {
+    it.scoped(`an owner that hides its entries while it awaits a silent peer serves what ${name} stores`, () =>
+      Effect.gen(function* () {
+        const { nodes, one } = yield* world
+        const { effect, state } = yield* counter
+        const run = <A, E>(step: Effect.Effect<A, E, GhostDB>) => retried(Effect.provideService(step, GhostDB, one.db))
+        expect(tags).not.toEqual([])
+        yield* run(store.put(key, 0))
+        yield* nodes.a.stop
+        one.way.faultOfB = "ConnectTimeout"
+        yield* TestClock.adjust("2 seconds")
+        yield* nodes.a.start({ keep: true })
+        expect(yield* run(store.get(key))).toEqual(Either.right(Option.none()))
+        yield* run(write(effect))
+        expect([yield* run(store.getOrElse(key, effect)), state.runs]).toEqual([Either.right(1), 1])
       })
     )
   }

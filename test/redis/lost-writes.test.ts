@@ -28,6 +28,9 @@ const numberOf = async (client: Server["client"], field: string) =>
 const passSeconds = (db: GhostDBService, seconds: number) =>
   Effect.replicateEffect(Effect.zipRight(TestClock.adjust("1 second"), db.get("any")), seconds, { discard: true })
 
+/** The last second in which the loss of a write is repaired, although the server has answered all the time. */
+const stillAtRisk = 19
+
 for (const [rights, user] of [
   ["any user", ["app", "on", "nopass", "~*", "+@all"]],
   ["a user who may not ask for INFO", ["app", "on", "nopass", "~*", "+@all", "-info"]]
@@ -58,7 +61,7 @@ for (const [rights, user] of [
       })
     )
 
-    it.scopedLive("serves no overwritten or deleted value after restarting from an old snapshot, even twice", () =>
+    it.scoped("serves no overwritten or deleted value after restarting from an old snapshot, even twice", () =>
       Effect.gen(function* () {
         const { db, server } = yield* connected
         yield* db.put("price", "old")
@@ -67,6 +70,7 @@ for (const [rights, user] of [
         yield* save(server)
         yield* db.put("price", "new")
         yield* db.delete("deleted")
+        yield* passSeconds(db, stillAtRisk)
         const again = yield* crash(server)
         expect(yield* db.get("price")).toEqual(Option.none())
         expect(yield* db.get("unchanged")).toEqual(Option.some("new"))
@@ -81,12 +85,13 @@ for (const [rights, user] of [
       })
     )
 
-    it.scopedLive("is flushed again if it may have lost a flush", () =>
+    it.scoped("is flushed again if it may have lost a flush", () =>
       Effect.gen(function* () {
         const { db, server } = yield* connected
         yield* Effect.promise(() => server.client.mset("ghostdb:another process's", "1", "not ours", "1"))
         yield* save(server)
         expect(yield* db.flush).toBe("FLUSHED")
+        yield* passSeconds(db, stillAtRisk)
         const { client } = yield* crash(server)
         yield* db.get("connected")
         yield* Effect.provideService(GhostDB.awaitIdle, GhostDB, db)

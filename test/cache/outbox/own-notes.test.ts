@@ -2,7 +2,7 @@
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
 import { Duration, Effect, Fiber, Layer, Schema } from "effect"
-import { GhostDB } from "effect-ghostdb"
+import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
@@ -14,7 +14,9 @@ import {
   fill,
   inTransaction,
   isolated,
+  isStarted,
   noPolls,
+  noted,
   notes,
   ofUsers,
   outage,
@@ -23,6 +25,7 @@ import {
   session,
   start,
   track,
+  until,
   users,
   value
 } from "./support.js"
@@ -147,6 +150,31 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         assert.strictEqual(yield* count(), 1)
         yield* Effect.all([heal, start([ofUsers("down")]), drained])
         assert.isEmpty(yield* cached(users, [1]))
+      }).pipe(isolated())
+    )
+
+    it.effect("leaves the rows of a note that one of two nodes has missed, and so does the poll", () =>
+      Effect.gen(function* () {
+        const cluster = yield* TestCluster
+        const ids = Array.from({ length: 20 }, (_, id) => id)
+        yield* Effect.all([track, start([ofUsers("partly")], noPolls), isStarted, fill(users, ids)])
+        yield* cluster.inject(cluster.nodes[0]!, "refuse")
+        yield* inTransaction(run("insert into users select generate_series(0, 19)"))
+        yield* until(Effect.map(noted(), (rows) => rows < ids.length))
+        assert.isAbove(yield* noted(), 0)
+        yield* Effect.all([cluster.heal(), start([ofUsers("partly")]), drained])
+        assert.isEmpty(yield* Effect.provideService(cached(users, ids), GhostDB, yield* cluster.client()))
+      }).pipe(isolated({ cluster: { nodes: 2, client: { failover: "none" } } }))
+    )
+
+    it.effect("leaves the row of a note that its rule rejects, and applies the others", () =>
+      Effect.gen(function* () {
+        const columns = { id: Schema.NumberFromString, name: Schema.NumberFromString }
+        const rule = Outbox.rule({ name: "picky", table: "users", columns, store: users, keys: ({ id }) => [id] })
+        yield* Effect.all([track, start([rule], noPolls), isStarted])
+        assert.deepStrictEqual(yield* removedBy(run("insert into users values (1, '1'), (2, 'x'), (3, '3')")), [1, 3])
+        yield* until(Effect.map(noted(), (rows) => rows < 3))
+        assert.strictEqual(yield* noted(), 1)
       }).pipe(isolated())
     )
 
