@@ -20,14 +20,6 @@ import type { StateRef } from "./StateRef.js"
  */
 export type Terms = Map<string, number>
 
-/** When a fallback node has answered this client's writes in an owner's place. Each of them has left a hint there. */
-export interface Writes {
-  readonly first: number
-  readonly last: number
-  /** Whether the owner refused connections at each write, and no fallback node had reported its return. */
-  readonly wasDown: boolean
-}
-
 export interface Absence {
   /** When the owner was found dead; undefined while it is live. */
   diedAt?: number | undefined
@@ -47,8 +39,6 @@ export interface Absence {
   readonly newTerms: Terms
   /** The nodes that this client has asked in the owner's place. */
   readonly fallbacks: Set<string>
-  /** For each of those nodes, the writes whose hints this client has not passed on. */
-  readonly writes: Map<string, Writes>
 }
 
 export interface Absences {
@@ -86,12 +76,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
   const answeredAt = new Map<string, number>()
 
   const of = (owner: string): Absence => {
-    const absence = absences.get(owner) ?? {
-      terms: new Map(),
-      newTerms: new Map(),
-      fallbacks: new Set(),
-      writes: new Map()
-    }
+    const absence = absences.get(owner) ?? { terms: new Map(), newTerms: new Map(), fallbacks: new Set() }
     absences.set(owner, absence)
     return absence
   }
@@ -102,7 +87,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
       if (ClusterState.isDown(state)) of(node).downAt ??= Fibers.now(clock)
       else if (absences.has(node)) of(node).downAt = undefined
       if (death !== undefined) of(node).diedAt ??= Fibers.now(clock)
-      else if (absences.has(node)) Object.assign(of(node), { diedAt: undefined, mayBeBack: false }).writes.clear()
+      else if (absences.has(node)) Object.assign(of(node), { diedAt: undefined, mayBeBack: false })
     }
     for (const node of nodes.removedSince(before)) {
       absences.delete(node)
@@ -115,18 +100,6 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     return diedAt === undefined ? undefined : Fibers.now(clock) - diedAt
   }
 
-  const isStillDown = (owner: string): boolean =>
-    ClusterState.isDown(ref.current.nodes.get(owner)) && of(owner).mayBeBack !== true
-
-  const wrote = (owner: string, node: string): void => {
-    const absence = absences.get(owner)
-    // A reply may arrive after the handoff that has passed the write's hint on.
-    if (absence?.diedAt === undefined) return
-    const last = Fibers.now(clock)
-    const { first = last, wasDown = true } = absence.writes.get(node) ?? {}
-    absence.writes.set(node, { first, last, wasDown: wasDown && isStillDown(owner) })
-  }
-
   const sightingOf = (owner: string): Sighting => {
     const state = ref.current.nodes.get(owner)
     // A node times out only after an attempt has waited in vain, and no attempt waits beyond the deadline.
@@ -134,7 +107,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
     return {
       sinceHeard: Math.min(maxAge, Fibers.now(clock) - (answeredAt.get(owner) ?? -Infinity)),
       sinceLost: (awayFor(owner) ?? 0) + waited,
-      isDown: isStillDown(owner)
+      isDown: ClusterState.isDown(state) && of(owner).mayBeBack !== true
     }
   }
 
@@ -167,10 +140,7 @@ export const make = (ref: StateRef, { attemptTimeout, deadline, failover }: Sett
       if (owners.length === 0) return protocol
       for (const owner of owners) of(owner).fallbacks.add(node)
       const absent = encodeAbsent(owners.map((owner) => ({ owner, term: of(owner).terms.get(node) ?? 0 })))
-      const onHint = () => {
-        for (const owner of owners) wrote(owner, node)
-      }
-      return onFallback(protocol, absent, () => encodeSeen(owners.map(sightingOf)), onHint)
+      return onFallback(protocol, absent, () => encodeSeen(owners.map(sightingOf)))
     }
   }
 }

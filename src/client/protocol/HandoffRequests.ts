@@ -1,7 +1,6 @@
 /** The requests of the hinted handoff, and what it adds to commands on keys. `server/handoff/README.md` explains it. */
 
 import { decodeRedirect } from "../../core/model/Fallback.js"
-import { type Fence, isForWrite } from "../../core/model/Fence.js"
 import * as HandoffMessages from "../../core/model/HandoffMessages.js"
 import { parse, wrapped } from "../../core/model/JsonCodec.js"
 import type { JsonText, Reply } from "../../core/model/Wire.js"
@@ -38,35 +37,19 @@ const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): 
   decode: redirectable(request.decode)
 })
 
-/** Whether a `put` or an `add` with this fence stores a loaded value, which leaves no hint. */
-const isFill = (fence: Fence | undefined): boolean => fence !== undefined && !isForWrite(fence.text)
-
 /**
  * The protocol for a fallback node, which serves in place of the owners that `absent` lists. `seen` encodes how long
- * ago the client last heard from them and lost them, so it is called only when a request is sent. `onHint` is called
- * when the node has answered a write that leaves a hint.
+ * ago the client last heard from them and lost them, so it is called only when a request is sent.
  */
-export const onFallback = (protocol: Protocol, absent: string, seen: () => string, onHint: () => void): Protocol => {
-  const write = <A>(request: Request<A>, fence?: Fence): Request<A> => {
-    const sent = inPlaceOf(absent, seen, request)
-    if (isFill(fence)) return sent
-    const decode: ReplyReader<A> = (reply) => {
-      const decoded = sent.decode(reply)
-      if (decoded.ok && decoded.answer !== "REFUSED") onHint()
-      return decoded
-    }
-    return { ...sent, decode }
-  }
-  return {
-    ...protocol,
-    absent,
-    get: (...args) => inPlaceOf(absent, seen, protocol.get(...args)),
-    put: (key, json, ttl, fence) => write(protocol.put(key, json, ttl, fence), fence),
-    add: (key, json, ttl, fence) => write(protocol.add(key, json, ttl, fence), fence),
-    delete: (key) => write(protocol.delete(key)),
-    flush: write(protocol.flush)
-  }
-}
+export const onFallback = (protocol: Protocol, absent: string, seen: () => string): Protocol => ({
+  ...protocol,
+  absent,
+  get: (...args) => inPlaceOf(absent, seen, protocol.get(...args)),
+  put: (...args) => inPlaceOf(absent, seen, protocol.put(...args)),
+  add: (...args) => inPlaceOf(absent, seen, protocol.add(...args)),
+  delete: (...args) => inPlaceOf(absent, seen, protocol.delete(...args)),
+  flush: inPlaceOf(absent, seen, protocol.flush)
+})
 
 export type OwnRequest<A> = Omit<Request<A>, "whenTooLarge">
 

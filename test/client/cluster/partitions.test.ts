@@ -1,7 +1,8 @@
 /**
  * Two clients, A and B, lose and regain the node `a` at different times, and write in every gap between these events.
  * No client reads the value from before its own write, nobody reads an old value once all have regained the node, and
- * the entries that nobody has written stay. `partitions.more.test.ts` adds troubles of the nodes at every place.
+ * the entries that nobody has written stay. `partitions.more.test.ts` adds troubles of the nodes at every place, some
+ * of which meet the limit V18.
  */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -18,8 +19,8 @@ describe("a client that regains a node after another one has settled it", () => 
   const restarted: Steps = ["a stops", "a starts", "A reads a"]
   /** B does something on the fallback node while `a` is down, and is cut off from `a` before that starts. */
   const whileDown = (step: Steps[number]): Steps => ["a stops", step, "B loses a", "a starts", "A reads a"]
-  const reads = (name: string, steps: Steps, expected: object) =>
-    it.effect(name, () => Effect.map(readsOfLateClient(steps), (found) => expect(found).toMatchObject(expected)))
+  const reads = (name: string, steps: Steps, expected: object, later?: Steps) =>
+    it.effect(name, () => Effect.map(readsOfLateClient(steps, later), (found) => expect(found).toEqual(expected)))
 
   for (const end of ["b starts empty", "b stops"] as const) {
     for (const step of ["B reads a", "B loads"] as const) {
@@ -42,44 +43,16 @@ describe("a client that regains a node after another one has settled it", () => 
     { written: "miss", untouched: 0 }
   )
 
-  const late = (loss: Steps[number] = "B loses a"): Steps => [loss, "B reads a", ...settled]
-  const refused = "B is refused by a"
-  const stories: Record<string, Steps> = {
-    "it writes, and the fallback node is removed": [...late(), "B writes", "b is removed"],
-    "it deletes, and the fallback node stops": [...late(), "B deletes", "b stops"],
-    "it refreshes, and the fallback node restarts empty": [...late(), "B refreshes", "b starts empty"],
-    "it flushes, and loses all other nodes": [...late(), "B flushes", "B loses b", "B loses c"],
-    "the node pauses after the hints are lost": [
-      ...late(refused),
-      "B writes",
-      "b starts empty",
-      "a pauses",
-      "A reads a"
-    ],
-    "the fallback node ends before the node restarts": [
-      refused,
-      "B writes",
-      "b stops",
-      "B reads b",
-      ...restarted,
-      "a second passes"
-    ],
-    "the fallback node restarts, answers, and is lost": [
-      ...late(refused),
-      "B writes",
-      "b starts empty",
-      "B reads b",
-      "B loses b"
-    ],
-    "it writes between the other's Collect and Settle": [
-      refused,
-      "B reads a",
-      "B writes before the next Settle",
-      ...restarted,
-      "b stops"
+  describe("and has written on its fallback node since", () => {
+    const late: Steps = ["B loses a", "B reads a", ...settled, "B writes"]
+    const [old, current] = [
+      { written: 0, untouched: 0 },
+      { written: "miss", untouched: 0 }
     ]
-  }
-  for (const [name, steps] of Object.entries(stories)) {
-    reads(`does not read the value from before its write if ${name}`, steps, { written: "miss" })
-  }
+    const meetsB: Steps = ["a second passes", "A reads b", "a second passes"]
+    reads("passes the hint on", late, current)
+    reads("reads the old value if the hint is lost (V18)", [...late, "b starts empty"], old, meetsB)
+    reads("reads the old value while the hint is out of reach (V18)", [...late, "B loses b"], old)
+    reads("reads it no more once another client reads from the fallback node", [...late, "B loses b"], current, meetsB)
+  })
 })

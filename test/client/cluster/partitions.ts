@@ -1,20 +1,6 @@
 /** Plays stories in which two clients lose and regain nodes, and judges what they read. */
 import { expect, it } from "@effect/vitest"
-import {
-  Clock,
-  Deferred,
-  Duration,
-  Effect,
-  Either,
-  Fiber,
-  Logger,
-  LogLevel,
-  Option,
-  Queue,
-  Schedule,
-  Schema,
-  Stream
-} from "effect"
+import { Deferred, Duration, Effect, Either, Fiber, Logger, LogLevel, Option, Schedule, Schema } from "effect"
 import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.js"
 import { settle } from "../../support/cache.js"
@@ -28,9 +14,7 @@ type Who = (typeof clients)[number]
 const names = ["a", "b", "c"] as const
 type Name = (typeof names)[number]
 
-type Event =
-  | `${Who} ${"loses" | "is refused by" | "regains"} ${Name}`
-  | `${Name} ${"stops" | "starts" | "starts empty" | "pauses" | "is removed"}`
+type Event = `${Who} ${"loses" | "regains"} ${Name}` | `${Name} ${"stops" | "starts" | "starts empty"}`
 export type Story = ReadonlyArray<Event>
 
 /** Every order of the events in which each of the given stories keeps its own order. */
@@ -191,17 +175,11 @@ const steppedClock = Effect.map(Deferred.make<void>(), (first) => {
 const world = Effect.fnUntraced(function* ({ failover = "standIn", nodes: count }: Options) {
   const nodes = yield* Effect.all({ a: CacheNode.make(), b: CacheNode.make(), c: CacheNode.make() })
   const down = new Set<string>()
-  const lost = { A: new Map<string, "Unreachable" | "Refused">(), B: new Map<string, "Unreachable" | "Refused">() }
-  const hooks: { beforeSettle: Effect.Effect<void> } = { beforeSettle: Effect.void }
-  const lists = yield* Effect.all({
-    A: Queue.unbounded<ReadonlyArray<string>>(),
-    B: Queue.unbounded<ReadonlyArray<string>>()
-  })
+  const lost = { A: new Set<string>(), B: new Set<string>() }
   const client = (who: Who) =>
     Effect.provide(
       Client.make({
         nodes: names.slice(0, count),
-        changes: Stream.fromQueue(lists[who]),
         replicas,
         failover,
         retry: Schedule.stop,
@@ -209,31 +187,23 @@ const world = Effect.fnUntraced(function* ({ failover = "standIn", nodes: count 
         metrics: false
       }),
       FakeTransport.layer((node, command, body) => {
-        const reason = lost[who].get(node) ?? (down.has(node) ? "Refused" : undefined)
-        if (reason !== undefined) return Effect.fail({ reason, detail: "" })
-        const reply = nodes[node as Name].handle(command, body)
-        return command === "handover" && body.includes('"Known"') ? Effect.zipRight(hooks.beforeSettle, reply) : reply
+        if (lost[who].has(node)) return Effect.fail({ reason: "Unreachable", detail: "" })
+        if (down.has(node)) return Effect.fail({ reason: "Refused", detail: "" })
+        return nodes[node as Name].handle(command, body)
       })
     )
   const [A, B] = [inProcess(yield* client("A")), inProcess(yield* client("B"))]
   const reaches = (who: Who, node: Name) => !lost[who].has(node) && !down.has(node)
   return {
     as: { A, B },
-    hooks,
     happen: (event: Event) =>
       Effect.suspend(() => {
         const [subject, verb, object = ""] = event.split(" ")
         if (subject === "A" || subject === "B") {
-          if (verb === "regains") lost[subject].delete(object)
-          else lost[subject].set(event.slice(-1), verb === "loses" ? "Unreachable" : "Refused")
+          lost[subject][verb === "loses" ? "add" : "delete"](object)
           return Effect.void
         }
-        if (object === "removed") {
-          const rest = names.filter((name) => name !== subject)
-          return Effect.forEach(clients, (who) => Queue.offer(lists[who], rest), { discard: true })
-        }
         const node = nodes[subject as Name]
-        if (verb === "pauses") return Effect.map(Clock.currentTimeMillis, (now) => node.unsafePaused(now - 1, now))
         down[verb === "stops" ? "add" : "delete"](subject as Name)
         return verb === "stops" ? node.stop : node.start({ keep: object !== "empty" })
       }),
@@ -273,24 +243,37 @@ const slowPlansOf = (story: Story): ReadonlyArray<Plan> => {
   )
 }
 
-/**
- * Whether the story allows a node to lose entries that nobody has written: it is emptied, or the hints for it are, or a
- * client regains it and cannot get the hints for its own writes.
- */
+/** Whether the story allows a node to lose entries that nobody has written: it is emptied, or the hints for it are. */
 const mayLose = (story: Story, node: Name) => {
   const before = story.slice(0, Math.max(0, story.indexOf("b starts empty")))
   const isAway =
     before.some((event) => event.endsWith("loses a")) && !clients.every((who) => before.includes(`${who} regains a`))
-  const isBetween = (from: Event, event: Event, to: Event) =>
-    story.includes(from) && story.indexOf(from) < story.indexOf(event) && story.indexOf(event) < story.indexOf(to)
-  const lacksHints = (who: Who) =>
-    node === "a"
-      ? isBetween("b stops", `${who} regains a`, "b starts") ||
-        isBetween(`${who} loses b`, `${who} regains a`, `${who} regains b`)
-      : node === "b" &&
-        isBetween("b stops", `${who} loses a`, "b starts") &&
-        isBetween(`${who} loses a`, "b starts", `${who} regains a`)
-  return story.includes(`${node} starts empty`) || (node === "a" && isAway) || clients.some(lacksHints)
+  return story.includes(`${node} starts empty`) || (node === "a" && isAway)
+}
+
+interface Write {
+  readonly who: Who
+  readonly gap: number
+  readonly value: number
+}
+
+/**
+ * Whether `a` may lack the hint of a write in the gap `now` (V18). The write went to `b`, and the other client's handoff
+ * could not cover it. The writer has regained `a` after that handoff, when `b` was out of its reach or had restarted
+ * empty. A hint that `b` still has must arrive by the end of the story.
+ */
+const isHintMissing = (story: Story, { gap, who }: Write, now: number) => {
+  const other = who === "A" ? "B" : "A"
+  /** The gap that follows an event, or 0 if the story lacks it. */
+  const after = (event: Event) => story.indexOf(event) + 1
+  const [lost, regained, settled] = [after(`${who} loses a`), after(`${who} regains a`), after(`${other} regains a`)]
+  const emptied = after("b starts empty")
+  const ended = emptied || after("b stops") || after(`${who} loses b`)
+  const resumed = after("b starts") || after(`${who} regains b`)
+  const wentToB = lost <= gap && gap < ended
+  const isUncovered = settled <= gap || (ended < after(`${other} loses a`) && after(`${who} loses b`) === 0)
+  const isLate = settled < regained && ended < regained && regained <= now
+  return wentToB && isUncovered && isLate && (emptied > 0 || (regained < resumed && now <= story.length))
 }
 
 const playRows = Effect.fnUntraced(function* (
@@ -311,11 +294,13 @@ const playRows = Effect.fnUntraced(function* (
     value: 0,
     /** The oldest value that each client may still read. */
     least: { A: 0, B: 0 },
-    writes: [] as Array<string>
+    writes: [] as Array<Write>
   }))
   type Row = (typeof rows)[number]
-  const report = (row: Row, what: string) =>
-    broken.push(`${story.join(", ")} | ${row.way.name} by ${row.writes.join(", ")} | in gap ${gap}, ${what}`)
+  const report = (row: Row, what: string) => {
+    const writes = row.writes.map(({ gap, who }) => `${who} in gap ${gap}`).join(", ")
+    return broken.push(`${story.join(", ")} | ${row.way.name} by ${writes} | in gap ${gap}, ${what}`)
+  }
 
   const each = (who: Who, rows: ReadonlyArray<Row>, call: (row: Row) => Call<unknown>) =>
     Effect.suspend(() => {
@@ -336,7 +321,10 @@ const playRows = Effect.fnUntraced(function* (
     Effect.forEach(clients, (who) =>
       each(who, rows.filter(isReadable), (row) =>
         Effect.map(row.read(Effect.succeed(row.value)), (value) => {
-          if (Number(value) < row.least[who]) report(row, `${who} reads ${value}, not ${row.least[who]}`)
+          const missed = row.writes.filter((write) => Number(value) < write.value && write.value <= row.least[who])
+          if (missed.some((write) => isStrict || !isHintMissing(story, write, gap))) {
+            report(row, `${who} reads ${value}, not ${row.least[who]}`)
+          }
         })
       )
     )
@@ -345,8 +333,8 @@ const playRows = Effect.fnUntraced(function* (
     each(who, rows, (row) =>
       Effect.map(row.write(++row.value), (isDone) => {
         if (!isDone) return
-        row.writes.push(`${who} in gap ${gap}`)
-        // Clients that reach different nodes miss each other's writes (V18), but never their own.
+        row.writes.push({ who, gap, value: row.value })
+        // Clients that reach different nodes miss each other's writes (V18), but not their own.
         for (const reader of isSplit() && !isStrict ? [who] : clients) row.least[reader] = row.value
       })
     )
@@ -444,34 +432,25 @@ export const test = (name: string, stories: ReadonlyArray<Story>, options: Optio
     })
   )
 
-type Step =
-  | "a second passes"
-  | Event
-  | `${Who} reads ${Name}`
-  | `B ${"loads" | "writes" | "deletes" | "flushes" | "refreshes" | "writes before the next Settle"}`
+type Step = "a second passes" | Event | `${Who} reads ${Name}` | `B ${"loads" | "writes"}`
 
 /**
- * Plays steps in which the clients do only what is named, and which end with B cut off from `a`. B then regains `a`,
- * and reads an entry that it may have written, and one that nobody has. Both had the value 0.
+ * Plays steps in which the clients do only what is named, and which end with B cut off from `a`. B then regains `a`.
+ * After the `later` steps, it reads an entry that it may have written, and one that nobody has. Both had the value 0.
  */
-export const readsOfLateClient = (steps: ReadonlyArray<Step>) =>
+export const readsOfLateClient = (steps: ReadonlyArray<Step>, later: ReadonlyArray<Step> = []) =>
   Effect.flatMap(steppedClock, (time) =>
     Effect.gen(function* () {
-      const { as, happen, hooks } = yield* world({ ways: [], nodes: 3 })
+      const { as, happen } = yield* world({ ways: [], nodes: 3 })
       const [written, untouched] = [keyOn.a(0), keyOn.a(1)]
-      const write = Effect.asVoid(Effect.orDie(as.B(GhostDB.put(written, 1))))
       yield* as.A(Effect.forEach([written, untouched], (key) => GhostDB.put(key, 0)))
-      for (const step of [...steps, "B regains a", "B reads a"] as const) {
+      for (const step of [...steps, "B regains a", "B reads a", ...later] as const) {
         const [who, verb, object] = step.split(" ")
         if (step === "a second passes") yield* time.pass(1000)
         else if (verb === "reads") yield* as[who as Who](GhostDB.get(keyOn[object as Name](2)))
         else if (verb === "loads") yield* as.B(store.getOrElse(keyOn.a(3), Effect.succeed(0)))
-        else if (verb === "deletes") yield* as.B(GhostDB.delete(written))
-        else if (verb === "flushes") yield* as.B(GhostDB.flush)
-        else if (verb === "refreshes") yield* as.B(store.refresh(written, Effect.succeed(1)))
-        else if (verb !== "writes") yield* happen(step as Event)
-        else if (object === undefined) yield* write
-        else hooks.beforeSettle = Effect.zipLeft(write, Effect.sync(time.tick))
+        else if (verb === "writes") yield* as.B(GhostDB.put(written, 1))
+        else yield* happen(step as Event)
         yield* time.pass(revive)
       }
       const read = (key: string) =>
