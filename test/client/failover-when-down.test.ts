@@ -12,7 +12,7 @@ const [key = "", second = ""] = Array.from({ length: 100 }, (_, i) => `key:${i}`
 )
 
 /** Two nodes, of which `a` owns the keys. Each client has its own way to `a` (`fault`) and to `b`. */
-const world = Effect.gen(function* () {
+const worldWith = Effect.fnUntraced(function* (failover: "whenDown" | "standIn") {
   const nodes = { a: yield* CacheNode.make(), b: yield* CacheNode.make() }
   const client = Effect.gen(function* () {
     const way: Partial<Record<"fault" | "faultOfB", "Refused" | "ConnectTimeout" | undefined>> = {}
@@ -21,12 +21,13 @@ const world = Effect.gen(function* () {
       if (reason !== undefined) return Effect.fail({ reason, detail: "" })
       return nodes[node === "a" ? "a" : "b"].handle(command, body)
     })
-    return { way, db: yield* Effect.provide(Client.make({ nodes: names, failover: "whenDown" }), transport) }
+    return { way, db: yield* Effect.provide(Client.make({ nodes: names, failover }), transport) }
   })
   const [one, other] = [yield* client, yield* client]
   yield* one.db.put(key, "old")
   return { nodes, one, other }
 })
+const world = worldWith("whenDown")
 
 /** Lets the time of the retries pass. */
 const retried = <A, E>(command: Effect.Effect<A, E>) =>
@@ -124,23 +125,38 @@ describe(`failover: "whenDown"`, () => {
     )
   }
 
-  for (const later of ["ConnectTimeout", "Refused"] as const) {
-    it.scoped(`awaits the hints of a peer that was only silent when the owner left, and then has ${later}`, () =>
-      Effect.gen(function* () {
-        const { nodes, one, other } = yield* world
-        one.way.faultOfB = "ConnectTimeout"
-        yield* retried(one.db.flush)
-        yield* one.db.put(key, "old")
-        yield* TestClock.adjust("2 seconds")
-        yield* nodes.a.stop
-        other.way.fault = "Refused"
-        expect(yield* retried(other.db.put(key, "new"))).toEqual(Either.right("STORED"))
-        one.way.faultOfB = later
-        yield* TestClock.adjust("2 seconds")
-        yield* nodes.a.start({ keep: true })
-        expect(yield* retried(one.db.get(key))).toEqual(Either.right(Option.none()))
-      })
-    )
+  /** What a client has seen of a peer before the owner leaves. After each of these, the peer may accept writes. */
+  const pasts = [
+    ["whenDown", ["ConnectTimeout"]],
+    ["whenDown", ["Refused", "ConnectTimeout"]],
+    ["whenDown", ["Refused", "answers"]],
+    ["standIn", ["Refused", "answers"]],
+    ["standIn", ["ConnectTimeout", "answers"]]
+  ] as const
+  for (const [failover, past] of pasts) {
+    for (const later of faults) {
+      it.scoped(`awaits a peer's hints: ${past.join(", ")}, the owner leaves, ${later} (${failover})`, () =>
+        Effect.gen(function* () {
+          const { nodes, one, other } = yield* worldWith(failover)
+          const see = (seen: (typeof past)[number]) =>
+            Effect.gen(function* () {
+              one.way.faultOfB = seen === "answers" ? undefined : seen
+              yield* TestClock.adjust("2 seconds")
+              yield* retried(one.db.flush)
+            })
+          for (const seen of past) yield* see(seen)
+          yield* one.db.put(key, "old")
+          yield* TestClock.adjust("2 seconds")
+          yield* nodes.a.stop
+          other.way.fault = "Refused"
+          expect(yield* retried(other.db.put(key, "new"))).toEqual(Either.right("STORED"))
+          one.way.faultOfB = later
+          yield* TestClock.adjust("2 seconds")
+          yield* nodes.a.start({ keep: true })
+          expect(yield* retried(one.db.get(key))).toEqual(Either.right(Option.none()))
+        })
+      )
+    }
   }
 
   const tags = ["0", "1", "2", "3", "4", "5", "6", "7"].filter((tag) => Ring.owner(ring, ReservedKeys.tag(tag)) === "a")
