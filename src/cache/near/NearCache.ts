@@ -113,7 +113,8 @@ export interface NearCacheService {
  *   callers share them.
  * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so its keys are not held for
- *   twice the client's `deadline`. That includes a write that `failOpen` drops, and all keys after an `ERR_FLUSH`.
+ *   twice the client's `deadline`. That includes a write that `failOpen` drops. After a flush that is not confirmed,
+ *   no key is held for that time.
  * - Writes of other processes are seen when the `ttl` ends, or through `invalidations`.
  * - Reads inside a load, locks, and the lookups of callers that wait for a lock bypass the near cache.
  * - Hits and misses are counted in `stats` and in `ghostdb.client.near_cache.hits` and `.misses`.

@@ -39,7 +39,7 @@ const dropping =
   (tier: Tier): AroundWrite =>
   (targets, options, write) =>
     Effect.suspend(() => {
-      // A client that fails open makes up the results of an outage, so they do not count as a node's answers.
+      // A client that fails open makes up the results of an outage. It does not say which, so none of the batch counts.
       let isMadeUp = false
       const onDropped = () => {
         isMadeUp = true

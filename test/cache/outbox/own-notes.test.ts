@@ -169,10 +169,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("leaves the row of a note that its rule rejects, and applies the others", () =>
       Effect.gen(function* () {
-        const columns = { id: Schema.NumberFromString, name: Schema.NumberFromString }
+        const columns = { id: Schema.NumberFromString, name: Schema.Literal("a") }
         const rule = Outbox.rule({ name: "picky", table: "users", columns, store: users, keys: ({ id }) => [id] })
         yield* Effect.all([track, start([rule], noPolls), isStarted])
-        assert.deepStrictEqual(yield* removedBy(run("insert into users values (1, '1'), (2, 'x'), (3, '3')")), [1, 3])
+        assert.deepStrictEqual(yield* removedBy(run("insert into users values (1, 'a'), (2, 'x'), (3, 'a')")), [1, 3])
         yield* until(Effect.map(noted(), (rows) => rows < 3))
         assert.strictEqual(yield* noted(), 1)
       }).pipe(isolated())

@@ -1,15 +1,16 @@
 /**
- * The mutants of `--empty`, of which each makes one function do nothing. Stryker's own would make a function for an effect
- * return `undefined`, and any test that calls it would notice the crash. So each function gets a first statement
- * `if (0) return …` with a harmless value of its type, and the mutant makes that condition true.
+ * The mutants of `--empty`, each of which makes one function do nothing. Stryker's own mutant returns `undefined` in place
+ * of an effect, and any test notices that crash. So each function gets a first statement `if (0) return …`, and the mutant
+ * makes the condition true. Booleans, numbers, strings, arrays, functions, promises and effects get an empty value. Other
+ * results get a wrong one, so their mutants may die of a crash alone.
  */
 import ts from "typescript"
 import { type Mutant, mutantsOf } from "./mutants.js"
 
 const marker = "0 /* emptied */"
 
-/** This import stands on the first line, so that all lines keep their numbers. */
-const header = 'import { void as emptiedEffect } from "effect/Effect"; '
+/** This import follows the last line, so that all lines keep their numbers and a shebang stays first. */
+const footer = ';import { void as emptiedEffect } from "effect/Effect"'
 
 const nothingOf = (type: ts.Type, checker: ts.TypeChecker): string => {
   const has = (member: string) => type.getProperties().some(({ name }) => name.includes(member))
@@ -34,7 +35,7 @@ const canBeEmptied = (node: ts.Node): node is Function =>
 
 /** The text of a source with the statement in each function. */
 const withSwitches = (source: ts.SourceFile, checker: ts.TypeChecker): string => {
-  let text = header
+  let text = ""
   let copied = 0
   const insert = (at: number, added: string) => {
     text += source.text.slice(copied, at) + added
@@ -52,7 +53,7 @@ const withSwitches = (source: ts.SourceFile, checker: ts.TypeChecker): string =>
     if (!ts.isBlock(body)) insert(body.getEnd(), ") }")
   }
   visit(source)
-  return text + source.text.slice(copied)
+  return text + source.text.slice(copied) + footer
 }
 
 /** A source with its switches, and the mutant of each. */

@@ -13,10 +13,10 @@ A place is a folder or a file in src, or FILE:LINE or FILE:FIRST-LAST.
 --empty           empties each function, instead of the ordinary mutants
 --sample N        only N mutants, drawn at random from those that no earlier run has judged
 --seed N          the seed of the sample, by default 1
---again           only the mutants that survived their last run, or that it did not reach
+--again           only the mutants whose last verdict was survived, spared or unreached
 --tests WORD      the test files whose paths contain the word, instead of the fitting ones. May be repeated
 --seconds N       gives up on a mutant after tests that take about N seconds, the likeliest killers first
---workers N       judges N mutants at a time, by default 1. More than there are cores pay if many mutants hang
+--workers N       judges N mutants at a time, by default 1. If many mutants hang, use more workers than cores
 --strict          fails unless the tests notice each mutant
 --list            prints the mutants and the test files, and runs nothing`
 
@@ -95,7 +95,7 @@ const overlaps = (some: ReadonlyArray<Place>, others: ReadonlyArray<Place>): Rea
       .map((other) => ({ file, first: Math.max(first, other.first), last: Math.min(last, other.last) }))
   )
 
-/** The tests of sources that the folder with the same name in `test` does not have, or not alone. The first match counts. */
+/** The tests of sources for which the folder of the same name in `test` is not enough. The first match counts. */
 const fitting: ReadonlyArray<readonly [source: RegExp, tests: RegExp]> = [
   [/^src\/cache\/audit\//, /^test\/cache\/(audit|outbox\/(audits|sharing)\.)/],
   [

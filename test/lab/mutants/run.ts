@@ -67,4 +67,7 @@ else if (chosen.length > 0) {
   judged = chosen.flatMap(({ key }) => latest.get(key) ?? [])
   console.log(summary(judged))
 }
-if (request.strict && !areAllNoticed(judged)) process.exitCode = 1
+if (request.strict && !request.list && !areAllNoticed(judged)) {
+  console.error("--strict: a mutant is alive, or no test has killed one.")
+  process.exitCode = 1
+}

@@ -33,7 +33,7 @@ it.each([
   [{ code: "COPY_IN_PROGRESS" }, 3, ["begin", "rollback", "release"]],
   [{ code: "57014", severity: "ERROR" }, 1, ["begin", "rollback", "release"]]
 ])(
-  "after %j, a pool of postgres.js has got %i attempts, and a reserved connection %j",
+  "after %j, postgres.js tries a query %i times, and a transaction makes the calls %j",
   async (error, attempts, rest) => {
     const { calls, client } = failingWith(error)
     const lease = PostgresJsLeases.ofPool(client, sharing)
