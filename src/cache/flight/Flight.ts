@@ -40,10 +40,14 @@ export interface Asker {
    */
   readonly shape: string
   /**
-   * The caller's clock, and the loads that it runs inside. A caller inside a load must not share a lookup that a near
-   * cache may answer.
+   * The caller's fiber and clock, and the loads that it runs inside. The fiber and the loads decide whether callers may
+   * share a lookup that a near cache may answer.
    */
-  readonly caller: { readonly clock: Clock.Clock; readonly loads: ReadonlyArray<unknown> }
+  readonly caller: {
+    readonly fiber: Fiber.RuntimeFiber<unknown, unknown>
+    readonly clock: Clock.Clock
+    readonly loads: ReadonlyArray<unknown>
+  }
   /** After this many milliseconds, other callers treat this caller's load as hung. */
   readonly patience: number
   /**

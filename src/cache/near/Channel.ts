@@ -32,13 +32,28 @@ export interface Invalidations {
   readonly publish: (invalidation: Invalidation) => Effect.Effect<void>
   /** @internal Whether `publish` neither waits nor fails, and so runs as part of the write. */
   readonly isImmediate?: boolean | undefined
+  /** @internal It is missing if the channel cannot confirm, and so cannot serve a consistent near cache. */
+  readonly confirm?: Confirm | undefined
   /** All messages from now on. They may include those of this process. */
   readonly stream: Stream.Stream<Invalidation>
 }
+
+/**
+ * Asks the servers to confirm that they have reported every write that has returned so far. When all have, the stream
+ * has a message whose `confirms` is the ticket. Otherwise `refuse` is called, with a reason if that will not pass by
+ * itself, or the stream has an `All`.
+ *
+ * @internal
+ */
+export type Confirm = (ticket: number, refuse: (lastingReason?: string) => void) => void
 
 /**
  * An invalidation with a deadline. `until` is the time, in milliseconds of the monotonic clock, after which a near
  * cache must not answer unless another message has come. The channel cannot rely on a timer for that: after a process
  * has been paused, its reads may run before its timers and sockets.
  */
-export type Timed = Invalidation & { readonly until?: number | undefined }
+export type Timed = Invalidation & {
+  readonly until?: number | undefined
+  /** The ticket of a confirmation. It travels in the stream, so that it cannot overtake the writes that it covers. */
+  readonly confirms?: number | undefined
+}

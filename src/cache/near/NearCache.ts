@@ -11,6 +11,7 @@ import * as Stream from "effect/Stream"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ClientContext from "../../core/backend/ClientContext.js"
 import { withMiddleware } from "../../core/backend/Middleware.js"
+import * as ReadGroups from "../../core/backend/ReadGroups.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import * as Service from "../../core/backend/Service.js"
 import { Hit, Miss } from "../../core/model/Answer.js"
@@ -23,7 +24,8 @@ import * as BackgroundWrites from "../../core/runtime/BackgroundWrites.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as ClientMetrics from "../../core/telemetry/ClientMetrics.js"
 import { GhostDB } from "../../GhostDB.js"
-import type { Invalidation, Invalidations, Timed } from "./Channel.js"
+import type { Confirm, Invalidation, Invalidations, Timed } from "./Channel.js"
+import * as Confirmations from "./Confirmations.js"
 import * as NearCommands from "./NearCommands.js"
 import * as NearEntries from "./NearEntries.js"
 import type * as NearReads from "./NearReads.js"
@@ -58,6 +60,14 @@ export interface NearCacheOptions {
    * @since 0.2.0
    */
   readonly shareValues?: boolean | undefined
+  /**
+   * Whether memory answers only after the servers have confirmed that they have reported every earlier write, so that
+   * no read gets an old value. That takes an empty round trip, which the reads in {@link NearCache.together} share. It
+   * needs `Invalidations.throughNodes` or `Redis.invalidations`. Default: false.
+   *
+   * @since 0.7.0
+   */
+  readonly consistent?: boolean | undefined
   /** Exchanges writes with other processes. Default: their writes are seen when the `ttl` ends. */
   readonly invalidations?: Invalidations | undefined
 }
@@ -115,7 +125,8 @@ export interface NearCacheService {
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so its keys are not held for
  *   twice the client's `deadline`. That includes a write that `failOpen` drops. After a flush that is not confirmed,
  *   no key is held for that time.
- * - Writes of other processes are seen when the `ttl` ends, or through `invalidations`.
+ * - Writes of other processes are seen when the `ttl` ends, or through `invalidations`. With `consistent`, they are
+ *   seen as soon as they have returned.
  * - Reads inside a load, locks, and the lookups of callers that wait for a lock bypass the near cache.
  * - Hits and misses are counted in `stats` and in `ghostdb.client.near_cache.hits` and `.misses`.
  *
@@ -143,6 +154,23 @@ export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache
       })
     )
   }
+
+  /**
+   * Lets the reads of one request share a confirmation of a `consistent` near cache, so that they take one round trip.
+   * They see every write that had returned when the effect began, and the effect's own writes. Its forks, such as
+   * concurrent steps and whatever has a timeout, ask for themselves. It also serves as middleware of an HTTP server.
+   *
+   * @example
+   * import { Effect } from "effect"
+   * import { GhostDB, NearCache } from "effect-ghostdb"
+   *
+   * const handler = NearCache.together(Effect.all([GhostDB.get("flags"), GhostDB.get("prices")]))
+   *
+   * @since 0.7.0
+   */
+  static together<A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    return ReadGroups.run(self)
+  }
 }
 
 const isMade = (channel: NearCacheLayerOptions["invalidations"]): channel is Invalidations | undefined =>
@@ -154,6 +182,7 @@ const known: { readonly [Name in keyof NearCacheOptions]-?: true } = {
   ttl: true,
   absenceTtl: true,
   shareValues: true,
+  consistent: true,
   invalidations: true
 }
 
@@ -170,6 +199,14 @@ const resolve = ({ absenceTtl, capacity, maxBytes = Infinity, shareValues = fals
     lifetime: Ttl.toMillis(ttl),
     absenceLifetime: absenceTtl === undefined ? 0 : Ttl.toMillis(absenceTtl)
   }
+}
+
+/** How a consistent near cache asks for confirmations, or undefined for another. Throws on an invalid option. */
+const confirmOf = ({ consistent = false, invalidations }: NearCacheOptions): Confirm | undefined => {
+  if (typeof consistent !== "boolean") throw illegal(`consistent must be true or false, not ${shown(consistent)}`)
+  if (!consistent) return undefined
+  if (invalidations?.confirm !== undefined) return invalidations.confirm
+  throw illegal("consistent needs invalidations that can confirm: Invalidations.throughNodes or Redis.invalidations")
 }
 
 /** The entries of this process, the requests that load them, and the counters. */
@@ -227,6 +264,7 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     drop,
     setNotified,
     answerUntil: entries.answerUntil,
+    has: entries.has,
     find: (key: string, withTimeLeft: boolean) => {
       const found = entries.find(key)
       if (found !== undefined) {
@@ -263,7 +301,8 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
 /** The near cache is middleware: it answers reads where it can, and drops what is written through it. */
 const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, options: NearCacheOptions) {
   const { admin, context } = backend
-  const tier = makeTier(context, clock, options)
+  const [held, confirm] = [makeTier(context, clock, options), confirmOf(options)]
+  const tier = { ...held, confirmations: confirm && (yield* Confirmations.make(context, confirm, held.has)) }
   yield* logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), "capacity: 10_000"))
   const forkWrite = yield* BackgroundWrites.make((write) => ClientContext.fork(context, write))
   const invalidations = yield* connect(options.invalidations, forkWrite, tier)
@@ -296,7 +335,7 @@ const millisOf = (ttl: Ttl | ShortText | undefined): number => {
 const connect = (
   invalidations: Invalidations | undefined,
   forkWrite: BackgroundWrites.ForkWrite,
-  { answerUntil, drop, setNotified }: ReturnType<typeof makeTier>
+  { answerUntil, confirmations, drop, setNotified }: ReturnType<typeof makeTier> & NearReads.Tier
 ): Effect.Effect<
   { readonly keys: (keys: ReadonlyArray<string>) => Effect.Effect<void>; readonly all: Effect.Effect<void> },
   never,
@@ -322,7 +361,13 @@ const connect = (
     return forkWrite(Effect.ignoreLogged(Effect.sandbox(published)))
   }
   return Effect.as(
-    Stream.runForEach(invalidations.stream, (invalidation) => Effect.sync(() => receive(invalidation))).pipe(
+    Stream.runForEach(invalidations.stream, (invalidation) =>
+      Effect.sync(() => {
+        receive(invalidation)
+        confirmations?.receive(invalidation)
+      })
+    ).pipe(
+      Effect.ensuring(Effect.sync(() => confirmations?.end())),
       Effect.tapErrorCause((cause) => {
         if (Cause.isInterruptedOnly(cause)) return Effect.void
         setNotified(false)

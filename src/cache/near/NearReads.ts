@@ -18,6 +18,7 @@ import * as Guesses from "../../core/backend/Guesses.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as EnclosingLoads from "../tags/EnclosingLoads.js"
+import type { Confirmations } from "./Confirmations.js"
 import type { NearRequests } from "./NearRequests.js"
 
 /** The near cache's entries and the operations on them. */
@@ -30,6 +31,8 @@ export interface Tier {
   readonly now: () => number
   /** Counts keys that must be read from nodes. */
   readonly missed: (count: number) => void
+  /** It is set if the near cache is consistent. */
+  readonly confirmations: Confirmations | undefined
 }
 
 /** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
@@ -45,6 +48,10 @@ const optionsOf = <O extends ReadOptions>(caller: Fiber.RuntimeFiber<unknown, un
 export type Reads = Pick<Backend, "get" | "getMany" | "peek">
 
 export const make = (backend: Backend, tier: Tier): Reads => {
+  const { confirmations } = tier
+  // A consistent near cache must not take its values from another near cache beneath it, which may be late.
+  const beneath = confirmations !== undefined && backend.isNear ? { fresh: true } : undefined
+
   const held = (key: string, options: ReadOptions | undefined) =>
     options?.fresh === true || !isNear(key) ? undefined : tier.find(key, options?.withTimeLeft === true)
 
@@ -64,7 +71,7 @@ export const make = (backend: Backend, tier: Tier): Reads => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))
         // An early failure is not final, because a back end that fails open replaces it at the end.
         const onResult: typeof report = (index, result) => (Either.isRight(result) ? report(index, result) : undefined)
-        return Effect.map(backend.getMany(asked, { ...options, withTimeLeft: true, onResult }), (results) =>
+        return Effect.map(backend.getMany(asked, { ...options, ...beneath, withTimeLeft: true, onResult }), (results) =>
           results.forEach((result, at) => report(at, result))
         )
       }
@@ -72,38 +79,48 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     return Effect.flatMap(results, Effect.forEach(resultOf))
   }
 
+  const get = (key: string, options: ReadOptions | undefined) => {
+    const found = held(key, options)
+    if (found !== undefined) return Effect.succeed(found)
+    return isNear(key) ? Batch.only(fetch([key], options)) : backend.get(key, options)
+  }
+
+  const getMany = (keys: ReadonlyArray<string>, options: ReadManyOptions | undefined) => {
+    // The caller's `onResult` counts positions among all keys, so it cannot be passed on with some of them.
+    const { onResult: _, ...own } = options ?? {}
+    const results: Array<KeyResult<Read>> = []
+    const missing: Array<readonly [index: number, key: string]> = []
+    const others: Array<readonly [index: number, key: string]> = []
+    for (const [index, key] of keys.entries()) {
+      const found = held(key, options)
+      if (found !== undefined) results[index] = Either.right(found)
+      else (isNear(key) ? missing : others).push([index, key])
+    }
+    const read = (places: typeof missing, get: typeof fetch) => {
+      if (places.length === 0) return Effect.void
+      const asked = places.map(([, key]) => key)
+      return Effect.map(get(asked, own), (found) => {
+        for (const [at, result] of found.entries()) results[places[at]?.[0] ?? 0] = result
+      })
+    }
+    const [near, far] = [read(missing, fetch), read(others, backend.getMany)]
+    const both = others.length === 0 ? near : Effect.all([near, far], { concurrency: "unbounded", discard: true })
+    return Effect.as(both, results)
+  }
+
   return {
-    peek: (key, caller) => held(key, optionsOf(caller)),
+    peek: (key, caller) => (confirmations?.covers(caller) === false ? undefined : held(key, optionsOf(caller))),
     get: (key, given) =>
       Fibers.withCaller((caller) => {
         const options = optionsOf(caller, given)
-        const found = held(key, options)
-        if (found !== undefined) return Effect.succeed(found)
-        return isNear(key) ? Batch.only(fetch([key], options)) : backend.get(key, options)
+        return confirmations?.around(caller, [key], options, (options) => get(key, options)) ?? get(key, options)
       }),
     getMany: (keys, given) =>
       Fibers.withCaller((caller) => {
-        const options: ReadManyOptions | undefined = optionsOf(caller, given)
-        // The caller's `onResult` counts positions among all keys, so it cannot be passed on with some of them.
-        const { onResult: _, ...own } = options ?? {}
-        const results: Array<KeyResult<Read>> = []
-        const missing: Array<readonly [index: number, key: string]> = []
-        const others: Array<readonly [index: number, key: string]> = []
-        for (const [index, key] of keys.entries()) {
-          const found = held(key, options)
-          if (found !== undefined) results[index] = Either.right(found)
-          else (isNear(key) ? missing : others).push([index, key])
-        }
-        const read = (places: typeof missing, get: typeof fetch) => {
-          if (places.length === 0) return Effect.void
-          const asked = places.map(([, key]) => key)
-          return Effect.map(get(asked, own), (found) => {
-            for (const [at, result] of found.entries()) results[places[at]?.[0] ?? 0] = result
-          })
-        }
-        const [near, far] = [read(missing, fetch), read(others, backend.getMany)]
-        const both = others.length === 0 ? near : Effect.all([near, far], { concurrency: "unbounded", discard: true })
-        return Effect.as(both, results)
+        const options = optionsOf(caller, given)
+        return (
+          confirmations?.around(caller, keys, options, (options) => getMany(keys, options)) ?? getMany(keys, options)
+        )
       })
   }
 }

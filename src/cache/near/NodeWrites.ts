@@ -1,6 +1,6 @@
 /** Polls one node for the keys that any client writes there. `server/node/RecentWrites.ts` is the node's side. */
+import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type { Line } from "../../core/backend/Backend.js"
 import { parse } from "../../core/model/JsonCodec.js"
@@ -34,46 +34,97 @@ export type Report =
   /** The node answers, but has no command that reports its writes. */
   | { readonly _tag: "Unable" }
 
+/** The outcome of asking a node for a confirmation. */
+export type Confirmation = "Confirmed" | "Silent" | "Unable"
+
+/** The connections to the nodes. Confirmations have their own, since they would end a long poll before them. */
+export interface Lines {
+  readonly polls: Line
+  readonly confirmations: Line
+}
+
+export interface NodeWrites {
+  /** Asks the node for its writes in an endless loop. */
+  readonly listen: Effect.Effect<never>
+  /** Asks the node for all its writes up to now, without waiting for news. */
+  readonly confirm: Effect.Effect<Confirmation>
+}
+
 /**
- * Asks a node for its writes in an endless loop, and passes each reply and each failure to `report`. `check` runs after
- * a failure, and lets the client find out whether the node is dead.
+ * Follows a node's writes, and passes each reply and each failure of a poll to `report`. `check` runs after such a
+ * failure, and lets the client find out whether the node is dead.
  */
-export const listen = (
-  line: Line,
+export const make = (
+  { confirmations, polls }: Lines,
   node: string,
+  clock: Clock.Clock,
   check: Effect.Effect<void>,
   report: (report: Report) => void
-): Effect.Effect<never> =>
-  Effect.gen(function* () {
-    const clock = yield* Effect.clock
-    const texts = Schema.Array(Schema.String)
-    const isNews = Schema.is(
-      Schema.Struct({ Next: Schema.String, More: Schema.Boolean, Owed: texts, Keys: Schema.NullOr(texts) })
-    )
-    let After: string | undefined
-    let until = 0
+): NodeWrites => {
+  const texts = Schema.Array(Schema.String)
+  const isNews = Schema.is(
+    Schema.Struct({ Next: Schema.String, More: Schema.Boolean, Owed: texts, Keys: Schema.NullOr(texts) })
+  )
+  /**
+   * A position in the node's list up to which all writes have been reported, or undefined while the node is not heard.
+   * A late reply may set it back, which only reports some keys twice.
+   */
+  let After: string | undefined
+  let until = 0
+  let canConfirm = true
+
+  const ask = (line: Line, command: string, body: object, sentAt: number) =>
+    Effect.match(line.post(node, command, JSON.stringify(body), sentAt + trustTime), {
+      onFailure: () => "Silent" as const,
+      onSuccess: ({ body, status }) => {
+        if (status !== 200) return "Silent" as const
+        const news = parse(body)
+        if (isNews(news)) return news
+        return command === "ping" ? ("Unable" as const) : ("Silent" as const)
+      }
+    })
+  const release = Effect.suspend(() => {
+    After = undefined
+    return Effect.zipRight(polls.release(node), confirmations.release(node))
+  })
+
+  const listen = Effect.gen(function* () {
     for (;;) {
       const sentAt = Fibers.now(clock)
       // The first request is a ping, because a raft server would write a command that it does not know to its log.
-      const [command, body] = After === undefined ? ["ping", { Writes: null }] : ["writes", { After }]
-      const reply = yield* Effect.option(line.post(node, command, JSON.stringify(body), sentAt + trustTime))
-      const isAnswered = Option.isSome(reply) && reply.value.status === 200
-      const news = isAnswered ? parse(reply.value.body) : undefined
-      if (isNews(news)) {
+      const news = yield* After === undefined
+        ? ask(polls, "ping", { Writes: null }, sentAt)
+        : ask(polls, "writes", { After }, sentAt)
+      if (typeof news !== "string") {
         After = news.Next
-        if (!news.More) until = line.isInProcess === true ? Infinity : sentAt + trustTime
+        if (!news.More) until = polls.isInProcess === true ? Infinity : sentAt + trustTime
         report({ _tag: "Told", keys: news.Keys, until, owed: news.Owed })
-        const rest = news.More || line.isInProcess === true ? 0 : sentAt + gap - Fibers.now(clock)
+        const rest = news.More || polls.isInProcess === true ? 0 : sentAt + gap - Fibers.now(clock)
         if (rest > 0) yield* Effect.sleep(rest)
         continue
       }
       After = undefined
-      if (isAnswered && command === "ping") report({ _tag: "Unable" })
-      else {
-        report({ _tag: "Silent" })
-        yield* line.release(node)
-        yield* check
-      }
+      // The node may be replaced by a newer one meanwhile.
+      canConfirm = true
+      report({ _tag: news })
+      if (news === "Silent") yield* Effect.zipRight(release, check)
       yield* Effect.sleep(retryTime)
     }
   })
+
+  const confirm: NodeWrites["confirm"] = Effect.suspend(() => {
+    if (!canConfirm) return Effect.succeed("Unable")
+    if (After === undefined) return Effect.succeed("Silent")
+    return Effect.flatMap(ask(confirmations, "ping", { Writes: null, After }, Fibers.now(clock)), (news) => {
+      if (After === undefined) return Effect.succeed("Silent")
+      if (news === "Unable") canConfirm = false
+      if (typeof news === "string") return Effect.succeed(news)
+      After = news.Next
+      if (news.Keys?.length !== 0 || news.Owed.length > 0)
+        report({ _tag: "Told", keys: news.Keys, until, owed: news.Owed })
+      return news.More ? confirm : Effect.succeed("Confirmed")
+    })
+  })
+
+  return { listen: Effect.ensuring(Effect.interruptible(listen), release), confirm }
+}

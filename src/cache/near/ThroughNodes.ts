@@ -7,14 +7,16 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberMap from "effect/FiberMap"
 import * as Queue from "effect/Queue"
+import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import type { Topology } from "../../core/model/Topology.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Invalidation, Invalidations, Timed } from "./Channel.js"
-import { listen, type Report, trustTime } from "./NodeWrites.js"
+import type { Confirm, Invalidation, Invalidations, Timed } from "./Channel.js"
+import * as NodeWrites from "./NodeWrites.js"
+import { type Report, trustTime } from "./NodeWrites.js"
 import { NoticeBoard } from "./NoticeBoard.js"
 
 /** Keeps the last report of writes from each node and from the notice board, and turns them into invalidations. */
@@ -61,11 +63,14 @@ class Sources {
     return keys === null ? { _tag: "All", until } : { _tag: "Keys", keys, until }
   }
 
-  tell(invalidation: Invalidation): void {
+  tell(invalidation: Timed): void {
     this.hasDropped ||= keysOf(invalidation)?.length !== 0
     for (const listener of this.listeners) listener(invalidation)
   }
 }
+
+const unable =
+  "only this package's current nodes confirm to Invalidations.throughNodes. On Redis, use Redis.invalidations"
 
 const keysOf = (invalidation: Invalidation): ReadonlyArray<string> | null => {
   if (invalidation._tag === "All") return null
@@ -93,10 +98,13 @@ const routesOf = ({ live }: Topology): string =>
 export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scope.Scope> =>
   Effect.gen(function* () {
     const { admin, connect } = backend
-    const line = connect && (yield* connect({ attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }))
+    const limits = { attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }
+    const lines = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
+    const clock = yield* Effect.clock
+    const followed = new Map<string, NodeWrites.NodeWrites>()
     const sources = new Sources()
     const heardOfAll = yield* Deferred.make<void>()
-    const board = new NoticeBoard(backend, yield* Effect.clock, (report) => {
+    const board = new NoticeBoard(backend, clock, (report) => {
       sources.board = report
       update(report._tag === "Told" ? report.keys : [])
     })
@@ -119,9 +127,23 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
         sources.nodes.set(node, report)
         update(report._tag === "Told" ? report.keys : [])
       }
-      if (line === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
-      const check = Effect.ignore(admin.nodeSize(node))
-      return Effect.ensuring(Effect.interruptible(listen(line, node, check, report)), line.release(node))
+      if (lines === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
+      const writes = NodeWrites.make(lines, node, clock, Effect.ignore(admin.nodeSize(node)), report)
+      followed.set(node, writes)
+      return writes.listen
+    }
+
+    const runFork = Runtime.runFork(yield* Effect.runtime())
+    // Every live node is asked, since any of them may have taken a write as a fallback node.
+    const confirm: Confirm = (ticket, refuse) => {
+      if (sources.needsBoard) return refuse(unable)
+      if (sources.until === undefined) return refuse()
+      let open = followed.size
+      const count = (outcome: NodeWrites.Confirmation) => {
+        if (outcome !== "Confirmed") refuse(outcome === "Unable" ? unable : undefined)
+        else if (--open === 0) sources.tell({ _tag: "Keys", keys: [], confirms: ticket })
+      }
+      for (const writes of followed.values()) runFork(Effect.map(writes.confirm, count))
     }
 
     let routes: string | undefined
@@ -138,6 +160,7 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
         if (live.has(node)) continue
         yield* FiberMap.remove(fibers, node)
         sources.nodes.delete(node)
+        followed.delete(node)
       }
       update(null)
       for (const node of added) run(node, listenTo(node))
@@ -148,6 +171,7 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
     sources.hasDropped = false
     return {
       isImmediate: true,
+      confirm,
       stream: streamOf(sources),
       publish: (invalidation: Invalidation) =>
         Effect.sync(() => {

@@ -7,6 +7,7 @@ import type { Ttl } from "../model/Ttl.js"
 import * as Fibers from "../runtime/Fibers.js"
 import type { Backend, Commands, EveryCommand, Results, WriteOptions } from "./Backend.js"
 import type { ClientContext, Spares } from "./ClientContext.js"
+import * as ReadGroups from "./ReadGroups.js"
 
 /**
  * The members of a back end that a middleware replaces. It must list every command, even one that it only passes on.
@@ -42,26 +43,21 @@ export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
   withMiddleware(backend, {
     get: backend.get,
     getMany: backend.getMany,
-    ...aroundWrites(backend, (targets, options, write) =>
-      options?.fill === undefined
-        ? announce(
-            backend.context,
-            targets.map(({ key }) => key),
-            options,
-            write,
-            spares
-          )
-        : write(options)
-    ),
+    ...aroundWrites(backend, (targets, options, write) => {
+      if (options?.fill === "load") return write(options)
+      if (options?.fill === "replace") return Fibers.withCaller((fiber) => ReadGroups.writing(fiber, write(options)))
+      const keys = targets.map(({ key }) => key)
+      return announce(backend.context, keys, options, write, spares)
+    }),
     fences: backend.fences,
     holds: backend.holds,
     release: backend.release,
     count: backend.count,
     admin: {
       ...backend.admin,
-      flush: Effect.suspend(() => {
+      flush: Fibers.withCaller((fiber) => {
         for (const listener of backend.context.writeListeners) listener.beforeFlush()
-        return backend.admin.flush
+        return ReadGroups.writing(fiber, backend.admin.flush)
       })
     }
   })
@@ -76,8 +72,8 @@ export const announce = <A, E, R>(
 ): Effect.Effect<A, E, R> =>
   Fibers.withCaller((fiber) => {
     const waits = writeListeners.flatMap((listener) => listener.beforeWrite(keys, spares) ?? [])
-    if (waits.length === 0) return write(options)
+    if (waits.length === 0) return ReadGroups.writing(fiber, write(options))
     const startedAt = options?.startedAt ?? Fibers.now(Fibers.clockOf(fiber))
     const waited = Fibers.timeoutOption(Effect.all(waits, { discard: true }), deadline)
-    return Effect.flatMap(waited, () => write({ ...options, startedAt }))
+    return Effect.flatMap(waited, () => ReadGroups.writing(fiber, write({ ...options, startedAt })))
   })

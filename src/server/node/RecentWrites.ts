@@ -31,13 +31,13 @@ const replySize = 48 * 1024
  */
 const maxKeyLength = replySize / 3
 
-const question = '{"Writes":null}'
+const question = /^\{"Writes":null(?:,"After":"[^"]*")?\}$/
 
 /**
- * Whether a ping asks for the position at which the list of writes ends. Servers without such a list answer it like any
- * other ping.
+ * Whether a ping asks for the list of writes. It is answered like `writes`, but at once. Servers without such a list
+ * answer it like any other ping.
  */
-export const isQuestion = (body: JsonText): boolean => body.length === question.length && stringOf(body) === question
+export const isQuestion = (body: JsonText): boolean => body.length < 100 && question.test(stringOf(body))
 
 const after = nameOf("After")
 

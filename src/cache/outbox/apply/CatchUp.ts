@@ -8,6 +8,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
+import * as ReadGroups from "../../../core/backend/ReadGroups.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import type * as Outboxes from "../../transactions/Outboxes.js"
 import type { Health } from "../check/Health.js"
@@ -127,7 +128,10 @@ export const make = (settings: Settings): Effect.Effect<Omit<Outboxes.Outbox, "c
               Effect.as(health.failed(message, cause), "a query has failed, and the log says why")
             ),
             Effect.tap((reason) => (reason === undefined ? Effect.void : leave)),
-            Effect.flatMap((reason) => Deferred.succeed(result, reason)),
+            Effect.flatMap((reason) => {
+              ReadGroups.restartAll()
+              return Deferred.succeed(result, reason)
+            }),
             Effect.map(() => unfinished.delete(result))
           )
         yield* Effect.addFinalizer(() =>

@@ -7,6 +7,7 @@ import type * as SqlClient from "@effect/sql/SqlClient"
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as ReadGroups from "../../../core/backend/ReadGroups.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import * as BeforeCommit from "../../transactions/BeforeCommit.js"
 import type { Health } from "../check/Health.js"
@@ -186,6 +187,7 @@ export const start = (settings: Settings): Effect.Effect<Effect.Effect<void>, ne
         yield* inOrder(targets, (target, isInOrder) =>
           Effect.catchAllCause(applyTo(target, isInOrder && isCommitted && !hasReplicas), giveUp)
         )
+        if (list.startsWith(tooMany)) ReadGroups.restartAll()
       }).pipe(Effect.catchAllCause(giveUp), Effect.asVoid)
     if (sql !== undefined) yield* follow(sql, { homes: watch.homes, apply: applyOwn })
     return deleteApplied

@@ -1,0 +1,135 @@
+/**
+ * Makes a near cache consistent. Memory answers a read only after the servers have confirmed that they have reported
+ * every write from before that read. Writers do nothing for it, and no clocks are compared.
+ *
+ * A confirmation is asked for with a ticket, which is a tick of `ReadGroups`. It serves all reads with earlier ticks.
+ */
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import type * as Scope from "effect/Scope"
+import type { ReadManyOptions } from "../../core/backend/Backend.js"
+import * as CircuitBreaker from "../../core/backend/CircuitBreaker.js"
+import type { ClientContext } from "../../core/backend/ClientContext.js"
+import * as ReadGroups from "../../core/backend/ReadGroups.js"
+import { warnOnce } from "../../core/backend/WarningLog.js"
+import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import type { Confirm, Timed } from "./Channel.js"
+
+type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
+
+/** A read without a `readTimeout` waits this many milliseconds for a silent channel, as a store does by default. */
+const defaultTimeout = 500
+
+const cannotConfirm = "GhostDB: a consistent near cache reads from the servers, since they cannot confirm its entries"
+
+export interface Confirmations {
+  /** Whether memory may answer this caller at once, because its read group has a confirmation. */
+  readonly covers: (caller: AnyFiber | undefined) => boolean
+  /** Runs a read of these keys when memory is confirmed for it, or else with `fresh`, which bypasses memory. */
+  readonly around: <A, E>(
+    caller: AnyFiber,
+    keys: ReadonlyArray<string>,
+    options: ReadManyOptions | undefined,
+    read: (options: ReadManyOptions | undefined) => Effect.Effect<A, E>
+  ) => Effect.Effect<A, E>
+  /** Takes each message of the channel, after the near cache has dropped what the message names. */
+  readonly receive: (message: Timed) => void
+  /** Says that the channel has ended. */
+  readonly end: () => void
+}
+
+/** `has` says whether memory has an answer for a key. */
+export const make = Effect.fnUntraced(function* (
+  context: ClientContext,
+  confirm: Confirm,
+  has: (key: string) => boolean
+): Effect.fn.Return<Confirmations, never, Scope.Scope> {
+  /** The latest ticket that is on its way or confirmed, and the latest that is confirmed. */
+  let [asked, confirmed] = [0, 0]
+  let isDue = false
+  /** A confirmation would be lost before the channel's first message, and after its end. */
+  let isListening = false
+  let lastingReason: string | undefined
+  let waiting: Array<{ readonly since: number; readonly resume: () => void }> = []
+
+  /** Ends the waits that began before a ticket. */
+  const release = (ticket: number) => {
+    const all = waiting
+    waiting = all.filter(({ since }) => since > ticket)
+    for (const { resume, since } of all) if (since < ticket) resume()
+  }
+  const giveUp = (ticket: number) => {
+    asked = confirmed
+    release(ticket)
+  }
+  const send = () => {
+    isDue = false
+    const ticket = ReadGroups.tick()
+    asked = ticket
+    if (!isListening) return giveUp(ticket)
+    confirm(ticket, (reason) => {
+      lastingReason = reason
+      giveUp(ticket)
+    })
+  }
+  /** Sees to it that a ticket follows this tick. The reads that begin before the next microtask share it. */
+  const ask = (since: number) => {
+    if (since < asked || isDue) return
+    isDue = true
+    AsyncContext.outside(() => void Promise.resolve().then(send))
+  }
+  const wait = (since: number, breaker?: CircuitBreaker.Breaker<Confirm>) =>
+    Fibers.async<void>((resume) => {
+      if (since < confirmed) return resume(Effect.void)
+      const watched = breaker?.watch(confirm, () => resume(Effect.void))
+      waiting.push({
+        since,
+        resume: () => {
+          watched?.end()
+          resume(Effect.void)
+        }
+      })
+      ask(since)
+    })
+  // The channel is treated like a server: once it has been silent for a read's timeout, reads do not wait for it.
+  const breakerOf = yield* CircuitBreaker.breakers(
+    { progress: (_: Confirm) => confirmed, probe: () => Effect.suspend(() => wait(ReadGroups.tick())) },
+    (breaker) => breaker
+  )
+
+  return {
+    covers: (caller) => ((caller && ReadGroups.sinceOf(caller)) ?? Infinity) < confirmed,
+    around: (caller, keys, options, read) => {
+      if (options?.fresh === true || keys.length === 0) return read(options)
+      const ofGroup = ReadGroups.sinceOf(caller)
+      const since = ofGroup ?? ReadGroups.tick()
+      if (since < confirmed) return read(options)
+      const fromServers = () => read({ ...options, fresh: true })
+      const breaker = breakerOf(options?.readTimeout ?? defaultTimeout)
+      if (breaker.isSilent(confirm)) return fromServers()
+      if (keys.every((key) => has(key) || options?.isGuess?.(key) === true)) {
+        return Effect.flatMap(wait(since, breaker), () => {
+          if (since < confirmed) return read(options)
+          if (lastingReason === undefined) return fromServers()
+          return Effect.flatMap(warnOnce(context, cannotConfirm, lastingReason), fromServers)
+        })
+      }
+      // A read that needs a server anyway gets all its keys there. A confirmation beside it serves the rest of its group.
+      if (ofGroup !== undefined) ask(since)
+      return fromServers()
+    },
+    receive: ({ _tag, confirms }) => {
+      isListening = true
+      // The tickets on their way may be lost, and memory is empty anyway.
+      if (_tag === "All") giveUp(Infinity)
+      if (confirms === undefined || confirms <= confirmed) return
+      confirmed = confirms
+      release(confirms)
+    },
+    end: () => {
+      isListening = false
+      giveUp(Infinity)
+    }
+  }
+})

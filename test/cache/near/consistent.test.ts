@@ -1,0 +1,315 @@
+/** A consistent near cache on a node in memory. Its long polls never return, so only confirmations tell it of writes. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Fiber, Option, Schema, TestClock } from "effect"
+import { GhostDB, GhostDBTest, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
+import { all as concurrently, settle } from "../../support/cache.js"
+import { inProcess } from "../../support/clusters.js"
+import { recorder } from "../../support/recorder.js"
+import { start, within } from "../tables/scenes.js"
+import { table } from "../tables/table.js"
+import { makeServer, type NearOptions, nearCacheOn, noAnswer, type Trouble } from "./processes.js"
+import { type Call, distinct, writers } from "./writers.js"
+
+const { together } = NearCache
+
+const consistent = { invalidations: Invalidations.throughNodes, consistent: true }
+
+const isConfirmation = (command: string, body: string) => command === "ping" && body.includes('"After"')
+
+const deaf: Trouble = (send, command) => (command === "writes" ? Effect.never : send)
+
+const onConfirmations =
+  (trouble: (send: Parameters<Trouble>[0]) => ReturnType<Trouble>): Trouble =>
+  (send, command, body) =>
+    isConfirmation(command, body) ? trouble(send) : send
+
+/** A reader with a near cache, and a writer without one. */
+const twoProcesses = Effect.fnUntraced(function* (options: NearOptions = consistent) {
+  const server = yield* makeServer()
+  const [network, other] = [yield* server.connect(), yield* server.connect()]
+  yield* start(network.during(deaf, Effect.never))
+  const near = yield* nearCacheOn(network.db, options)
+  /** The confirmations and the reads that an effect sends to the node. */
+  const requestsOf = (effect: Call<unknown>) =>
+    Effect.suspend(() => {
+      const sent = { confirmations: 0, gets: 0 }
+      const count: Trouble = (send, command, body) => {
+        if (command === "get") sent.gets++
+        if (isConfirmation(command, body)) sent.confirmations++
+        return send
+      }
+      return Effect.as(network.during(count, Effect.zipRight(near.run(effect), settle)), sent)
+    })
+  return { near, network, reader: near.run, requestsOf, writer: inProcess(other.db) }
+})
+
+const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
+const price = prices.getOrElse("tea", Effect.succeed(0))
+
+/** Two processes, of which the reader holds the price 1. */
+const withPrice = Effect.fnUntraced(function* (options?: NearOptions) {
+  const processes = yield* twoProcesses(options)
+  yield* processes.writer(prices.put("tea", 1))
+  yield* processes.reader(Effect.all([price, price]))
+  return { ...processes, raise: processes.writer(prices.put("tea", 2)) }
+})
+
+describe("another process's write", () => {
+  const rule = table(writers, recorder().layer)
+  const around = (read: (way: (typeof writers)["clear"]) => Call<unknown>, options?: NearOptions) =>
+    Effect.fnUntraced(function* (way: (typeof writers)["clear"]) {
+      const { reader, writer } = yield* twoProcesses(options)
+      yield* writer(way.fill)
+      // The first confirmation reports the fill, and drops what was read before it.
+      const [, , before] = yield* reader(Effect.all([read(way), read(way), read(way)]))
+      yield* writer(way.write)
+      return [before, yield* reader(read(way))]
+    })
+  const gives = ["old", "ended"]
+
+  rule(
+    "is seen by the next read",
+    { gives },
+    around(({ state }) => state)
+  )
+  rule(
+    "is seen by the next batch",
+    { ways: distinct, gives },
+    around(({ stateInBatch }) => stateInBatch)
+  )
+  rule(
+    "is seen by the next request",
+    { ways: distinct, gives },
+    around(({ state }) => together(state))
+  )
+  rule(
+    "is missed without the option",
+    { ways: ["plain put", "expireTags"], gives: ["old", "old"] },
+    around(({ state }) => state, { ...consistent, consistent: false })
+  )
+
+  rule("is seen although an earlier read is in flight", { ways: distinct, gives: "ended" }, (way) =>
+    Effect.gen(function* () {
+      const { network, reader, writer } = yield* twoProcesses()
+      yield* writer(way.fill)
+      // Only confirmed reads share requests, and a read of a held key waits for a confirmation.
+      const confirmed = GhostDB.get("held")
+      yield* reader(Effect.all([confirmed, confirmed]))
+      const request = reader(together(Effect.zipRight(confirmed, way.state)))
+      const earlier = yield* network.inFlight(request)
+      yield* writer(way.write)
+      const later = yield* start(request)
+      return yield* Effect.zipRight(earlier.finish, Fiber.join(later))
+    })
+  )
+
+  it.scoped("is seen behind more writes than one reply holds", () =>
+    Effect.gen(function* () {
+      const { raise, reader, writer } = yield* withPrice()
+      for (let at = 0; at < 12; at++) yield* writer(GhostDB.put(`${at % 2}`.padEnd(9000, "x"), 1))
+      yield* raise
+      expect(yield* reader(price)).toBe(2)
+    })
+  )
+
+  it.scoped("is seen through a wrapper, and above another near cache", () =>
+    Effect.gen(function* () {
+      const { near, raise } = yield* withPrice({})
+      const above = yield* nearCacheOn(near.db, consistent)
+      const wrapped = yield* nearCacheOn({ ...near.db, get: (key) => near.db.get(key) }, consistent)
+      const reads = Effect.all([above.run(price), wrapped.run(price)])
+      expect(yield* Effect.zipRight(reads, reads)).toEqual([1, 1])
+      yield* raise
+      expect(yield* reads).toEqual([2, 2])
+    })
+  )
+
+  it.scoped("is seen on each of several nodes", () =>
+    Effect.gen(function* () {
+      const cluster = yield* TestCluster
+      const near = yield* nearCacheOn(yield* cluster.client(), consistent)
+      for (let value = 0; value < 20; value++) {
+        const key = `key ${(value % 10) * 7919}`
+        yield* GhostDB.put(key, value)
+        const reads = yield* Effect.forEach([key, key, key], (key) => near.db.get(key))
+        expect(reads.map(Option.getOrNull)).toEqual([value, value, value])
+      }
+      expect((yield* near.stats).hits).toBeGreaterThanOrEqual(20)
+    }).pipe(Effect.provide(TestCluster.layer({ nodes: 3 })))
+  )
+})
+
+describe("round trips", () => {
+  const five = Effect.all([price, price, price, price, price])
+  const two = Effect.all([price, prices.get("tea")], concurrently)
+
+  it.scoped.each([
+    ["five reads", five, 5],
+    ["five reads together", together(five), 1],
+    ["concurrent reads", two, 1],
+    ["a concurrent step in a request", together(Effect.all([price, two, price])), 2],
+    ["a timeout around a request", Effect.timeout(together(five), "1 second"), 1],
+    ["a timeout inside a request", together(Effect.timeout(five, "1 second")), 5],
+    ["a request that writes", together(Effect.all([five, GhostDB.put("other", 1), five])), 2],
+    ["a write", prices.put("coffee", 1), 0]
+  ] as const)("%s", ([name, effect, confirmations]) =>
+    Effect.gen(function* () {
+      const sent = yield* (yield* withPrice()).requestsOf(effect)
+      expect(sent).toEqual({ confirmations, gets: name === "a write" ? sent.gets : 0 })
+    })
+  )
+
+  it.scoped("a request whose first read needs the node gets its confirmation meanwhile", () =>
+    Effect.gen(function* () {
+      const { network, reader, requestsOf } = yield* withPrice()
+      expect(yield* requestsOf(GhostDB.get("new"))).toEqual({ confirmations: 0, gets: 1 })
+      const rest = Effect.zipRight(
+        settle,
+        network.during(
+          onConfirmations(() => Effect.never),
+          five
+        )
+      )
+      expect(yield* reader(together(Effect.zipRight(GhostDB.get("newer"), rest)))).toEqual([1, 1, 1, 1, 1])
+    })
+  )
+})
+
+describe("a confirmation of a request", () => {
+  /** Confirms a request, lets another process write, and gives what `then` reads in that request. */
+  const afterWrite = <A>(then: Call<A>) =>
+    Effect.flatMap(withPrice(), ({ raise, reader }) =>
+      // The other process must not run as a part of the request.
+      Effect.gen(function* () {
+        const [isConfirmed, isWritten] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+        yield* Effect.fork(Effect.all([isConfirmed.await, raise, isWritten.open]))
+        return yield* reader(together(Effect.zipRight(Effect.all([price, isConfirmed.open, isWritten.await]), then)))
+      })
+    )
+
+  it.scoped.each([
+    ["serves its later reads", price, 1],
+    ["does not serve its forks", Effect.flatMap(Effect.forkDaemon(price), Fiber.join), 2],
+    ["does not serve a nested request", together(price), 2],
+    ["ends after a second", Effect.zipRight(TestClock.adjust(1001), price), 2]
+  ] as const)("%s", ([, then, expected]) => Effect.map(afterWrite(then), (read) => expect(read).toBe(expected)))
+
+  it.scoped("ends with the request", () =>
+    Effect.gen(function* () {
+      const { raise, reader } = yield* withPrice()
+      expect(yield* reader(Effect.all([together(price), raise, price]))).toEqual([1, expect.anything(), 2])
+    })
+  )
+
+  it.scoped.each(["put", "refresh", "flush", "fork"] as const)("ends with its own %s through another client", (way) =>
+    Effect.gen(function* () {
+      const { raise, reader, writer } = yield* withPrice()
+      const write: Call<unknown> = {
+        put: raise,
+        refresh: writer(prices.refresh("tea", Effect.succeed(2))),
+        flush: writer(GhostDB.flush),
+        fork: Effect.timeout(together(raise), "1 second")
+      }[way]
+      const [, , after] = yield* reader(together(Effect.all([price, write, price])))
+      expect(after).toBe(way === "flush" ? 0 : 2)
+    })
+  )
+
+  it.scoped("does not serve a later caller of the same key", () =>
+    Effect.gen(function* () {
+      const { raise, reader } = yield* withPrice()
+      const gate = yield* Effect.makeLatch()
+      // The absent key keeps the request's lookup in flight, so that the later caller could join it.
+      const both = prices.getOrElseMany(["tea", "absent"], () => Effect.succeed(new Map<string, number>()))
+      const request = yield* start(reader(together(Effect.all([price, gate.await, both]))))
+      yield* raise
+      const later = yield* start(reader(Effect.zipRight(gate.await, price)))
+      yield* Effect.zipRight(gate.open, Fiber.join(request))
+      expect(yield* Fiber.join(later)).toBe(2)
+    })
+  )
+})
+
+describe("a channel that does not confirm", () => {
+  it.scoped("costs one readTimeout while it is silent, and serves again when it answers", () =>
+    Effect.gen(function* () {
+      const { network, raise, reader, requestsOf } = yield* withPrice()
+      const gate = yield* Effect.makeLatch()
+      const silent = onConfirmations((send) => Effect.zipRight(gate.await, send))
+      const reads = Effect.gen(function* () {
+        yield* raise
+        const first = yield* start(reader(price))
+        expect(yield* within(400, Fiber.join(first))).toBe("waits")
+        expect(yield* within(150, Fiber.join(first))).toBe(2)
+        expect(yield* within(0, reader(together(Effect.all([price, price]))))).toEqual([2, 2])
+      })
+      yield* network.during(silent, reads)
+      yield* Effect.all([gate.open, settle, within(1000, settle), reader(price)])
+      expect(yield* requestsOf(price)).toEqual({ confirmations: 1, gets: 0 })
+    })
+  )
+
+  it.scoped("costs no wait when it fails", () =>
+    Effect.gen(function* () {
+      const { network, raise, reader, requestsOf } = yield* withPrice()
+      yield* raise
+      const failing = onConfirmations(() => noAnswer)
+      expect(yield* network.during(failing, reader(together(Effect.all([price, price]))))).toEqual([2, 2])
+      yield* reader(price)
+      expect(yield* requestsOf(price)).toEqual({ confirmations: 1, gets: 0 })
+    })
+  )
+
+  it.scoped("does not keep a read waiting when the near cache closes", () =>
+    Effect.gen(function* () {
+      const { network, raise } = yield* withPrice()
+      const read = yield* Effect.scoped(
+        Effect.gen(function* () {
+          const near = yield* nearCacheOn(network.db, consistent)
+          yield* Effect.zipRight(near.run(price), raise)
+          const silent = onConfirmations(() => Effect.never)
+          return yield* network.during(silent, start(near.run(price)))
+        })
+      )
+      expect(yield* Fiber.join(read)).toBe(2)
+    })
+  )
+
+  it.scoped("of an older node is asked once, and the log says so", () => {
+    const { layer, lines } = recorder()
+    return Effect.gen(function* () {
+      const { network, raise, reader, requestsOf } = yield* withPrice()
+      const older = onConfirmations(() => Effect.succeed({ status: 200, body: '{"Message":"Pong!"}' }))
+      expect(yield* network.during(older, Effect.zipRight(raise, reader(price)))).toBe(2)
+      expect(yield* requestsOf(price)).toEqual({ confirmations: 0, gets: 2 })
+      expect(lines.map(({ text }) => text)).toEqual([expect.stringContaining("reads from the servers")])
+    }).pipe(Effect.provide(layer))
+  })
+
+  it.scoped("of GhostDB's own servers leaves all reads to them, and the log says so", () => {
+    const { layer, lines } = recorder()
+    return Effect.gen(function* () {
+      const near = yield* nearCacheOn(yield* (yield* TestCluster).client(), consistent)
+      for (const value of [1, 1, 2]) {
+        yield* GhostDB.put("key", value)
+        expect(yield* near.db.get("key")).toEqual(Option.some(value))
+      }
+      expect((yield* near.stats).hits).toBe(0)
+      expect(lines.filter(({ text }) => text.includes("reads from the servers"))).toHaveLength(1)
+    }).pipe(Effect.provide([TestCluster.layer({ nodes: 1, emulateQuirks: true }), layer]))
+  })
+
+  it.scoped("is refused if it never could", () =>
+    Effect.gen(function* () {
+      const defectOf = (options: NearOptions) =>
+        Effect.catchAllDefect(
+          Effect.flatMap(GhostDB, (db) => nearCacheOn(db, options)),
+          (defect) => Effect.succeed(String(defect))
+        )
+      for (const invalidations of [undefined, yield* Invalidations.inProcess]) {
+        expect(yield* defectOf({ consistent: true, invalidations })).toContain("needs invalidations that can confirm")
+      }
+      expect(yield* defectOf({ ...consistent, consistent: "yes" as never })).toContain("must be true or false")
+    }).pipe(Effect.provide(GhostDBTest))
+  )
+})
