@@ -581,7 +581,15 @@ describe.skipIf(!isInstalled)("on Redis", () => {
     Effect.gen(function* () {
       const { addresses, args, server } = yield* onRedis
       const { page, problems } = yield* open((yield* ui(addresses, ...args)).url)
+      // A page that polled before its stream has named the servers would wait 30 seconds, as it does on idle nodes.
+      const requests: Array<string> = []
+      page.on("framenavigated", () => page.on("request", (request) => requests.push(request.url().split("/").at(-1)!)))
+      yield* run(() => page.reload())
       yield* run(() => page.getByText("Redis answers").waitFor())
+      assert.strictEqual(
+        requests.find((name) => name === "events" || name === "stores"),
+        "events"
+      )
       assert.deepStrictEqual(yield* run(() => page.locator("h2:visible").allTextContents()), ["Stores", "Entries"])
       yield* run(() => page.locator("#stores-note").getByText('under the prefix "shop:"').waitFor())
       assert.isFalse(yield* run(() => page.locator("#writes").isVisible()))

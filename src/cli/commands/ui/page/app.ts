@@ -85,7 +85,6 @@ const followStores = async (): Promise<void> => {
   showSummary()
   setTimeout(followStores, found?.stores.length === 0 && !found.isUnread && started?.hasNodes !== false ? 30_000 : 5000)
 }
-void followStores()
 
 // The memory usage of the nodes. It is polled separately, and shown when the next `snapshot` event arrives.
 
@@ -130,6 +129,8 @@ source.addEventListener("started", ({ data }) => {
   else setText(byId("flush"), "Flush the prefix")
   showSummary()
 })
+// The polls begin only now, because their interval depends on the kind of servers.
+source.addEventListener("started", () => void followStores(), { once: true })
 source.addEventListener("ring", () => void plan())
 source.addEventListener("snapshot", ({ data }) => {
   const snapshot: Snapshot = JSON.parse(data)
