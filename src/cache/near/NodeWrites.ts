@@ -79,7 +79,8 @@ export const make = (
       onSuccess: ({ body, status }) => {
         if (status !== 200) return "Silent" as const
         const news = parse(body)
-        if (isNews(news)) return news
+        // A poll and a confirmation often bring the same news.
+        if (isNews(news)) return news.Next === After ? { ...news, Keys: [] } : news
         return command === "ping" ? ("Unable" as const) : ("Silent" as const)
       }
     })

@@ -1,58 +1,19 @@
-/** A consistent near cache on a node in memory. Its long polls never return, so only confirmations tell it of writes. */
+/** A consistent near cache on a node in memory. `test/redis/consistent.test.ts` has what needs Redis. */
+import { createServer } from "node:http"
+import { HttpLayerRouter, HttpServer, HttpServerResponse } from "@effect/platform"
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema, TestClock } from "effect"
+import { Effect, Fiber, Layer, Option, TestClock } from "effect"
 import { GhostDB, GhostDBTest, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
 import { all as concurrently, settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
 import { recorder } from "../../support/recorder.js"
 import { start, within } from "../tables/scenes.js"
 import { table } from "../tables/table.js"
-import { makeServer, type NearOptions, nearCacheOn, noAnswer, type Trouble } from "./processes.js"
+import { consistent, onConfirmations, price, prices, twoProcesses, withPrice } from "./confirming.js"
+import { type NearOptions, nearCacheOn, noAnswer } from "./processes.js"
 import { type Call, distinct, writers } from "./writers.js"
 
 const { together } = NearCache
-
-const consistent = { invalidations: Invalidations.throughNodes, consistent: true }
-
-const isConfirmation = (command: string, body: string) => command === "ping" && body.includes('"After"')
-
-const deaf: Trouble = (send, command) => (command === "writes" ? Effect.never : send)
-
-const onConfirmations =
-  (trouble: (send: Parameters<Trouble>[0]) => ReturnType<Trouble>): Trouble =>
-  (send, command, body) =>
-    isConfirmation(command, body) ? trouble(send) : send
-
-/** A reader with a near cache, and a writer without one. */
-const twoProcesses = Effect.fnUntraced(function* (options: NearOptions = consistent) {
-  const server = yield* makeServer()
-  const [network, other] = [yield* server.connect(), yield* server.connect()]
-  yield* start(network.during(deaf, Effect.never))
-  const near = yield* nearCacheOn(network.db, options)
-  /** The confirmations and the reads that an effect sends to the node. */
-  const requestsOf = (effect: Call<unknown>) =>
-    Effect.suspend(() => {
-      const sent = { confirmations: 0, gets: 0 }
-      const count: Trouble = (send, command, body) => {
-        if (command === "get") sent.gets++
-        if (isConfirmation(command, body)) sent.confirmations++
-        return send
-      }
-      return Effect.as(network.during(count, Effect.zipRight(near.run(effect), settle)), sent)
-    })
-  return { near, network, reader: near.run, requestsOf, writer: inProcess(other.db) }
-})
-
-const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
-const price = prices.getOrElse("tea", Effect.succeed(0))
-
-/** Two processes, of which the reader holds the price 1. */
-const withPrice = Effect.fnUntraced(function* (options?: NearOptions) {
-  const processes = yield* twoProcesses(options)
-  yield* processes.writer(prices.put("tea", 1))
-  yield* processes.reader(Effect.all([price, price]))
-  return { ...processes, raise: processes.writer(prices.put("tea", 2)) }
-})
 
 describe("another process's write", () => {
   const rule = table(writers, recorder().layer)
@@ -156,6 +117,24 @@ describe("round trips", () => {
     Effect.gen(function* () {
       const sent = yield* (yield* withPrice()).requestsOf(effect)
       expect(sent).toEqual({ confirmations, gets: name === "a write" ? sent.gets : 0 })
+    })
+  )
+
+  it.scoped("five reads behind the middleware of an HTTP server, which sees each earlier write", () =>
+    Effect.gen(function* () {
+      const { raise, reader, requestsOf } = yield* withPrice()
+      const handler = Effect.map(Effect.orDie(reader(five)), (read) => HttpServerResponse.text(read.join("")))
+      const server = HttpLayerRouter.serve(HttpLayerRouter.add("GET", "/", handler), {
+        middleware: together,
+        disableLogger: true,
+        disableListenLog: true
+      }).pipe(Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 })))
+      const request = Effect.provide(
+        HttpServer.addressFormattedWith((url) => Effect.promise(async () => (await fetch(url)).text())),
+        yield* Layer.build(server)
+      )
+      expect(yield* requestsOf(request)).toEqual({ confirmations: 1, gets: 0 })
+      expect(yield* Effect.zipRight(raise, request)).toBe("22222")
     })
   )
 
