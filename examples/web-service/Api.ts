@@ -1,6 +1,7 @@
 /** The endpoints and their handlers. All of them go on while the cache is down. */
 import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup, HttpLayerRouter } from "@effect/platform"
 import { Effect, Layer, Schema } from "effect"
+import { NearCache } from "effect-ghostdb"
 import { Id, NotFound, Product } from "./Database.js"
 import { Products } from "./Products.js"
 
@@ -51,4 +52,9 @@ const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>
 
 const Routes = HttpLayerRouter.addHttpApi(Api).pipe(Layer.provide(Handlers))
 
-export const Server = HttpLayerRouter.serve(Routes, { disableLogger: true, disableListenLog: true })
+/** The reads of one request share a confirmation of the near cache, and so take one round trip. */
+export const Server = HttpLayerRouter.serve(Routes, {
+  middleware: NearCache.together,
+  disableLogger: true,
+  disableListenLog: true
+})

@@ -14,6 +14,7 @@ import { GhostDBLive, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { Server } from "./Api.js"
 import { Database, tables } from "./Database.js"
+import { Near } from "./Near.js"
 import { Products } from "./Products.js"
 import * as Sql from "./Sql.js"
 
@@ -22,7 +23,7 @@ const port = Number(process.env.PORT ?? 3000)
 Server.pipe(
   Layer.tap(() => HttpServer.addressFormattedWith((url) => Effect.log(`try: curl ${url}/products/1`))),
   Layer.provide([Products.Default, Outbox.layer(tables)]),
-  Layer.provide(Database.Default),
+  Layer.provide([Database.Default, Near]),
   Layer.provide([Sql.FromEnvironment, existsSync("gdb.conf") ? GhostDBLive("gdb.conf") : GhostDBTest]),
   Layer.provide(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port })),
   Layer.launch,

@@ -8,6 +8,7 @@ import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { Server } from "./Api.js"
 import { Database, tables } from "./Database.js"
+import { Near } from "./Near.js"
 import { Products } from "./Products.js"
 import { Embedded } from "./Sql.js"
 
@@ -17,7 +18,8 @@ vi.setConfig({ hookTimeout: 120_000, testTimeout: 120_000 })
 /** Each test has a server and a cache of its own. */
 const Shop = Server.pipe(
   Layer.provide([Products.Default, Outbox.layer(tables)]),
-  Layer.provideMerge(Layer.merge(Database.Default, TestCluster.layer({ nodes: 2 }))),
+  Layer.provideMerge(Layer.merge(Database.Default, Near)),
+  Layer.provideMerge(TestCluster.layer({ nodes: 2 })),
   Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 }))
 )
 
@@ -47,7 +49,12 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
 
   it.effect("answers from the cache, also for a product that it does not have", () =>
     Effect.gen(function* () {
-      const misses = Effect.map(GhostDB.storeStats, (stores) => stores.reduce((sum, store) => sum + store.misses, 0))
+      const count = (kind: "hits" | "misses") =>
+        Effect.map(GhostDB.storeStats, (stores) => stores.reduce((sum, store) => sum + store[kind], 0))
+      // Nothing is cached until the outbox has started, which a busy machine can delay.
+      while ((yield* count("hits")) === 0) yield* request("/products/3")
+      const before = yield* count("misses")
+      const misses = Effect.map(count("misses"), (all) => all - before)
       expect(yield* request("/products?id=1&id=2&id=4")).toMatchObject([{ id: 1 }, { id: 2 }])
       expect(yield* misses).toBe(3)
       expect(yield* request("/products?id=2&id=4")).toMatchObject([{ id: 2 }])

@@ -1,0 +1,10 @@
+/** Keeps the products that are read most in this process. They are never old, since the nodes confirm them first. */
+import { Invalidations, NearCache } from "effect-ghostdb"
+
+export const Near = NearCache.layer({
+  capacity: 10_000,
+  ttl: "10 minutes",
+  invalidations: Invalidations.throughNodes,
+  consistent: true,
+  shareValues: true
+})
