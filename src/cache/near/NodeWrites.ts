@@ -1,6 +1,7 @@
 /** Polls one node for the keys that any client writes there. `server/node/RecentWrites.ts` is the node's side. */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type { Line } from "../../core/backend/Backend.js"
 import { parse } from "../../core/model/JsonCodec.js"
@@ -33,6 +34,17 @@ export type Report =
   | { readonly _tag: "Silent" }
   /** The node answers, but has no command that reports its writes. */
   | { readonly _tag: "Unable" }
+
+/** A node's list of writes as it is on the wire, or why there is none. */
+type Answer =
+  | {
+      readonly Next: string
+      readonly More: boolean
+      readonly Owed: ReadonlyArray<string>
+      readonly Keys: ReadonlyArray<string> | null
+    }
+  | "Silent"
+  | "Unable"
 
 /** The outcome of asking a node for a confirmation. */
 export type Confirmation = "Confirmed" | "Silent" | "Unable"
@@ -74,15 +86,13 @@ export const make = (
   let canConfirm = true
 
   const ask = (line: Line, command: string, body: object, sentAt: number) =>
-    Effect.match(line.post(node, command, JSON.stringify(body), sentAt + trustTime), {
-      onFailure: () => "Silent" as const,
-      onSuccess: ({ body, status }) => {
-        if (status !== 200) return "Silent" as const
-        const news = parse(body)
-        // A poll and a confirmation often bring the same news.
-        if (isNews(news)) return news.Next === After ? { ...news, Keys: [] } : news
-        return command === "ping" ? ("Unable" as const) : ("Silent" as const)
-      }
+    Effect.map(Effect.option(line.post(node, command, JSON.stringify(body), sentAt + trustTime)), (reply): Answer => {
+      if (Option.isNone(reply) || reply.value.status !== 200) return "Silent"
+      const news = parse(reply.value.body)
+      if (!isNews(news)) return command === "ping" ? "Unable" : "Silent"
+      const { Keys, More, Next, Owed } = news
+      // A poll and a confirmation often bring the same news.
+      return { Keys: Next === After ? [] : Keys, More, Next, Owed }
     })
   const release = Effect.suspend(() => {
     After = undefined
