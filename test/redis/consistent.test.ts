@@ -9,7 +9,20 @@ import { inProcess } from "../support/clusters.js"
 import * as Link from "../support/Link.js"
 import { recorder } from "../support/recorder.js"
 import { isInstalled } from "./programs.js"
-import { call, freePort, idOf, inSync, masters, poll, type Server, start, until, urlOf } from "./servers.js"
+import {
+  call,
+  freePort,
+  idOf,
+  inSync,
+  masters,
+  moveSlot,
+  poll,
+  type Server,
+  sentinelOf,
+  start,
+  until,
+  urlOf
+} from "./servers.js"
 import { patient } from "./troubles.js"
 
 const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
@@ -27,7 +40,7 @@ const twoProcesses = Effect.fnUntraced(function* (options: Redis.RedisOptions, c
   const holds = poll(Effect.all([hits, read, hits]), ([before, , after]) => after > before)
   yield* Effect.zipRight(writer(prices.put("tea", 1)), holds)
   const warnings = () => lines.filter(({ text }) => text.includes("reads from the servers"))
-  return { hits, holds, raise: writer(prices.put("tea", 2)), read, warnings }
+  return { hits, holds, raise: writer(prices.put("tea", 2)), read, warnings, writer }
 })
 
 const oneServer = Effect.flatMap(freePort, start)
@@ -38,13 +51,17 @@ const callsOf = (server: Server, command: string) =>
   )
 
 describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
-  it.scoped("answers five reads of a request after one PING", () =>
+  it.scoped.each([
+    ["one PING", [], 1],
+    ["two PINGs if it has I/O threads", ["--io-threads", "2"], 2],
+    ["two PINGs if it does not say how many threads it has", ["--rename-command", "CONFIG", ""], 2]
+  ] as const)("answers five reads of a request after %s", ([, settings, expected]) =>
     Effect.gen(function* () {
-      const server = yield* oneServer
+      const server = yield* Effect.flatMap(freePort, (port) => start(port, ...settings))
       const { hits, read } = yield* twoProcesses({ url: urlOf(server) })
       const [pings, before] = [yield* callsOf(server, "ping"), yield* hits]
       expect(yield* NearCache.together(Effect.all([read, read, read, read, read]))).toEqual([1, 1, 1, 1, 1])
-      expect([(yield* callsOf(server, "ping")) - pings, (yield* hits) - before]).toEqual([1, 5])
+      expect([(yield* callsOf(server, "ping")) - pings, (yield* hits) - before]).toEqual([expected, 5])
     })
   )
 
@@ -88,6 +105,29 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       expect(yield* Effect.zipRight(prices.put("tea", 2), near.run(price))).toBe(2)
     }).pipe(Effect.provide([GhostDBTest, layer]))
   })
+
+  it.scoped.each(["a value", "an absence"])("does not hold %s of a shard that its channel does not know", (kind) =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* masters([16_383, 16_383])
+      const { raise, read, writer } = yield* twoProcesses(options)
+      yield* Effect.all([writer(prices.delete("tea")), read, read, read])
+      yield* moveSlot(servers, Number(yield* call(servers[0]!, "cluster", "KEYSLOT", "ghostdb:price:tea")))
+      if (kind === "a value") {
+        yield* writer(prices.put("tea", 1))
+        expect(yield* Effect.all([read, read])).toEqual([1, 1])
+      }
+      expect(yield* Effect.zipRight(raise, read)).toBe(2)
+    })
+  )
+
+  it.scoped("answers from memory under Sentinel", () =>
+    Effect.gen(function* () {
+      const url = urlOf(yield* sentinelOf((yield* oneServer).port))
+      const { holds, raise, read } = yield* twoProcesses({ url, sentinel: "main" })
+      expect(yield* Effect.zipRight(raise, read)).toBe(2)
+      yield* holds
+    })
+  )
 
   it.scoped("asks each master of a Cluster, and does not believe one that has become a replica", () =>
     Effect.gen(function* () {

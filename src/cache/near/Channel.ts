@@ -34,6 +34,8 @@ export interface Invalidations {
   readonly isImmediate?: boolean | undefined
   /** @internal It is missing if the channel cannot confirm, and so cannot serve a consistent near cache. */
   readonly confirm?: Confirm | undefined
+  /** @internal Whether a confirmation may miss the first write of a key, so that it says nothing of absences. */
+  readonly missesNewKeys?: boolean | undefined
   /** All messages from now on. They may include those of this process. */
   readonly stream: Stream.Stream<Invalidation>
 }

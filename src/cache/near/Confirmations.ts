@@ -21,7 +21,11 @@ type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
 /** A read without a `readTimeout` waits this many milliseconds for a silent channel, as a store does by default. */
 const defaultTimeout = 500
 
+/** A probe that is refused is sent again after this many milliseconds. */
+const probePause = 100
+
 const cannotConfirm = "GhostDB: a consistent near cache reads from the servers, since they cannot confirm its entries"
+const isSilent = "GhostDB: a consistent near cache reads from the servers until they confirm its entries in time again"
 
 export interface Confirmations {
   /** Whether memory may answer this caller at once, because its read group has a confirmation. */
@@ -92,9 +96,15 @@ export const make = Effect.fnUntraced(function* (
       })
       ask(since)
     })
+  /** Ends with a confirmation, and with nothing else, so that a channel which comes and goes does not pass for quick. */
+  const probe = Effect.gen(function* () {
+    const since = ReadGroups.tick()
+    yield* wait(since)
+    while (confirmed < since) yield* Effect.zipRight(Effect.sleep(probePause), wait(since))
+  })
   // The channel is treated like a server: once it has been silent for a read's timeout, reads do not wait for it.
   const breakerOf = yield* CircuitBreaker.breakers(
-    { progress: (_: Confirm) => confirmed, probe: () => Effect.suspend(() => wait(ReadGroups.tick())) },
+    { progress: (_: Confirm) => confirmed, probe: () => probe },
     (breaker) => breaker
   )
 
@@ -111,6 +121,7 @@ export const make = Effect.fnUntraced(function* (
       if (keys.every((key) => has(key) || options?.isGuess?.(key) === true)) {
         return Effect.flatMap(wait(since, breaker), () => {
           if (since < confirmed) return read(options)
+          if (breaker.isSilent(confirm)) return Effect.flatMap(warnOnce(context, isSilent), fromServers)
           if (lastingReason === undefined) return fromServers()
           return Effect.flatMap(warnOnce(context, cannotConfirm, lastingReason), fromServers)
         })

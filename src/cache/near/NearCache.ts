@@ -158,7 +158,8 @@ export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache
   /**
    * Lets the reads of one request share a confirmation of a `consistent` near cache, so that they take one round trip.
    * They see every write that had returned when the effect began, and the effect's own writes. Its forks, such as
-   * concurrent steps and whatever has a timeout, ask for themselves. It also serves as middleware of an HTTP server.
+   * concurrent steps and whatever has a timeout, ask for themselves. As middleware of an HTTP server, it ends when the
+   * response begins.
    *
    * @example
    * import { Effect } from "effect"
@@ -220,11 +221,13 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
   /** False while the channel may miss the writes of other processes. */
   let isNotified = true
 
+  const holdsMisses = options.consistent !== true || options.invalidations?.missesNewKeys !== true
+
   const requests = new NearRequests(context)
   const hold: NearReads.Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt) => {
     if (!isNotified) return
     if (read._tag === "Miss") {
-      if (read.isOutage === true || read.isUnread === true) return
+      if (read.isOutage === true || read.isUnread === true || !holdsMisses) return
       // A miss is held without its fence (the token that guards a load's write), which would be too old for a later
       // load. The miss of a tag's version keeps its fence, which names the node's epoch.
       if (ReservedKeys.isTagVersion(key)) entries.hold(key, read, settings.lifetime)
@@ -344,7 +347,8 @@ const connect = (
   if (invalidations === undefined) return Effect.succeed({ keys: () => Effect.void, all: Effect.void })
   const from = crypto.randomUUID()
   const receive = (invalidation: Timed) => {
-    if (invalidation.until !== undefined) answerUntil(invalidation.until)
+    // A confirmation proves more than a deadline does.
+    if (invalidation.until !== undefined && confirmations === undefined) answerUntil(invalidation.until)
     if (invalidation.from === from) return
     switch (invalidation._tag) {
       case "Keys":

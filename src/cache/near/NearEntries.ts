@@ -11,7 +11,7 @@ import { Lru } from "../../core/runtime/Lru.js"
  */
 export interface NearEntries {
   readonly find: (key: string) => Read | undefined
-  /** Whether `find` would give something. It does not count as a use. */
+  /** Whether a key is held and has not expired. It does not count as a use. */
   readonly has: (key: string) => boolean
   /** For how long a key that has been found is still held. */
   readonly timeLeft: (key: string) => number
@@ -83,7 +83,7 @@ export const make = (
       held.delete(key)
       return undefined
     },
-    has: (key) => Math.min(held.get(key)?.expiresAt ?? -Infinity, until) > now(),
+    has: (key) => (held.get(key)?.expiresAt ?? -Infinity) > now(),
     timeLeft: (key) => (held.get(key)?.expiresAt ?? 0) - now(),
     hold: (key, value, holdFor) => {
       const time = now()

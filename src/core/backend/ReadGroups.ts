@@ -9,13 +9,11 @@ import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import { perProcess } from "../model/perProcess.js"
 import * as Fibers from "../runtime/Fibers.js"
+import * as HttpInternals from "../runtime/HttpInternals.js"
 
 type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
 
-/**
- * A group begins afresh after this many milliseconds, so that a fiber which stays in one, as for a WebSocket, does not
- * keep its confirmation for ever.
- */
+/** A group begins afresh after this many milliseconds, so that a loop inside it does not keep its confirmation. */
 const maxAge = 1000
 
 /** The last tick, and the tick at which all groups last began afresh. All copies of the package share them. */
@@ -28,52 +26,62 @@ class Group {
   since = 0
   /** The time of the monotonic clock at which the group last began. */
   beganAt = 0
+  /** On Effect 4, a context that was captured in the group can bring it back after its end. */
+  hasEnded = false
+  readonly clock: Clock.Clock
+  /** Middleware also surrounds a streamed response and a WebSocket, whose reads answer later events. */
+  readonly hasResponded: (() => boolean) | undefined
 
   constructor(
     readonly fiber: AnyFiber,
-    readonly clock: Clock.Clock
-  ) {}
+    readonly outer: Group | undefined
+  ) {
+    this.clock = Fibers.clockOf(fiber)
+    this.hasResponded = HttpInternals.watchResponse(Fibers.contextOf(fiber))
+    this.restart()
+  }
 
-  restart(): this {
+  restart(): void {
     this.since = tick()
     this.beganAt = Fibers.now(this.clock)
-    return this
   }
 }
 
 /**
- * The groups that a fiber is in, the innermost first. Forks inherit them only for their writes. For reads they must
- * not, because a fork may also work for later callers, as a resolver does.
+ * The innermost group that a fiber is in. Forks inherit it only for their writes. For reads they must not, because a
+ * fork may also work for later callers, as a resolver does.
  */
-const local = /* @__PURE__ */ Fibers.inherited<ReadonlyArray<Group>>("effect-ghostdb/ReadGroups/1", [])
+const local = /* @__PURE__ */ Fibers.inherited<Group | undefined>("effect-ghostdb/ReadGroups/1", undefined)
 
-const groupOf = (fiber: AnyFiber): Group | undefined => {
-  const group = local.of(fiber)[0]
-  return group?.fiber === fiber ? group : undefined
-}
-
-/** Runs an effect as a read group. In a fiber that has a group already, that group begins afresh. */
+/** Runs an effect as a read group. */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Fibers.withCaller((fiber) => {
-    const own = groupOf(fiber)?.restart()
-    return own
-      ? self
-      : local.locallyWith(self, (outer) => [new Group(fiber, Fibers.clockOf(fiber)).restart(), ...outer])
+    const group = new Group(fiber, local.of(fiber))
+    return Effect.onExit(
+      local.locallyWith(self, () => group),
+      () => {
+        group.hasEnded = true
+        return Effect.void
+      }
+    )
   })
 
-/** The tick at which a fiber's reads count as begun, or undefined if it is in no group of its own. */
+/** The tick at which a fiber's reads count as begun, or undefined if it is in no running group of its own. */
 export const sinceOf = (fiber: AnyFiber): number | undefined => {
-  const group = groupOf(fiber)
-  if (group === undefined) return undefined
+  const group = local.of(fiber)
+  if (group?.fiber !== fiber || group.hasEnded || group.hasResponded?.() === true) return undefined
   if (Fibers.now(group.clock) - group.beganAt > maxAge) group.restart()
   return Math.max(group.since, ticks.ofRestart)
 }
 
 /** Runs a fiber's write. Its groups then begin afresh, since the write may have gone around their near cache. */
 export const writing = <A, E, R>(fiber: AnyFiber, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
-  const groups = local.of(fiber)
-  if (groups.length === 0) return write
-  return Effect.onExit(write, () => Effect.sync(() => groups.forEach((group) => group.restart())))
+  const innermost = local.of(fiber)
+  if (innermost === undefined) return write
+  return Effect.onExit(write, () => {
+    for (let group: Group | undefined = innermost; group !== undefined; group = group.outer) group.restart()
+    return Effect.void
+  })
 }
 
 /**

@@ -1,9 +1,9 @@
 /** A consistent near cache on a node in memory. `test/redis/consistent.test.ts` has what needs Redis. */
-import { createServer } from "node:http"
-import { HttpLayerRouter, HttpServer, HttpServerResponse } from "@effect/platform"
+import { createServer, get, type IncomingMessage } from "node:http"
+import { HttpLayerRouter, HttpServer, HttpServerRequest, HttpServerResponse } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Option, TestClock } from "effect"
+import { Effect, Fiber, Layer, Option, Queue, Stream, TestClock } from "effect"
 import { GhostDB, GhostDBTest, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
 import { all as concurrently, settle } from "../../support/cache.js"
 import { recorder } from "../../support/recorder.js"
@@ -14,6 +14,20 @@ import { type NearOptions, nearCacheOn, noAnswer } from "./processes.js"
 import { type Call, distinct, writers } from "./writers.js"
 
 const { together } = NearCache
+
+/** Serves a handler behind `together`, and gives its address. */
+const serve = Effect.fnUntraced(function* (
+  handler: Effect.Effect<HttpServerResponse.HttpServerResponse, never, HttpServerRequest.HttpServerRequest>
+) {
+  const server = HttpLayerRouter.serve(HttpLayerRouter.add("GET", "/", handler), {
+    middleware: together,
+    disableLogger: true,
+    disableListenLog: true
+  }).pipe(Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 })))
+  return yield* Effect.provide(HttpServer.addressFormattedWith(Effect.succeed), yield* Layer.build(server))
+})
+
+const textOf = (url: string) => Effect.promise(async () => (await fetch(url)).text())
 
 describe("another process's write", () => {
   const rule = table(writers, recorder().layer)
@@ -123,18 +137,9 @@ describe("round trips", () => {
   it.scoped("five reads behind the middleware of an HTTP server, which sees each earlier write", () =>
     Effect.gen(function* () {
       const { raise, reader, requestsOf } = yield* withPrice()
-      const handler = Effect.map(Effect.orDie(reader(five)), (read) => HttpServerResponse.text(read.join("")))
-      const server = HttpLayerRouter.serve(HttpLayerRouter.add("GET", "/", handler), {
-        middleware: together,
-        disableLogger: true,
-        disableListenLog: true
-      }).pipe(Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 })))
-      const request = Effect.provide(
-        HttpServer.addressFormattedWith((url) => Effect.promise(async () => (await fetch(url)).text())),
-        yield* Layer.build(server)
-      )
-      expect(yield* requestsOf(request)).toEqual({ confirmations: 1, gets: 0 })
-      expect(yield* Effect.zipRight(raise, request)).toBe("22222")
+      const url = yield* serve(Effect.map(Effect.orDie(reader(five)), (read) => HttpServerResponse.text(read.join(""))))
+      expect(yield* requestsOf(textOf(url))).toEqual({ confirmations: 1, gets: 0 })
+      expect(yield* Effect.zipRight(raise, textOf(url))).toBe("22222")
     })
   )
 
@@ -173,10 +178,37 @@ describe("a confirmation of a request", () => {
     ["ends after a second", Effect.zipRight(TestClock.adjust(1001), price), 2]
   ] as const)("%s", ([, then, expected]) => Effect.map(afterWrite(then), (read) => expect(read).toBe(expected)))
 
-  it.scoped("ends with the request", () =>
+  it.scoped("ends with the request, even if its context is used again", () =>
     Effect.gen(function* () {
       const { raise, reader } = yield* withPrice()
-      expect(yield* reader(Effect.all([together(price), raise, price]))).toEqual([1, expect.anything(), 2])
+      const context = yield* together(Effect.zipRight(reader(price), Effect.context<never>()))
+      yield* raise
+      expect(yield* Effect.provide(reader(price), context)).toBe(2)
+    })
+  )
+
+  it.scoped.each(["a stream", "an upgrade"])("ends when the response begins, as %s", (kind) =>
+    Effect.gen(function* () {
+      const { raise, reader } = yield* withPrice()
+      const [isAnswering, isWritten] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+      yield* Effect.fork(Effect.all([isAnswering.await, raise, isWritten.open]))
+      const reads = yield* Queue.unbounded<number>()
+      const read = Effect.flatMap(Effect.orDie(reader(price)), (value) => Queue.offer(reads, value))
+      const later = Effect.as(Effect.all([isAnswering.open, isWritten.await, read]), new Uint8Array(1))
+      const stream = Effect.succeed(HttpServerResponse.stream(Stream.fromEffect(later)))
+      const upgrade = Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ source }) => {
+        const { socket } = source as IncomingMessage
+        socket.on("error", () => {})
+        socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n")
+        return Effect.as(later, HttpServerResponse.empty())
+      })
+      const url = yield* serve(Effect.zipRight(read, kind === "a stream" ? stream : upgrade))
+      const headers = kind === "a stream" ? {} : { connection: "upgrade", upgrade: "echo" }
+      const request = get(url, { headers, agent: false }).on("error", () => {})
+      const sockets: Array<{ destroy: () => void }> = [request]
+      request.on("upgrade", (_, socket) => sockets.push(socket.on("error", () => {})))
+      yield* Effect.addFinalizer(() => Effect.sync(() => sockets.forEach((socket) => void socket.destroy())))
+      expect([yield* Queue.take(reads), yield* Queue.take(reads)]).toEqual([1, 2])
     })
   )
 
@@ -225,6 +257,21 @@ describe("a channel that does not confirm", () => {
       yield* network.during(silent, reads)
       yield* Effect.all([gate.open, settle, within(1000, settle), reader(price)])
       expect(yield* requestsOf(price)).toEqual({ confirmations: 1, gets: 0 })
+    })
+  )
+
+  it.scoped("is not waited for again while it is slow and fails in between", () =>
+    Effect.gen(function* () {
+      const { network, reader } = yield* withPrice()
+      let sent = 0
+      const slow = onConfirmations((send) => (++sent % 2 === 0 ? noAnswer : Effect.delay(send, 700)))
+      const reads = Effect.gen(function* () {
+        expect(yield* within(600, reader(price))).toBe(1)
+        for (let round = 0; round < 10; round++) {
+          expect(yield* Effect.zipRight(within(300, Effect.void), within(0, reader(price)))).toBe(1)
+        }
+      })
+      yield* network.during(slow, reads)
     })
   )
 
