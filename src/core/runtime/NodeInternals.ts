@@ -18,9 +18,10 @@ interface AsyncHooks {
     readonly init: (id: number, type: string, triggerId: number, resource: object) => void
   }) => { readonly enable: () => void; readonly disable: () => void }
   readonly executionAsyncResource: () => object
-  readonly AsyncLocalStorage: new () => {
-    readonly run: <A>(store: number, f: () => A) => A
-    readonly getStore: () => number | undefined
+  readonly AsyncLocalStorage: new <Store>() => {
+    readonly run: <A>(store: Store, f: () => A) => A
+    readonly enterWith: (store: Store | undefined) => void
+    readonly getStore: () => Store | undefined
     readonly disable: () => void
   }
 }
@@ -66,7 +67,7 @@ const isFreeToProbe = (): boolean => {
 const removesStores = /* @__PURE__ */ Probes.once(() => {
   const hooks = asyncHooks()
   if (hooks === undefined) return false
-  const storage = new hooks.AsyncLocalStorage()
+  const storage = new hooks.AsyncLocalStorage<number>()
   const read = () => storage.getStore()
   const store = storage.run(1, () => emptyResource(hooks.AsyncResource).runInAsyncScope(read, undefined, undefined))
   storage.disable()

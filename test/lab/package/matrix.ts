@@ -9,7 +9,7 @@ import { ok } from "node:assert/strict"
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
-import { parseArgs } from "node:util"
+import { parseArgs, stripVTControlCharacters } from "node:util"
 import { Effect } from "effect"
 import { build } from "esbuild"
 import { root } from "../../docs/snippets.js"
@@ -283,6 +283,25 @@ const workers = async ({ edition, served }: Project) => {
   }
 }
 
+/** Runs audited tests of declared tables under the test runners of Bun and Deno. */
+const audits = async (tarball: string, edition: Edition) => {
+  const path = makeFolder(`audits-${edition}`, {})
+  await install(path, tarball, `effect@${edition}`, "@electric-sql/pglite", "drizzle-orm")
+  copyProgram(edition, "test/lab/package/entries/audit.ts", join(path, "audit.test.ts"))
+  const runners = {
+    "bun test": async () => support.run(await tools.bun(), ["test", "audit.test.ts"], path),
+    "deno test": async () => support.run(await tools.deno(), ["test", "-A", "--no-check", "audit.test.ts"], path)
+  }
+  for (const [name, run] of Object.entries(runners)) {
+    await cell(`runtimes, Effect ${edition}`, `${name}, audits of a wrapped driver`, async () => {
+      const { stderr, stdout } = await run()
+      const printed = stripVTControlCharacters(stdout + stderr)
+      ok(/\b4 pass/.test(printed) && /\b0 fail/.test(printed), printed)
+      return "passes"
+    })
+  }
+}
+
 const runtimes = async (project: Project) => {
   const { edition, served } = project
   const contract = (name: string, entry: "live" | "fetch", command: () => Promise<ReadonlyArray<string>>) =>
@@ -396,6 +415,7 @@ const tryEdition = async (tarball: string, edition: Edition) => {
   await serving(project.served, async () => {
     const groups = {
       runtimes: () => runtimes(project),
+      audits: () => audits(tarball, edition),
       peers: () => peers(tarball, project),
       managers: () => managers(tarball, project),
       typescript: () => typescript(tarball, edition),

@@ -1,56 +1,18 @@
 /**
  * Tells audits which loads a driver's statement belongs to. A promise belongs to the loads of the fiber that has made
- * it, and so do the promises that its callbacks make. An `AsyncLocalStorage` would not do: one callback of Effect's
- * scheduler runs the fibers of many loads, and fibers outside any load. The hook of Node.js is enabled only while an
- * audited load runs.
+ * it, and so do the promises that its callbacks make. Promises are followed only while an audited load runs.
  */
 import * as Effect from "effect/Effect"
-import * as Fibers from "../../../core/runtime/Fibers.js"
-import * as NodeInternals from "../../../core/runtime/NodeInternals.js"
 import * as UndeclaredTables from "../../audit/UndeclaredTables.js"
 import * as EnclosingLoads from "../../tags/EnclosingLoads.js"
 import type { Step } from "./Steps.js"
+import * as Trackers from "./Trackers.js"
 
 export type Callback = (...parts: Array<unknown>) => void
 
-/**
- * The kinds of asynchronous resource that inherit their creator's loads. So does a library's own `AsyncResource`, as
- * Prisma has one for each query. Sockets do not, because later callers reuse them.
- */
-const continuations = ["PROMISE", "Microtask", "TickObject", "Immediate", "Timeout"]
-
-const owners = /* @__PURE__ */ new WeakMap<object, EnclosingLoads.Loads>()
-
-let tracking: ReturnType<typeof track>
+let tracking: Trackers.Tracker | undefined
 let isEnabled = false
 let runningLoads = 0
-
-const current = (): EnclosingLoads.Loads => {
-  const fiber = Fibers.running()
-  if (fiber !== undefined) return EnclosingLoads.of(fiber)
-  return (tracking && owners.get(tracking.resource())) ?? EnclosingLoads.none
-}
-
-/**
- * Makes the async hook that follows promises. Gives undefined in a runtime that has no such hook, or never calls it, as
- * Bun does.
- */
-const track = () => {
-  const hooks = NodeInternals.asyncHooks()
-  let isCalled = false
-  const hook = hooks?.createHook({
-    init: (_id, type, _trigger, resource) => {
-      isCalled = true
-      const isContinuation = continuations.includes(type) || resource instanceof hooks.AsyncResource
-      const loads = isContinuation ? current() : EnclosingLoads.none
-      if (loads.length > 0) owners.set(resource, loads)
-    }
-  })
-  hook?.enable()
-  void Promise.resolve()
-  hook?.disable()
-  return hooks && hook && isCalled ? { hook, resource: hooks.executionAsyncResource } : undefined
-}
 
 /** Turns the tracking on. This is called when a driver is wrapped. */
 export const enable = (): void => {
@@ -64,9 +26,12 @@ export const observe = <A, E, R>(
 ): Effect.Effect<A, E, R> =>
   Effect.suspend(() => {
     if (!isEnabled) return load
-    tracking ??= track()
-    const begin = Effect.sync(() => runningLoads++ === 0 && tracking?.hook.enable())
-    const end = Effect.sync(() => --runningLoads === 0 && tracking?.hook.disable())
+    tracking ??= Trackers.byHook() ?? Trackers.byStorage()
+    const begin = Effect.sync(() => {
+      runningLoads++
+      tracking?.begin(Trackers.current(tracking))
+    })
+    const end = Effect.sync(() => --runningLoads === 0 && tracking?.stop())
     return Effect.acquireUseRelease(
       begin,
       () => (tracking === undefined ? Effect.zipRight(ifUntracked, load) : load),
@@ -79,7 +44,7 @@ export const observe = <A, E, R>(
  * runs in none.
  */
 export const reporter = (): ((steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>) => void) | undefined => {
-  const loads = runningLoads === 0 ? EnclosingLoads.none : current()
+  const loads = runningLoads === 0 ? EnclosingLoads.none : Trackers.current(tracking)
   if (loads.length === 0) return undefined
   return (steps, parameters) => {
     for (const step of steps) if (step.control === undefined) UndeclaredTables.note(loads, step.text, parameters)
