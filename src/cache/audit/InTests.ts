@@ -5,6 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Clocks from "../../core/runtime/Clocks.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import { storedAtOf } from "../entry/EntryFormat.js"
+import type { Wanted } from "../load/Source.js"
+import type { Dependencies } from "../tags/Dependencies.js"
 import * as Alarm from "./Alarm.js"
 import * as Round from "./Round.js"
 import type { Suspect } from "./Suspect.js"
@@ -59,6 +61,28 @@ export const differing = <A, E, R>(
     visited: new Set(entries.map(({ key }) => key)),
     onFailure: countsFailures
   })
+
+/** For how many milliseconds of real time {@link repeat} waits. */
+const longestRepeat = 10_000
+
+/**
+ * Runs a load that has just ended once more, for the sake of its statements, and says whether it has succeeded. It gets
+ * a fiber of its own, so that it joins no batch of a traversal.
+ */
+export const repeat = <A, E, R>(
+  subject: Round.Subject<A, E, R>,
+  keys: ReadonlyArray<Wanted>,
+  dependencies: Dependencies
+): Effect.Effect<boolean, never, R> => {
+  const visited = new Set(keys.map(({ key }) => key))
+  const load = { storedAt: Infinity, reloadsNewer: false, visited, isInconclusive: false }
+  const loaded = Effect.withClock(subject.load(keys), forLoads(subject.clock, 0, briefSleep))
+  const limited = Fibers.timeoutOption(Round.apart(dependencies, { findings: undefined, load }, loaded), longestRepeat)
+  return Effect.map(
+    Effect.withClock(limited, Clocks.real()),
+    (exits) => exits._tag === "Some" && [...exits.value.values()].every(({ _tag }) => _tag === "Success")
+  )
+}
 
 /** Audits these entries in up to three rounds, and adds a finding for each that is outdated. */
 export const check = <A, E, R>(

@@ -12,6 +12,8 @@ import * as KeyTags from "../options/KeyTags.js"
 import type { Dependencies } from "../tags/Dependencies.js"
 import * as EnclosingLoads from "../tags/EnclosingLoads.js"
 import * as Audited from "./Audited.js"
+import type { Subject } from "./Round.js"
+import * as UndeclaredRows from "./UndeclaredRows.js"
 
 /** The texts of statements in their order, each with the parameters of its first run. */
 export type Statements = ReadonlyMap<string, ReadonlyArray<unknown>>
@@ -34,6 +36,12 @@ export interface Database {
     onStatement: (text: string, parameters: ReadonlyArray<unknown>) => Effect.Effect<void>
   ) => Effect.Effect<A, E, R>
   readonly ask: (statements: Statements, declared: ReadonlyArray<string>) => Effect.Effect<Answer>
+  /**
+   * The quoted names of the outbox's declared tables, and the way to ask about their rows.
+   *
+   * COMPAT(0.6.0, programs): This is absent if a copy of that release runs the outbox.
+   */
+  readonly rows?: { readonly tables: ReadonlyArray<string>; readonly ask: UndeclaredRows.Ask }
   /** Whether the outbox has declared tables. */
   readonly hasTables: boolean
   /** The names of the stores whose keys the outbox's rules remove. */
@@ -61,26 +69,31 @@ const sent = /* @__PURE__ */ perProcess(
 /** Records that each of these loads has sent a statement. */
 export const note = (loads: EnclosingLoads.Loads, text: string, parameters: ReadonlyArray<unknown>): void => {
   for (const load of loads) if (sent.get(load)?.has(text) === false) sent.get(load)?.set(text, parameters)
+  UndeclaredRows.note(loads, text, parameters)
 }
 
 const noteOfFiber = (text: string, parameters: ReadonlyArray<unknown>) =>
   Effect.map(EnclosingLoads.current, (loads) => note(loads, text, parameters))
 
 /**
- * Runs `effect`, the user's load function, and then checks that it has declared all tables that its statements read. A
- * finding fails the tests concerned, or makes the load die if no test is running.
+ * Runs `effect`, the user's load function, and then checks that it has declared all tables and rows that its
+ * statements read. A finding fails the tests concerned, or makes the load die if no test is running.
  */
 export const check = <A, E, R, B>(
   client: Audited.Audited,
   call: LoadCall<A, E, R>,
+  subject: Subject<A, E, R>,
   keys: ReadonlyArray<Wanted>,
   load: Dependencies,
   effect: Effect.Effect<B, E, R>
 ): Effect.Effect<B, E, R> => {
   const databases = [...databasesOf(client.context)]
-  if (databases[0] === undefined || call.settings.audit.skipsTables === true) return effect
+  const observe = databases[0]?.observe
+  if (observe === undefined || call.settings.audit.skipsTables === true) return effect
   const statements = new Map<string, ReadonlyArray<unknown>>()
   sent.set(load, statements)
+  const run = UndeclaredRows.begin(load)
+  const observed: Subject<A, E, R> = { ...subject, load: (keys) => observe(subject.load(keys), noteOfFiber) }
   const [store, hasTables] = [call.entries.name.text, databases.some(({ hasTables }) => hasTables)]
   const judge = (exit: Exit.Exit<B, E>) =>
     Effect.gen(function* () {
@@ -98,18 +111,42 @@ export const check = <A, E, R, B>(
       const answers = yield* Effect.forEach(databases, ({ ask }) => ask(statements, declared))
       if (Exit.isSuccess(exit)) yield* warnOfUnknown(call, answers)
       const missing = answers.flatMap(({ tables }) => tables).filter(({ isListed }) => isListed || declared.length > 0)
-      if (missing.length === 0) return
-      const finding = new Error(describe(store, [...new Set(missing.map(({ name }) => name))].sort()))
+      let report =
+        missing.length > 0 ? describe(store, [...new Set(missing.map(({ name }) => name))].sort()) : undefined
+      // A load that has failed may not have come to name the rows that it has found.
+      if (report === undefined && Exit.isSuccess(exit)) {
+        report = yield* UndeclaredRows.check(observed, keys, run, askRows(databases, answers, declared))
+      }
+      if (report === undefined) return
+      const finding = new Error(report)
       const tests = Audited.concerned(client, call.caller.auditing)
       // The verdict waits for the test's end, since the test may yet delete one of the store's keys, which excuses the
       // load.
       for (const { verdicts } of tests) verdicts.push(() => (isExcused() ? [] : [finding]))
       if (tests.length === 0) yield* Effect.zipRight(Audited.report(client, undefined, [finding]), Effect.die(finding))
     })
-  return Effect.flatMap(Effect.exit(databases[0].observe(effect, noteOfFiber)), (exit) =>
+  return Effect.flatMap(Effect.exit(observe(effect, noteOfFiber)), (exit) =>
     Exit.isFailure(exit) && Cause.isInterruptedOnly(exit.cause) ? exit : Effect.zipRight(judge(exit), exit)
   )
 }
+
+/**
+ * Asks the databases that have a load's tables, and have been able to repeat some of its statements. If there are
+ * several, any may be the load's, so a difference counts only if each has one.
+ */
+const askRows =
+  (
+    databases: ReadonlyArray<Database>,
+    answers: ReadonlyArray<Answer>,
+    declared: ReadonlyArray<string>
+  ): UndeclaredRows.Ask =>
+  (statements, tags) => {
+    const asked = databases.flatMap(({ rows }, at) => {
+      const isAble = statements.some(({ text }) => answers[at]?.unknown.has(text) === false)
+      return isAble && rows?.tables.some((table) => declared.includes(table)) ? [rows.ask(statements, tags)] : []
+    })
+    return Effect.map(Effect.all(asked), (found) => (found.includes(undefined) ? undefined : found[0]))
+  }
 
 /**
  * Whether the store is invalidated by other means than declared tables: its entries cannot hold tags, it has tags of

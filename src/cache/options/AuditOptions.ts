@@ -23,7 +23,7 @@ export interface AuditOptions<A> {
    */
   readonly grace?: DurationLike | ShortText | undefined
   /**
-   * With `false`, `GhostDB.audited` lets the store's loads read tables that they have not declared. Default `true`.
+   * With `false`, `GhostDB.audited` lets the store's loads read undeclared tables and rows. Default `true`.
    *
    * @since 0.5.0
    */

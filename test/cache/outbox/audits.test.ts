@@ -9,7 +9,19 @@ import * as Pool from "../../../src/cache/outbox/connection/Pool.js"
 import { defectOf } from "../../support/exits.js"
 import * as Postgres from "../../support/postgres.js"
 import { recorder } from "../../support/recorder.js"
-import { connect, inTransaction, isolated, noPolls, run, Server, serverLayer, start, track, value } from "./support.js"
+import {
+  connect,
+  inTransaction,
+  isolated,
+  isStarted,
+  noPolls,
+  run,
+  Server,
+  serverLayer,
+  start,
+  track,
+  value
+} from "./support.js"
 
 const users = Outbox.table("users", { id: "integer" })
 const todos = Outbox.table("todos", { org_id: "integer" })
@@ -38,7 +50,7 @@ const schema = [
 
 const switchOn = Effect.flatMap(GhostDB, (db) => Layer.build(GhostDB.audited(Layer.succeed(GhostDB, db))))
 
-const setUp = Effect.all([run(...schema), track, start([users, todos, events, archive, rule])])
+const setUp = Effect.all([run(...schema), track, start([users, todos, events, archive, rule]), isStarted])
 
 const query = (text: string, ...parameters: ReadonlyArray<string | number>) =>
   Effect.flatMap(SqlClient.SqlClient, (sql) => Effect.map(sql.unsafe(text, [...parameters]), JSON.stringify))
@@ -113,7 +125,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         expect(yield* reportOf(load(readsTodos, joined))).toContain('a load of the store "text" reads the table users')
         expect(yield* missing(load(joined))).toBe("todos, users")
         expect(yield* missing(load(readsTodos, query("select * from colours")))).toBe("colours")
-        expect(yield* missing(load(Outbox.reads(users.where({ id: [] })), ofUsers))).toBe("")
+        expect(yield* missing(load(Outbox.reads(users.where({ id: [] })), query("select from users limit 0")))).toBe("")
       })
     )
 

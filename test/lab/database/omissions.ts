@@ -1,7 +1,7 @@
 /**
- * Removes each `Outbox.reads` from a copy of `examples/web-service` in turn, runs its tests,
- * and prints what `auditAll` reports: `npm run lab -- omissions`. Exits with 1 unless the whole service passes, and an
- * audit fails a test for each omission.
+ * Spoils each `Outbox.reads` in a copy of `examples/web-service` in turn, runs its tests, and prints what `auditAll`
+ * reports: `npm run lab -- omissions`. Exits with 1 unless the whole service passes, and an audit fails a test for each
+ * declaration that is removed or names other rows.
  */
 import { spawnSync } from "node:child_process"
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -12,10 +12,14 @@ const root = fileURLToPath(new URL("../../..", import.meta.url))
 const service = join("examples", "web-service")
 const whole = readFileSync(join(root, service, "Database.ts"), "utf8")
 
-const omissions = (whole.match(/yield\* Outbox\.reads\(.*/g) ?? []).map((code) => ({
-  code,
-  source: whole.replace(code, "")
-}))
+const omissions = (whole.match(/yield\* Outbox\.reads\(.*/g) ?? []).flatMap((code) => [
+  { title: `without ${code}`, source: whole.replace(code, ""), expected: /GhostDB audit: .*/ },
+  {
+    title: `with other rows in ${code}`,
+    source: whole.replace(code, "yield* Outbox.reads(products.where({ id: 0 }))"),
+    expected: /GhostDB audit: .* that its where .*/
+  }
+])
 if (omissions.length === 0) throw new Error("the service has no Outbox.reads")
 
 /** Runs the service's tests with this source of `Database.ts`. */
@@ -34,9 +38,9 @@ const testWith = (source: string) => {
 const control = testWith(whole)
 if (control.status !== 0) throw new Error(`the whole service fails its tests:\n${control.stderr}`)
 
-for (const { code, source } of omissions) {
+for (const { expected, source, title } of omissions) {
   const { status, stderr } = testWith(source)
-  const report = status === 0 ? undefined : /GhostDB audit: .*/.exec(stderr)?.[0]
-  console.log(`without ${code}\n  ${report ?? "NO AUDIT HAS FAILED A TEST"}`)
+  const report = status === 0 ? undefined : expected.exec(stderr)?.[0]
+  console.log(`${title}\n  ${report ?? "NO AUDIT HAS FAILED A TEST"}`)
   if (report === undefined) process.exitCode = 1
 }

@@ -10,11 +10,12 @@ import type { Pool } from "../connection/Pool.js"
 import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
 import * as Callers from "../driver/Callers.js"
+import * as RowsRead from "./RowsRead.js"
 import * as TablesRead from "./TablesRead.js"
 import * as Transformer from "./Transformer.js"
 
 const blind =
-  "GhostDB: the audit cannot follow promises in this runtime, so it may miss the tables of a query through Outbox.driver. Run the tests on Node.js 20.16 or newer"
+  "GhostDB: the audit cannot follow promises in this runtime, so it may miss the tables of a query through Outbox.driver. Run the tests on Bun, on Deno, or on Node.js 20.16 or newer"
 
 /**
  * Connects the outbox's database to the audits. This is a separate layer so that it closes before the outbox, whose
@@ -28,12 +29,13 @@ export const layer = <R>(
     Effect.gen(function* () {
       if (rules.length === 0) return
       const [{ pool }, { context }] = [yield* database, Service.backendOf(yield* tag)]
-      const listed = rules.filter(({ kinds }) => kinds !== undefined).map(Names.table)
+      const tables = rules.filter(({ kinds }) => kinds !== undefined)
       yield* UndeclaredTables.watch(context, {
         observe: (load, onStatement) =>
           Callers.observe(Transformer.observe(load, onStatement), warnOnce(context, blind)),
-        ask: TablesRead.make(pool, listed),
-        hasTables: listed.length > 0,
+        ask: TablesRead.make(pool, tables.map(Names.table)),
+        rows: { tables: tables.map(Names.table), ask: RowsRead.make(pool, tables) },
+        hasTables: tables.length > 0,
         stores: rules.flatMap(({ store }) => store ?? [])
       })
       // Once the outbox has closed, nothing applies the notes of a test's last writes, and its pool may close too.

@@ -5,6 +5,7 @@
 import * as Redacted from "effect/Redacted"
 import { hashesOf } from "../../tags/TableTagPrefix.js"
 import { literal } from "./Quote.js"
+import * as Secrets from "./Secrets.js"
 
 /**
  * The values that `where` takes for each kind of column. `"integer"` is for `smallint`, `integer` and `bigint`, and
@@ -45,6 +46,15 @@ export const isKind = (kind: unknown): kind is Kind => typeof kind === "string" 
 
 /** Names a column with its kind, since a reader's declaration may differ from the layer's. */
 export const nameOf = (column: string, kind: Kind | undefined): string => `${column} ${kind}`
+
+/**
+ * An expression for the text that a trigger makes of a column's value. JSON writes dates in ISO 8601, and as a text a
+ * bigint keeps its digits.
+ */
+export const textIn = (value: string, kind: Kind | undefined): string => {
+  const text = `to_jsonb(${value}) #>> '{}'`
+  return kind === "secret" ? Secrets.hashed(text) : text
+}
 
 /**
  * The text that a trigger writes for a value, or undefined if the value is not in its canonical spelling. PostgreSQL

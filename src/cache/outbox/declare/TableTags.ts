@@ -31,12 +31,35 @@ export const ofTable = (schema: string | undefined, table: string): string =>
 
 const ofColumn = (table: string, column: string) => `${table}/${encodeURIComponent(column)}`
 
-const ofValue = (column: string, value: string | null) => `${column}=${value?.slice(0, longestValue) ?? "\\N"}`
+/** What a tag has in place of a value that is null. */
+export const ofNull = "\\N"
+
+const ofValue = (column: string, value: string | null) => `${column}=${value?.slice(0, longestValue) ?? ofNull}`
+
+/** Whether the value of a tag may be only the beginning of a row's value. */
+export const mayBeCut = (value: string): boolean => value.length >= longestValue
 
 /** The tags of a reader of the rows that have one of these values. */
 export const recorded = (table: string, name: string, values: ReadonlyArray<string | null>): ReadonlyArray<string> => {
   const column = ofColumn(table, name)
   return [`${table}/`, column, ...values.map((value) => ofValue(column, value))]
+}
+
+/** The values that a reader has named, by their column, both as its tags spell them. */
+export type Values = ReadonlyMap<string, ReadonlyArray<string>>
+
+/** Finds the values of a table in a reader's tags. It reverses {@link recorded}. */
+export const valuesIn = (tags: ReadonlyArray<string>, table: string): Values => {
+  const values = new Map<string, Array<string>>()
+  for (const tag of new Set(tags)) {
+    const [, column, value] =
+      (tag.startsWith(`${table}/`) && /^([^=]+)(?:=(.*))?$/s.exec(tag.slice(table.length + 1))) || []
+    if (column === undefined) continue
+    const some = values.get(decodeURIComponent(column)) ?? []
+    values.set(decodeURIComponent(column), some)
+    if (value !== undefined) some.push(value)
+  }
+  return values
 }
 
 /**

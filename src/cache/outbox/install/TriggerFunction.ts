@@ -2,6 +2,7 @@
  * The SQL of a rule's trigger function, which writes the notes. It runs inside the user's write, so it catches its own
  * errors, waits only briefly for a lock, reads no shared table, and leaves `lastval()` alone.
  */
+import * as ColumnKinds from "../declare/ColumnKinds.js"
 import * as Names from "../declare/Names.js"
 import { array, body, identifier, literal } from "../declare/Quote.js"
 import type { Rule } from "../declare/Rule.js"
@@ -39,13 +40,8 @@ const formats =
 /** The types whose text depends on no setting. A function that notes only such columns saves the cost of `formats`. */
 const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpchar", "uuid", "bool"]
 
-/**
- * An expression for a column's value as a text. JSON writes dates in ISO 8601, and as a text a bigint keeps its digits.
- */
-const textOf = (row: string, { kinds }: Rule, column: string) => {
-  const text = `to_jsonb(${row}.${identifier(column)}) #>> '{}'`
-  return kinds?.get(column) === "secret" ? Secrets.hashed(text) : text
-}
+const textOf = (row: string, { kinds }: Rule, column: string) =>
+  ColumnKinds.textIn(`${row}.${identifier(column)}`, kinds?.get(column))
 
 /** An expression for a column's name in a note. */
 const nameOf = ({ kinds }: Rule, column: string) => literal(Secrets.notedName(column, kinds?.get(column)))

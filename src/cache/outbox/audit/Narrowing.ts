@@ -1,0 +1,100 @@
+/**
+ * Decides whether a query's result depends on rows that its load has not named, by running it on the named rows alone.
+ * SQL leaves much of a result open, such as which rows a `LIMIT` takes among equals. So a difference counts only if it
+ * lasts in whatever order the tables have their rows.
+ */
+import * as Effect from "effect/Effect"
+import { literal } from "../declare/Quote.js"
+import * as Shadows from "./Shadows.js"
+
+/** Gives the texts of some expressions with the query's parameters, or undefined if that fails. */
+export type Evaluate = (expressions: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<string> | undefined>
+
+/** An expression for the number of a query's rows, a blank, and a hash of the set of `row` for each. */
+const digest = (query: string, row = "ghostdb_row") =>
+  `(select count(*) || ' ' || coalesce(md5(string_agg(hash, '' order by hash)), '')
+    from (select md5(${row}) collate "C" as hash from (${query}) as result) as hashes)`
+
+/** A row's words in sorted order, which are the same in whatever order `json_agg` or `array_agg` has met its rows. */
+const sortedWords = `array(select word collate "C" from regexp_split_to_table(ghostdb_row, ${literal('[][(){},"\\\\ ]+')}) as word order by 1)::text`
+
+const countOf = (digest: string) => digest.split(" ")[0]
+
+/** In how many further orders of the rows a difference must show. */
+const orders = 8
+
+/**
+ * Whether the results on the named rows are certainly others than those on all rows. If the latter differ among
+ * themselves, as with `random()`, only the number of rows can tell.
+ */
+const areApart = (whole: ReadonlyArray<string>, narrow: ReadonlyArray<string>): boolean => {
+  const mark = new Set(whole).size === 1 ? (digest: string) => digest : countOf
+  const marks = new Set(whole.map(mark))
+  return marks.size === 1 && !narrow.some((digest) => marks.has(mark(digest)))
+}
+
+/** Whether the query depends on unnamed rows of `table`. `hidable` are the tables whose rows can be reordered. */
+const dependsOnOthers = Effect.fnUntraced(function* (
+  evaluate: Evaluate,
+  text: string,
+  table: Shadows.Table,
+  {
+    hidable,
+    seed,
+    tables
+  }: { hidable: ReadonlyArray<Shadows.Table>; seed: number; tables: ReadonlyArray<Shadows.Table> }
+) {
+  const narrowed: ReadonlyArray<Shadows.Seen> =
+    Shadows.referrersOf(table, tables).length > 0 ? ["declared", "referred"] : ["declared"]
+  const whole: Array<string> = []
+  const narrow: Array<string> = []
+  for (let order = 0; order <= orders; order++) {
+    const isReordered = (other: Shadows.Table) => order > 0 && hidable.includes(other) && other.name !== table.name
+    const seeing = (rows: Shadows.Seen) =>
+      Shadows.over(text, {
+        tables,
+        seen: (other) => (other === table ? rows : isReordered(other) ? "all" : undefined),
+        seed: order > 0 ? seed * orders + order : undefined
+      })
+    // The query as it was sent is compared too, in case the rewriting has changed its meaning.
+    const controls = [seeing("all"), ...(order > 0 ? [] : [Shadows.over(text, { tables, seen: () => undefined })])]
+    const digests = yield* evaluate([...controls, ...narrowed.map(seeing)].map((query) => digest(query, sortedWords)))
+    if (digests === undefined) return false
+    whole.push(...digests.slice(0, controls.length))
+    narrow.push(...digests.slice(controls.length))
+    if (!areApart(whole, narrow)) return false
+  }
+  return true
+})
+
+/**
+ * Gives those of a query's declared `tables` on whose unnamed rows it depends. A query that is right and has a certain
+ * result takes one statement. Each `seed` tries other orders.
+ */
+export const tablesOf = Effect.fnUntraced(function* (
+  evaluate: Evaluate,
+  text: string,
+  tables: ReadonlyArray<Shadows.Table>,
+  seed: number
+) {
+  const compare = (hidden: ReadonlyArray<Shadows.Table>) =>
+    evaluate(
+      [[], hidden].map((some) =>
+        digest(Shadows.over(text, { tables, seen: (table) => (some.includes(table) ? "declared" : undefined) }))
+      )
+    )
+  const narrowed = tables.filter(({ where }) => where !== undefined)
+  if (narrowed.length === 0) return []
+  const first = yield* compare(narrowed)
+  const hasTwins = new Set(narrowed.map(({ name }) => name)).size < narrowed.length
+  if (first !== undefined && first[0] === first[1] && !hasTwins) return []
+  // A table cannot be hidden if the query groups by its primary key, or reads its system columns.
+  const [hidable, suspects]: [Array<Shadows.Table>, Array<Shadows.Table>] = [[], []]
+  for (const table of tables) {
+    const alone = tables.length === 1 ? first : yield* compare([table])
+    if (alone === undefined) continue
+    hidable.push(table)
+    if (table.where !== undefined && alone[0] !== alone[1]) suspects.push(table)
+  }
+  return yield* Effect.filter(suspects, (table) => dependsOnOthers(evaluate, text, table, { hidable, seed, tables }))
+})
