@@ -141,7 +141,7 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
                   Outbox.reads(todos.where({ id: id + shift })),
                   Effect.request(Request.tagged<Todo>("Todo")({ id }), forAll)
                 ),
-              { batching: true, concurrency: "unbounded" }
+              { batching: true }
             ),
           getOrElseMany: (shift: number) =>
             storeOf().getOrElseMany([2, 3], (ids) =>

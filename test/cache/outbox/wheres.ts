@@ -141,7 +141,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
     9
   ),
   "a search_path": byOrg(
-    [["set local search_path = archive"], ["select * from todos where org_id = $1", 9]],
+    [["set local search_path = archive"], ["select org_id from todos where org_id = $1", 9]],
     archive,
     "todos",
     9
