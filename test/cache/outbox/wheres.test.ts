@@ -104,6 +104,20 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
     )
 
     test(
+      "nor does a limit that has taken other rows by another plan",
+      Effect.gen(function* () {
+        const other = yield* session()
+        yield* other(run("set enable_hashjoin = off", "set enable_nestloop = off"))
+        const some = query("select author, name from todos join people on people.id = author where org_id = 7 limit 2")
+        expect(yield* other(some)).not.toEqual(yield* some)
+        const read = Effect.flatMap(other(some), (rows) =>
+          Outbox.reads(people.where({ id: rows.map(({ author }) => author ?? null) }))
+        )
+        expect(yield* findingOf(load(readsOrg(7), read))).toBe("")
+      })
+    )
+
+    test(
       "a load answers for its own statements, with the rows that it inherits",
       Effect.gen(function* () {
         const inner = (org_id: number) => load(readsOrg(org_id), ofOrg(7))
