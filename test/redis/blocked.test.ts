@@ -1,4 +1,5 @@
 /** A process that computes for longer than its timeouts does not blame a healthy server. */
+import { execFileSync } from "node:child_process"
 import { describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Fiber, Option, Schedule } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
@@ -6,7 +7,7 @@ import { block } from "../support/blocked.js"
 import * as Clocks from "../support/Clocks.js"
 import { recorder } from "../support/recorder.js"
 import { ownPrefix } from "./observed.js"
-import { isInstalled } from "./programs.js"
+import { cliProgram, isInstalled } from "./programs.js"
 import { freePort, start } from "./servers.js"
 import { shared } from "./shared.js"
 
@@ -59,6 +60,22 @@ describe.skipIf(!isInstalled)("a process that is blocked", () => {
       block(1000)
       expect(yield* Fiber.join(commands)).toEqual([Option.some(1), [url], Option.some(1)])
       expect(yield* connections).toBe(before + 1)
+    })
+  )
+
+  it.scopedLive("has sent the commands of earlier callbacks in the same turn of the event loop", () =>
+    Effect.gen(function* () {
+      const [port] = yield* shared("server")
+      const prefix = ownPrefix()
+      const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, prefix })
+      yield* db.ping
+      const keys = ["a", "b"]
+      const found = yield* Effect.async<string>((resume) => {
+        for (const key of keys) setImmediate(() => Effect.runFork(db.put(key, 1, 60)))
+        const args = ["-p", String(port), "exists", ...keys.map((key) => prefix + key)]
+        setImmediate(() => resume(Effect.succeed(execFileSync(cliProgram, args, { encoding: "utf8" }))))
+      })
+      expect(Number(found)).toBe(keys.length)
     })
   )
 
