@@ -36,11 +36,20 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
     "prints the tables of the guide's page, with a figure in each cell that has one there",
     { timeout: 900_000 },
     async () => {
-      const { code, stderr, stdout } = await bench("--only reads --only writes --only drivers --only calls")
+      const tables = ["reads", "writes", "mix", "drivers", "request", "consistent", "calls"]
+      const { code, stderr, stdout } = await bench(tables.map((name) => `--only ${name}`).join(" "))
       expect(code, stdout + stderr).toBe(0)
       const page = readFileSync(join(root, "examples/guide/speed.md"), "utf8")
       const [printed, written] = [stdout, page].map((markdown) => tablesOf(markdown).map(formOf))
-      for (const heading of ["read", "work", "a plain read", "call"]) {
+      for (const heading of [
+        "read",
+        "work",
+        "reads for each write",
+        "a plain read",
+        "five reads in a row",
+        "consistent ÷ no near cache",
+        "call"
+      ]) {
         const [one, other] = [printed, written].map((tables) => tables?.find(([first]) => first?.[0] === heading))
         expect(one, heading).toBeDefined()
         expect(one).toEqual(other)

@@ -4,9 +4,9 @@
  *
  *   --all         all scenarios of the client and the nodes
  *   --quick       one short round, to see that it runs
- *   --only NAME   one table of that page: `reads`, `writes`, `drivers`, `calls`. Or else one scenario, or `redis` (all
- *                 on Redis), `server`, `ring`, `memory`, `startup`, `burst`, `million`, `records`, `stalled`. Can be
- *                 given several times
+ *   --only NAME   one table of that page: `reads`, `writes`, `mix`, `drivers`, `request`, `consistent`, `calls`. Or
+ *                 else one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`, `burst`,
+ *                 `million`, `records`, `stalled`. Can be given several times
  *   --rounds N    rounds of each generation of processes, default 5, and 9 for the table
  *   --millis N    length of a round, default 300, and 80 for the table
  *   --generations N   how often the processes are started anew, default as the scenario says
@@ -35,6 +35,8 @@ import type { Tables } from "./guide/cells.js"
 import * as ColdStart from "./guide/coldStart.js"
 import * as DriverReads from "./guide/driverReads.js"
 import type { Options } from "./guide/measure.js"
+import * as Mix from "./guide/mix.js"
+import * as NearCaches from "./guide/nearCaches.js"
 import * as Places from "./guide/places.js"
 import * as Reads from "./guide/reads.js"
 import * as Writes from "./guide/writes.js"
@@ -62,8 +64,12 @@ const { values: args } = parseArgs({
     page: { type: "boolean", default: false }
   }
 })
-/** The tables of the guide's page that `--only` can name. */
-const tables = ["reads", "writes", "drivers", "calls"]
+/** The tables of the guide's page that `--only` can name, by whether they need PostgreSQL. */
+const [ofPostgres, ofCache] = [
+  ["reads", "writes", "mix", "drivers", "request"],
+  ["consistent", "calls"]
+]
+const tables = [...ofPostgres, ...ofCache]
 const isTable = !args.all && args.only.every((name) => tables.includes(name))
 const rounds = Number(args.rounds ?? (args.quick ? 1 : isTable ? 9 : 5))
 const millis = Number(args.millis ?? (isTable ? 80 : args.quick ? 100 : 300))
@@ -133,11 +139,11 @@ const runTable = Effect.gen(function* () {
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
   const isWanted = (part: string) => args.only.length === 0 || args.only.includes(part)
-  const needsPostgres = !args.compiler && ["reads", "writes", "drivers"].some(isWanted)
+  const needsPostgres = !args.compiler && ofPostgres.some(isWanted)
   const postgres = needsPostgres && Postgres.isInstalled ? yield* Places.onPostgres : undefined
   if (needsPostgres && postgres === undefined) {
     yield* Console.log("PostgreSQL is not installed, so the tables of reads and writes are left out.\n")
-    if (!isWanted("calls")) return yield* fail("nothing was measured")
+    if (!ofCache.some(isWanted)) return yield* fail("nothing was measured")
   }
 
   const effect = args.effect === "3" ? 3 : 4
@@ -166,7 +172,10 @@ const runTable = Effect.gen(function* () {
   })
   if (postgres !== undefined && isWanted("reads")) yield* show(yield* Reads.make(postgres, options))
   if (postgres !== undefined && isWanted("writes")) yield* show(yield* Writes.make(postgres, options))
+  if (postgres !== undefined && isWanted("mix")) yield* show(yield* Mix.make(postgres, options))
   if (postgres !== undefined && isWanted("drivers")) yield* show(yield* DriverReads.make(postgres, options))
+  if (postgres !== undefined && isWanted("request")) yield* show(yield* NearCaches.ofRequest(postgres, options))
+  if (isWanted("consistent")) yield* show(yield* NearCaches.ofConsistent(options))
   if (isWanted("calls")) yield* show(yield* Calls.make(options))
   if (args.only.length === 0) {
     // Each of these rounds takes five seconds a server.

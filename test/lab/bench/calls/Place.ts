@@ -2,6 +2,7 @@
 
 /** Their ports. That of PostgreSQL is 0 if the process needs none. */
 export interface Place {
+  /** A row that runs on a node has the node's port here. */
   readonly redis: number
   readonly postgres: number
   readonly database: string

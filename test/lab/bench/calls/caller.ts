@@ -26,17 +26,17 @@ export type Task = Calls & {
 export type Message = keyof typeof answers
 
 const task: Task = JSON.parse(process.argv[2] ?? "")
-const inFlight = inFlightOf(task.row)
+let inFlight = inFlightOf(task.row)
 
 const cpuMicros = () => {
   const { system, user } = process.cpuUsage()
   return system + user
 }
 
-// The calls of "latency" and of "delayed" together need no more keys than one more round.
+// The rounds are repeated with one caller. "latency" and "delayed" together need no more keys than one more round.
 const start =
   "reader" in task
-    ? ReadWorkload.make(task.reader, task.row, task.rounds + 1)
+    ? ReadWorkload.make(task.reader, task.row, 2 * task.rounds + 1)
     : ValueWorkload.make(task.library, task.row)
 const workload = await start(task.place)
 
@@ -57,6 +57,11 @@ const round = async () => {
   return microsPerCall
 }
 
+const warmUp = async () => {
+  for (const end = cpuMicros() + 1000 * task.warmUpMillis; cpuMicros() < end; await round())
+    await prepare(50, "warm-up")
+}
+
 /** Makes one call at a time. Gives the median of what each call adds to each of the gauges. */
 const oneByOne = async ({ prepare }: Workload, count: number, ...gauges: ReadonlyArray<() => number>) => {
   const run = await prepare(count, "measurement")
@@ -73,11 +78,17 @@ const answers = {
   prepare: () => prepare(task.millis, "measurement"),
   /** The CPU microseconds of a call in that round. */
   round,
+  /** Makes the later rounds with one caller. It warms up again, since the code that callers shared has seldom run. */
+  alone: async () => {
+    inFlight = 1
+    await warmUp()
+    return inFlight
+  },
   /** The milliseconds of a single call. */
   latency: async () => (await oneByOne(workload, 201, now))[0],
   /**
-   * The same through proxies that delay both servers' replies, and the round trips to Redis. This comes last, since a
-   * second client in the process slows the first one down.
+   * The same through proxies that delay both servers' replies, and the round trips to Redis, or for five reads to both
+   * servers. This comes last, since a second client in the process slows the first one down.
    */
   delayed: async () => {
     const [redis, postgres] = [await countingProxy(task.place.redis), await countingProxy(task.place.postgres)]
@@ -86,11 +97,11 @@ const answers = {
       { ...task.place, redis: redis.port, postgres: postgres.port },
       task.row.call === "reload" ? calls : 2
     )
-    return oneByOne(far, calls, now, redis.trips)
+    return oneByOne(far, calls, now, task.row.readsFive ? () => redis.trips() + postgres.trips() : redis.trips)
   }
 }
 
-for (const end = cpuMicros() + 1000 * task.warmUpMillis; cpuMicros() < end; await round()) await prepare(50, "warm-up")
+await warmUp()
 
 process.on("message", async (message: Message) => process.send?.(await answers[message]()))
 process.on("disconnect", () => process.exit())

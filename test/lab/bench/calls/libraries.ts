@@ -11,12 +11,15 @@ import { type Shape, shapes } from "./values.js"
 export interface Call {
   readonly key: string
   readonly tags: Array<string>
+  readonly value: unknown
   readonly load: () => unknown
+  /** The reads of a request that begins with this call. */
+  readonly five: () => ReadonlyArray<Call>
 }
 
 export interface Setup {
   readonly row: Row
-  /** The port of Redis. */
+  /** The port of Redis, or of the row's node. */
   readonly port: number
   /** All tags of the calls. Each is expired once beforehand, as in an application that has run for a while. */
   readonly tags: Array<string>
@@ -36,10 +39,28 @@ const limiting = async () => {
   )
 }
 
-const ghostdb = async ({ port, row, tags }: Setup, constructorName: "store" | "forSchema"): Promise<Caller<Call>> => {
-  const { GhostDB, NearCache } = await import("effect-ghostdb")
+/** The client of a row, with its near cache. */
+const clientOf = async ({ port, row }: Setup) => {
+  const { Client, Invalidations, NearCache, SocketTransport } = await import("effect-ghostdb")
   const Redis = await import("effect-ghostdb/Redis")
-  const client = Redis.layer(optionsOfRedis(port))
+  const { url, ...timeouts } = optionsOfRedis(port)
+  const client = row.isOnNode
+    ? Client.layer({ nodes: [`${host}:${port}`], ...timeouts }).pipe(Layer.provide(SocketTransport.layer), Layer.orDie)
+    : Redis.layer({ url, ...timeouts })
+  const options = { capacity, ttl: `${ttl} millis`, shareValues: row.sharesValues } as const
+  if (row.call === "near") return Layer.provide(NearCache.layer(options), client)
+  if (row.nearCache === undefined) return client
+  const invalidations = row.isOnNode ? Invalidations.throughNodes : Redis.invalidations({ url, ...timeouts })
+  return Layer.provide(
+    NearCache.layer({ ...options, invalidations, consistent: row.nearCache === "consistent" }),
+    client
+  )
+}
+
+const ghostdb = async (setup: Setup, constructorName: "store" | "forSchema"): Promise<Caller<Call>> => {
+  const { row, tags } = setup
+  const { GhostDB, NearCache } = await import("effect-ghostdb")
+  const client = await clientOf(setup)
   if (row.call === "limit") {
     const { layer } = await import("effect-ghostdb/RateLimiter")
     return withEffect(Layer.provide(layer(), client), await limiting())
@@ -55,17 +76,21 @@ const ghostdb = async ({ port, row, tags }: Setup, constructorName: "store" | "f
       GhostDB.forSchema(schema, { ...exact, version: "auto", inheritTags: true, onDecodeError: "miss" })
   }
   const store: ReturnType<typeof stores.forSchema> = stores[constructorName]()
-  const layer =
-    row.call === "near"
-      ? Layer.provide(NearCache.layer({ capacity, ttl: `${ttl} millis`, shareValues: row.sharesValues }), client)
-      : client
+  if (row.hasTags) {
+    const read = ({ key, load, tags }: Call) => store.getOrElse(key, Effect.sync(load), { tags })
+    return withEffect(client, Effect.as(store.expireTags(tags), read))
+  }
+  if (row.call === "write")
+    return withEffect(
+      client,
+      Effect.succeed(({ key, value }: Call) => store.put(key, value))
+    )
+  const read = ({ key, load }: Call) => store.getOrElse(key, Effect.sync(load))
+  if (!row.readsFive) return withEffect(client, Effect.succeed(read))
+  const readFive = ({ five }: Call) => Effect.map(Effect.forEach(five(), read), ([first]) => first)
   return withEffect(
-    layer,
-    row.hasTags
-      ? Effect.as(store.expireTags(tags), ({ key, load, tags }: Call) =>
-          store.getOrElse(key, Effect.sync(load), { tags })
-        )
-      : Effect.succeed(({ key, load }: Call) => store.getOrElse(key, Effect.sync(load)))
+    client,
+    Effect.succeed(row.nearCache === "consistent" ? (call: Call) => NearCache.together(readFive(call)) : readFive)
   )
 }
 

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url"
 import { promisify } from "node:util"
 import type { Filling } from "./filler.js"
 import { readers } from "./readers.js"
-import { inFlightOf, type Reader, type ReadRow } from "./rows.js"
+import { fiveOffsets, inFlightOf, type Reader, type ReadRow } from "./rows.js"
 import * as Shop from "./shop.js"
 import type { Start } from "./Workload.js"
 
@@ -61,7 +61,7 @@ export const make = (reader: Reader, row: ReadRow, preparations: number): Start 
           const loaded = await make(count, idOf, inFlight, onResult)
           deepStrictEqual(
             loaded,
-            isLoading ? count : 0,
+            isLoading ? count * (row.readsFive ? fiveOffsets.length : 1) : 0,
             `${reader} loads too often or too seldom: ${loaded} in ${count} calls`
           )
         }

@@ -6,7 +6,7 @@ import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Schema from "effect/Schema"
 import { type Caller, withPromises, withRuntime } from "./loops.js"
 import { host, optionsOfRedis, type Place, urlOfDatabase } from "./Place.js"
-import type { Reader, ReadRow } from "./rows.js"
+import { fiveOffsets, type Reader, type ReadRow } from "./rows.js"
 import * as Shop from "./shop.js"
 
 export interface Setup {
@@ -14,6 +14,8 @@ export interface Setup {
   readonly place: Place
   /** Is called for each query. */
   readonly onLoad: () => void
+  /** This package's writes do not wait for their invalidation. */
+  readonly isUntracked?: boolean
 }
 
 export interface Reads {
@@ -21,6 +23,12 @@ export interface Reads {
   readonly read: Caller<number>
   /** Changes a todo of each of the first organisations, and returns when their lists are invalidated. */
   readonly write: (organisations: number) => Promise<unknown>
+}
+
+/** The reads of a service with Effect SQL. */
+export interface SqlReads extends Reads {
+  /** Changes a todo of one organisation. */
+  readonly writeOne: (organisation: number) => Promise<unknown>
 }
 
 const ttl = 3_600_000
@@ -31,6 +39,12 @@ const schemas = {
   todos: Schema.Array(Schema.Struct({ title: Schema.String, name: Schema.String, author: Schema.Number }))
 }
 
+const fiveFrom = (id: number) => fiveOffsets.map((offset) => (id + offset) % Shop.ids)
+
+/** The call of a row, from the read of one id. Five reads give the result of the first. */
+const callOf = <A, E, R>(row: ReadRow, read: (id: number) => Effect.Effect<A, E, R>) =>
+  row.readsFive ? (id: number) => Effect.map(Effect.forEach(fiveFrom(id), read), ([first]) => first!) : read
+
 const withEffectSql = async ({ onLoad, row }: Setup) => {
   const Service = await import("./service.js")
   const query = (id: number) =>
@@ -38,18 +52,22 @@ const withEffectSql = async ({ onLoad, row }: Setup) => {
       onLoad()
       return Service.run(Shop.queries[row.query].text, id % Shop.ids)
     })
-  return { Service, query, write: (organisations: number) => Service.run(Shop.write, organisations) }
+  const writesOf = (run: (write: ReturnType<typeof Service.run>) => Promise<unknown>) => ({
+    write: (organisations: number) => run(Service.run(Shop.write, organisations)),
+    writeOne: (organisation: number) => run(Service.run(Shop.writeOne, organisation))
+  })
+  return { Service, query, writesOf }
 }
 
-const noCache = async (setup: Setup): Promise<Reads> => {
-  const { query, Service, write } = await withEffectSql(setup)
+export const noCache = async (setup: Setup): Promise<SqlReads> => {
+  const { query, Service, writesOf } = await withEffectSql(setup)
   const runtime = ManagedRuntime.make(Service.plain(setup.place))
-  return { read: withRuntime(runtime, query), write: (organisations) => runtime.runPromise(write(organisations)) }
+  return { read: withRuntime(runtime, callOf(setup.row, query)), ...writesOf(runtime.runPromise) }
 }
 
-const ghostdb = async (setup: Setup): Promise<Reads> => {
+export const ghostdb = async (setup: Setup): Promise<SqlReads> => {
   const { place, row } = setup
-  const { query, Service, write } = await withEffectSql(setup)
+  const { query, Service, writesOf } = await withEffectSql(setup)
   const { GhostDB, NearCache } = await import("effect-ghostdb")
   const Outbox = await import("effect-ghostdb/Outbox")
   const Redis = await import("effect-ghostdb/Redis")
@@ -75,19 +93,27 @@ const ghostdb = async (setup: Setup): Promise<Reads> => {
 
   const options = optionsOfRedis(place.redis)
   const client = Redis.layer(options)
+  const consistent = row.nearCache === "consistent"
   const cache =
-    row.call === "near"
+    row.call === "near" || row.nearCache !== undefined
       ? Layer.provide(
-          NearCache.layer({ capacity, ttl: `${ttl} millis`, invalidations: Redis.invalidations(options) }),
+          NearCache.layer({
+            capacity,
+            ttl: `${ttl} millis`,
+            invalidations: Redis.invalidations(options),
+            consistent
+          }),
           client
         )
       : client
-  const runtime = ManagedRuntime.make(Layer.provideMerge(Service.tracked(place, [todos, users]), cache))
+  const database = setup.isUntracked ? Service.untracked(place, [todos, users]) : Service.tracked(place, [todos, users])
+  const runtime = ManagedRuntime.make(Layer.provideMerge(database, cache))
   // The migration invalidates its tables.
   await runtime.runPromise(Outbox.awaitApplied)
+  const call = callOf(row, (id) => store.getOrElse(id, load(id)))
   return {
-    read: withRuntime(runtime, (id) => store.getOrElse(id, load(id))),
-    write: (organisations) => runtime.runPromise(write(organisations))
+    read: withRuntime(runtime, consistent ? (id) => NearCache.together(call(id)) : call),
+    ...writesOf(runtime.runPromise)
   }
 }
 
@@ -132,10 +158,14 @@ const bentocache = async (setup: Setup): Promise<Reads> => {
   const { place, row } = setup
   const { BentoCache, bentostore } = await import("bentocache")
   const { memoryDriver } = await import("bentocache/drivers/memory")
-  const { redisDriver } = await import("bentocache/drivers/redis")
+  const { redisBusDriver, redisDriver } = await import("bentocache/drivers/redis")
   const { query, write } = await withPg(setup)
-  const first = row.call === "near" ? bentostore().useL1Layer(memoryDriver({ maxItems: capacity })) : bentostore()
-  const store = first.useL2Layer(redisDriver({ connection: { host, port: place.redis, enableAutoPipelining: true } }))
+  const hasBus = row.nearCache !== undefined
+  const first =
+    row.call === "near" || hasBus ? bentostore().useL1Layer(memoryDriver({ maxItems: capacity })) : bentostore()
+  const connection = { host, port: place.redis }
+  const layers = first.useL2Layer(redisDriver({ connection: { ...connection, enableAutoPipelining: true } }))
+  const store = hasBus ? layers.useBus(redisBusDriver({ connection })) : layers
   const cache = new BentoCache({ default: "store", stores: { store }, ttl })
   const tagsOf = (id: number) => (row.query === "user" ? [`user:${id}`] : [`todos:${id}`, "users"])
   const expire = async (tags: Array<string>) => {
@@ -146,10 +176,14 @@ const bentocache = async (setup: Setup): Promise<Reads> => {
   }
   // Each tag has been expired, as in an application that has run for a while.
   await expire([...new Set(Array.from({ length: Shop.ids }, (_, id) => tagsOf(id)).flat())])
+  const read = (id: number) => cache.getOrSet({ key: `${row.query}:${id}`, factory: () => query(id), tags: tagsOf(id) })
+  const readFive = async (id: number) => {
+    const results = []
+    for (const one of fiveFrom(id)) results.push(await read(one))
+    return results[0]
+  }
   return {
-    read: withPromises((id) =>
-      cache.getOrSet({ key: `${row.query}:${id}`, factory: () => query(id), tags: tagsOf(id) })
-    ),
+    read: withPromises(row.readsFive ? readFive : read),
     write: async (organisations) => expire((await write(organisations)).map((id) => `todos:${id}`))
   }
 }

@@ -7,16 +7,29 @@ export const others = ["cache-manager", "bentocache", "Effect"] as const
 
 export type Library = "effect-ghostdb" | "forSchema" | (typeof others)[number]
 
+/** What the rows of a request have, whatever its loads are. */
+interface Request {
+  /** The process has a near cache that listens to the writes of others. In bentocache, that is its bus. */
+  readonly nearCache?: "default" | "consistent" | undefined
+  /** A call reads five keys, one after the other. With a consistent near cache, it does so in `together`. */
+  readonly readsFive?: true
+}
+
+/** Where a call's five keys are, counted from its own. They are far apart, so that no two callers share a read. */
+export const fiveOffsets = [0, 50, 100, 150, 200]
+
 /** A call whose load gives a value at once. */
-export interface Row {
+export interface Row extends Request {
   readonly label: string
-  /** A `near` call is a hit in the process's own memory, and a `limit` is a call of a rate limiter. */
-  readonly call: "hit" | "miss" | "near" | "limit"
+  /** A `near` call is a hit in the process's own memory, a `limit` calls a rate limiter, and a `write` is a `put`. */
+  readonly call: "hit" | "miss" | "near" | "limit" | "write"
   readonly shape: keyof typeof shapes
   readonly hasTags?: true
   /** The store makes a tag of each key. */
   readonly hasKeyTag?: true
   readonly sharesValues?: true
+  /** The server is one of this package's nodes, in place of Redis. */
+  readonly isOnNode?: boolean
   readonly beside: ReadonlyArray<(typeof others)[number]>
 }
 
@@ -24,7 +37,7 @@ export interface Row {
 export type Reader = "effect-ghostdb" | "no cache" | "ioredis" | "bentocache"
 
 /** A call whose load is a query of declared tables. */
-export interface ReadRow {
+export interface ReadRow extends Request {
   readonly label: string
   /** An `unread` call is a hit of a key that only another process has read, and a `reload` is a miss after a write. */
   readonly call: "hit" | "unread" | "near" | "reload" | "miss"
@@ -53,6 +66,7 @@ export const rows: ReadonlyArray<Row> = [
     sharesValues: true,
     beside: ["Effect"]
   },
+  { label: "put of a record", call: "write", shape: "record", beside: [] },
   { label: "rate limit", call: "limit", shape: "record", beside: ["Effect"] }
 ]
 
@@ -64,6 +78,23 @@ export const readRows: ReadonlyArray<ReadRow> = [
   { label: "near hit", call: "near", query: "todos", beside: ["bentocache"] },
   { label: "miss after a write", call: "reload", query: "todos", beside: ["ioredis", "bentocache"] },
   { label: "a key's first miss", call: "miss", query: "todos", beside: ["ioredis", "bentocache"] }
+]
+
+/** A request that reads five rows by their keys. */
+export const requestRow: ReadRow = {
+  label: "five reads in a row",
+  call: "hit",
+  query: "user",
+  readsFive: true,
+  beside: []
+}
+
+/** The calls of a consistent near cache that are compared with those of a client without a near cache. */
+export const consistentRows: ReadonlyArray<Row> = [
+  { label: "five records in a row", call: "hit", shape: "record", readsFive: true, beside: [] },
+  { label: "one record", call: "hit", shape: "record", beside: [] },
+  { label: "a list, with `shareValues`", call: "hit", shape: "list", sharesValues: true, beside: [] },
+  { label: "a write", call: "write", shape: "record", beside: [] }
 ]
 
 /** What a process does to PostgreSQL. */

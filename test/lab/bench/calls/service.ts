@@ -17,9 +17,16 @@ export const inTransaction = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
 /** A client whose writes wait for nothing. */
 export const plain = (place: Place) => PgClient.layer({ url: Redacted.make(urlOfDatabase(place)) })
 
+const outbox = (tables: ReadonlyArray<Outbox.Rule>, options?: Outbox.LayerOptions) =>
+  Layer.provide(Outbox.layer(tables, options), Layer.effectDiscard(run(Outbox.migration(tables))))
+
 /** A client whose writes wait for their invalidation, with the triggers and the outbox's layer. */
 export const tracked = (place: Place, tables: ReadonlyArray<Outbox.Rule>, options?: Outbox.LayerOptions) =>
-  Outbox.layer(tables, options).pipe(
-    Layer.provide(Layer.effectDiscard(run(Outbox.migration(tables)))),
-    Layer.provideMerge(plain(place).pipe(Transactions.track(SqlClient.SqlClient, { singleWrites: true })))
+  Layer.provideMerge(
+    outbox(tables, options),
+    plain(place).pipe(Transactions.track(SqlClient.SqlClient, { singleWrites: true }))
   )
+
+/** Like {@link tracked}, but its writes do not wait. */
+export const untracked = (place: Place, tables: ReadonlyArray<Outbox.Rule>) =>
+  Layer.provideMerge(outbox(tables), plain(place))

@@ -25,5 +25,8 @@ export const queries = {
   }
 }
 
+/** Changes one todo of the organisation whose id is the parameter. */
+export const writeOne = "update todos set is_done = not is_done where id = $1"
+
 /** Changes one todo in each organisation whose id is below the parameter. */
 export const write = "update todos set is_done = not is_done where id < $1"

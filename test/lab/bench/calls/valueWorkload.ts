@@ -1,7 +1,7 @@
 /** The calls of a row whose load gives a value at once. */
 import { deepStrictEqual } from "node:assert/strict"
 import { type Call, libraries } from "./libraries.js"
-import { inFlightOf, type Library, type Row } from "./rows.js"
+import { fiveOffsets, inFlightOf, type Library, type Row } from "./rows.js"
 import { shapes } from "./values.js"
 import type { Start } from "./Workload.js"
 
@@ -11,15 +11,17 @@ export const make =
     const space = `${process.pid}:${port}`
     let loads = 0
     const values = Array.from({ length: keys }, (_, id) => shapes[row.shape].make(id))
-    const calls = values.map(
+    const calls: ReadonlyArray<Call> = values.map(
       (value, id): Call => ({
         // Parsing makes a flat string, as that of a key from a request is.
         key: JSON.parse(`"${space}:${id}"`),
         tags: [`orders:${space}`, `customer:${space}:${id % 50}`],
+        value,
         load: () => {
           loads++
           return value
-        }
+        },
+        five: () => fiveOffsets.map((offset) => calls[(id + offset) % keys]!)
       })
     )
     const tags = [...new Set(calls.flatMap(({ tags }) => tags))]
@@ -38,7 +40,8 @@ export const make =
 
     // V8 decides early whether what a line allocates is short-lived, so the first calls are as concurrent as the later ones.
     for (let pass = 0; pass < 2; pass++) await make(keys, Math.min(inFlightOf(row), keys))
-    if (row.call !== "limit") await make(2, 1, (result) => deepStrictEqual(result, values[(made - 1) % keys]))
+    if (row.call !== "limit" && row.call !== "write")
+      await make(2, 1, (result) => deepStrictEqual(result, values[(made - 1) % keys]))
 
     return {
       most: Infinity,

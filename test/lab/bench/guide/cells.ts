@@ -14,6 +14,10 @@ export const shown = (value: number): string =>
 
 export const tripsOf = (result: Result): string => String(figureOf(result, "trips"))
 
+/** The CPU microseconds of PostgreSQL and of Redis. A fraction of one would only show a server's background work. */
+export const serversOf = (result: Result): ReadonlyArray<string> =>
+  (["postgres", "redis"] as const).map((figure) => Math.round(figureOf(result, figure)).toLocaleString("en-US"))
+
 /** The median of the rounds' ratios. */
 export const ratioOf = (one: Result, other: Result, figure: keyof Generation = "micros"): string =>
   shown(median(ratiosOf(one, other, figure).flat()))

@@ -17,6 +17,8 @@ export interface Options {
   /** The CPU time of a round, and that of a warm-up, in milliseconds. */
   readonly millis: number
   readonly warmUpMillis: number
+  /** Whether the rounds are repeated with one caller. */
+  readonly isAlsoAlone?: boolean
 }
 
 /** One process of a row. */
@@ -34,6 +36,8 @@ export interface Generation {
   readonly micros: ReadonlyArray<number>
   readonly redis: ReadonlyArray<number>
   readonly postgres: ReadonlyArray<number>
+  /** The process's CPU microseconds in the rounds with one caller. */
+  readonly alone: ReadonlyArray<number>
   /** The milliseconds of a single call, if it reads PostgreSQL, and those with delayed replies. */
   readonly latency: ReadonlyArray<number>
   readonly delayed: ReadonlyArray<number>
@@ -58,31 +62,41 @@ const warmUpFactor = (calls: Calls) => (["miss", "reload"].includes(calls.row.ca
 const ask = <A>(from: Script, message: Message, answer: Schema.Schema<A>) =>
   Effect.map(from.ask(message), Schema.decodeUnknownSync(answer))
 
+/** The turns of so many rounds. The order alternates, so that no process always runs after the same other one. */
+export const turnsOf = <A>(running: ReadonlyArray<A>, rounds: number): Array<A> =>
+  Arr.makeBy(rounds, (round) => (round % 2 === 0 ? running : Arr.reverse(running))).flat()
+
+const none = Arr.empty<number>
+
 /** Measures one generation of a row's processes. */
 const generation = Effect.fnUntraced(function* (
   contenders: ReadonlyArray<Contender>,
   places: Places,
-  { millis, rounds, warmUpMillis }: Options
+  { isAlsoAlone, millis, rounds, warmUpMillis }: Options
 ) {
   const running = yield* Effect.forEach(contenders, ({ calls, from, name, nodeArgs }) =>
     Effect.gen(function* () {
       const { meter, place } = yield* places
       const task: Task = { ...calls, place, rounds, millis, warmUpMillis: warmUpMillis * warmUpFactor(calls) }
       const process = yield* script(scriptIn(from, "calls/caller"), [JSON.stringify(task)], nodeArgs)
-      const samples = { micros: Arr.empty<number>(), redis: Arr.empty<number>(), postgres: Arr.empty<number>() }
+      const samples = { micros: none(), redis: none(), postgres: none(), alone: none() }
       return { calls, meter, name, process, samples }
     })
   )
   yield* Effect.forEach(running, ({ process }) => process.receive)
-  for (let round = 0; round < rounds; round++) {
-    // The order alternates, so that no library always runs after the same other one.
-    for (const { meter, process, samples } of round % 2 === 0 ? running : Arr.reverse(running)) {
-      const count = yield* ask(process, "prepare", Schema.Number)
-      const spent = yield* meter
-      samples.micros.push(yield* ask(process, "round", Schema.Number))
-      const { postgres, redis } = yield* spent
-      samples.redis.push(redis / count)
-      samples.postgres.push(postgres / count)
+  for (const { meter, process, samples } of turnsOf(running, rounds)) {
+    const count = yield* ask(process, "prepare", Schema.Number)
+    const spent = yield* meter
+    samples.micros.push(yield* ask(process, "round", Schema.Number))
+    const { postgres, redis } = yield* spent
+    samples.redis.push(redis / count)
+    samples.postgres.push(postgres / count)
+  }
+  if (isAlsoAlone) {
+    yield* Effect.forEach(running, ({ process }) => ask(process, "alone", Schema.Number))
+    for (const { process, samples } of turnsOf(running, rounds)) {
+      yield* ask(process, "prepare", Schema.Number)
+      samples.alone.push(yield* ask(process, "round", Schema.Number))
     }
   }
   return yield* Effect.forEach(running, ({ calls, name, process, samples }) =>

@@ -4,6 +4,7 @@ import pg from "pg"
 import * as Postgres from "../../../support/postgres.js"
 import { type Place, urlOfDatabase } from "../calls/Place.js"
 import * as Shop from "../calls/shop.js"
+import { scriptIn } from "../compile.js"
 import type { ProcessError } from "../processes.js"
 import * as Servers from "../servers.js"
 
@@ -40,6 +41,13 @@ const withRedis = Effect.fnUntraced(function* (
 
 /** Places without a database. */
 export const onRedis: Places = withRedis({ postgres: 0, database: "" }, Effect.succeed(new Map()))
+
+/** Places with a node for production in place of Redis, from a compiled checkout. */
+export const onNode = (from: string): Places =>
+  Effect.map(Servers.one(scriptIn(from, "server"), "standalone"), ({ cpu, node }) => ({
+    place: { redis: Number(node.split(":")[1]), postgres: 0, database: "" },
+    meter: Effect.map(cpu, (before) => Effect.map(cpu, (after) => ({ redis: after - before, postgres: 0 })))
+  }))
 
 /** Starts a PostgreSQL, which ends with the scope. */
 export const onPostgres = Effect.gen(function* () {

@@ -3,17 +3,24 @@ import { Effect } from "effect"
 import { delay } from "../calls/roundTrips.js"
 import { readRows } from "../calls/rows.js"
 import { table } from "../report.js"
-import { besideOf, comparison, shown, type Tables, tripsOf } from "./cells.js"
+import { besideOf, comparison, serversOf, shown, type Tables, tripsOf } from "./cells.js"
 import { figureOf, type Measured, measureRow, type Options, type Result } from "./measure.js"
 import type { Database } from "./places.js"
 
-const headings = ["Redis trips", "ms", `ms, +${delay} a trip`, "process µs", "PostgreSQL µs", "Redis µs"]
+const headings = [
+  "Redis trips",
+  "ms",
+  `ms, +${delay} a trip`,
+  "µs, 1 caller",
+  "µs, 64 callers",
+  "PostgreSQL µs",
+  "Redis µs"
+]
 
 const cellsOf = (result: Result) => [
   tripsOf(result),
-  ...(["latency", "delayed", "micros"] as const).map((figure) => shown(figureOf(result, figure))),
-  // A fraction of a microsecond would only show a server's background work.
-  ...(["postgres", "redis"] as const).map((figure) => Math.round(figureOf(result, figure)).toLocaleString("en-US"))
+  ...(["latency", "delayed", "alone", "micros"] as const).map((figure) => shown(figureOf(result, figure))),
+  ...serversOf(result)
 ]
 
 const libraries = ["ioredis", "bentocache"]
@@ -33,7 +40,7 @@ export const make = Effect.fnUntraced(function* ({ places }: Database, options: 
   const rounds = Math.ceil(options.rounds / 2)
   const measured = yield* Effect.forEach(readRows, (row) => {
     const beside = row.beside.map((reader) => [reader, { row, reader }] as const)
-    return measureRow({ row, reader: "effect-ghostdb" }, beside, places, { ...options, rounds })
+    return measureRow({ row, reader: "effect-ghostdb" }, beside, places, { ...options, rounds, isAlsoAlone: true })
   })
   const ofAll = table([
     ["read, by each library", ...headings],
@@ -45,6 +52,7 @@ export const make = Effect.fnUntraced(function* ({ places }: Database, options: 
     )
   ])
   const compared = comparison(measured, {
+    "CPU, 1 caller": () => "alone",
     latency: () => "latency",
     "delayed latency": () => "delayed",
     "PostgreSQL CPU": ({ call }) => (call === "miss" || call === "reload" ? "postgres" : undefined),
