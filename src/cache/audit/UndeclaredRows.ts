@@ -62,12 +62,18 @@ export const begin = (load: Dependencies): Run => {
 /** Only so many statements of a load are checked. */
 const mostStatements = 100
 
+/** A parameter as it is now. A load may go on to change a list or a date. */
+const copyOf = (value: unknown): unknown => {
+  if (value instanceof Date) return new Date(value)
+  return Array.isArray(value) ? value.map(copyOf) : value
+}
+
 /** Records that these loads have sent a statement together. */
 export const note = (loads: EnclosingLoads.Loads, text: string, parameters: ReadonlyArray<unknown>): void => {
   for (const load of loads) {
     const run = runs.byLoad.get(load)
     if (run === undefined || run.statements.length >= mostStatements) continue
-    run.statements.push({ text, parameters: [...parameters] })
+    run.statements.push({ text, parameters: parameters.map(copyOf) })
     for (const other of loads) run.loads.add(other)
   }
 }
@@ -111,4 +117,4 @@ const describe = (store: string, { tables }: Difference): string =>
     .map(({ columns, name }) => `the table ${name} that its where on ${columns.join(", ")} does not name`)
     .join(", and of ") +
   ", so a change of those leaves its entry outdated. Give where the column and the values that the query filters by, or declare the table's all. " +
-  "If the load drops those rows after the query, filter in the query, or give the store audit: { tables: false }."
+  "If the load drops those rows after the query, or you invalidate for them by hand, give the store audit: { tables: false }."

@@ -4,13 +4,16 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import type { ClientContext } from "../../core/backend/ClientContext.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import { warnOnce } from "../../core/backend/WarningLog.js"
 import { perOwner, perProcess } from "../../core/model/perProcess.js"
 import { shown } from "../../core/model/shown.js"
+import * as Owners from "../context/Owners.js"
 import type { LoadCall, Wanted } from "../load/Source.js"
 import * as KeyTags from "../options/KeyTags.js"
 import type { Dependencies } from "../tags/Dependencies.js"
 import * as EnclosingLoads from "../tags/EnclosingLoads.js"
+import * as TableTagPrefix from "../tags/TableTagPrefix.js"
 import * as Audited from "./Audited.js"
 import type { Subject } from "./Round.js"
 import * as UndeclaredRows from "./UndeclaredRows.js"
@@ -114,7 +117,7 @@ export const check = <A, E, R, B>(
       let report =
         missing.length > 0 ? describe(store, [...new Set(missing.map(({ name }) => name))].sort()) : undefined
       // A load that has failed may not have come to name the rows that it has found.
-      if (report === undefined && Exit.isSuccess(exit)) {
+      if (report === undefined && Exit.isSuccess(exit) && !hasOtherRows(call, keys, load, databases)) {
         report = yield* UndeclaredRows.check(observed, keys, run, askRows(databases, answers, declared))
       }
       if (report === undefined) return
@@ -164,6 +167,20 @@ const hasOtherMeans = <A, E, R>(
   keys.some(({ key }) => {
     const { needsValue, tags } = KeyTags.of(settings, source.idOf(key))
     return needsValue || entries.tagKeys(tags).length > 0
+  })
+
+/**
+ * Whether tags or a rule of the outbox may invalidate a load for rows that its `where` does not name. The audit cannot
+ * tell which rows they stand for.
+ */
+const hasOtherRows: typeof hasOtherMeans = ({ entries, settings, source }, keys, load, databases) =>
+  Owners.given([...load.gained].flatMap((key) => ReservedKeys.tagOf(key) ?? [])).some(
+    (tag) => !tag.startsWith(TableTagPrefix.prefix)
+  ) ||
+  databases.some(({ stores }) => stores.includes(entries.name.text)) ||
+  keys.some(({ key }) => {
+    const { needsValue, tags } = KeyTags.of(settings, source.idOf(key))
+    return needsValue || tags.length > 0
   })
 
 const describe = (store: string, tables: ReadonlyArray<string>): string =>

@@ -118,6 +118,48 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
     )
 
     test(
+      "nor does a time zone that only the application's sessions have",
+      Effect.gen(function* () {
+        const other = yield* session()
+        yield* run(
+          "alter table todos add at timestamptz",
+          "update todos set at = '2020-01-01 20:00Z'::timestamptz + id * interval '12 hours'"
+        )
+        yield* other(run("set timezone = 'Asia/Tokyo'"))
+        const from = "select author, name, at from todos left join people on people.id = author where org_id = 7"
+        const ofDay = Effect.flatMap(other(query(`${from} and at::date = $1`, "2020-01-04")), (rows) =>
+          Outbox.reads(people.where({ id: rows.map(({ author }) => author ?? null) }))
+        )
+        expect(yield* findingOf(load(readsOrg(7), ofDay))).toBe("")
+        expect(yield* findingOf(load(readsOrg(7), Outbox.reads(people.where({ id: 0 })), query(from)))).toBe(
+          "people: id"
+        )
+      })
+    )
+
+    test(
+      "nor does a list that the load changes after its query",
+      Effect.gen(function* () {
+        const read = Effect.suspend(() => {
+          const ids = [2, 3]
+          const sent = query("select id from todos where id = any($1::int[])", ids as never)
+          return Effect.all([Outbox.reads(todos.where({ id: ids })), sent, Effect.sync(() => ids.push(4))])
+        })
+        expect(yield* findingOf(load(read))).toBe("")
+      })
+    )
+
+    test(
+      "nor do rows that tags may stand for",
+      Effect.gen(function* () {
+        const both = Effect.as(Effect.all([readsOrg(7), ofOrg(7), ofOrg(8)]), "value")
+        expect(yield* findingOf(load(GhostDB.dependsOn(["org:8"]), both))).toBe("")
+        expect(yield* findingOf(storeOf({ tags: ["org:8"] }).getOrElse(1, both))).toBe("")
+        expect(yield* findingOf(storeOf({ clearable: true }).getOrElse(1, both))).toBe("todos: org_id")
+      })
+    )
+
+    test(
       "a load answers for its own statements, with the rows that it inherits",
       Effect.gen(function* () {
         const inner = (org_id: number) => load(readsOrg(org_id), ofOrg(7))

@@ -4,6 +4,7 @@ import * as Outbox from "effect-ghostdb/Outbox"
 
 export const todos = Outbox.table("todos", { id: "integer", org_id: "integer", author: "integer", parent: "integer" })
 export const people = Outbox.table("people", { id: "integer" })
+const teams = Outbox.table("teams", { id: "integer" })
 const sessions = Outbox.table("sessions", { token: "secret", key: "secret", id: "uuid", mood: "text", name: "text" })
 const posts = Outbox.table("Post", { authorId: "integer", id: "integer" })
 const archive = Outbox.table("todos", { org_id: "integer", id: "integer" }, { schema: "archive" })
@@ -13,15 +14,17 @@ const notes = Outbox.table("notes", { org_id: "integer", id: "integer" })
 /** Its column is no integer, so a load depends on the whole table whatever its `where` says. */
 const prices = Outbox.table("prices", { amount: "integer" })
 
-export const tables = [todos, people, sessions, posts, archive, events, early, notes, prices]
+export const tables = [todos, people, teams, sessions, posts, archive, events, early, notes, prices]
 
 const uuid = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
 const odd = "it's a \\ $1 = é/;"
 export const secret = "hush"
 
 export const schema = `
-  create table people (id int primary key, name text, boss int);
-  insert into people select id, 'person ' || id from generate_series(1, 30) as id;
+  create table teams (id int primary key, title text);
+  insert into teams select id, 'team ' || id from generate_series(1, 30) as id;
+  create table people (id int primary key, name text, team int not null default 1 references teams, boss int);
+  insert into people select id, 'person ' || id, id from generate_series(1, 30) as id;
   create table todos (id int primary key, org_id int, author int references people, parent int, rank int, weight float8);
   insert into todos select id, 7 + id % 2, 31 - id, nullif(id - 2, 0), 0, 10 ^ (id % 7) / 3 from generate_series(2, 29) as id;
   create type mood as enum ('glad', 'sad');
@@ -158,6 +161,20 @@ export const kinds: Readonly<Record<string, Kind>> = {
     wrong: {
       value: [only(posts.where({ authorId: 4 })), '"Post": authorId'],
       column: [only(posts.where({ id: 2 })), '"Post": id']
+    }
+  },
+  "a later page of a chain of joins": {
+    statements: [
+      [
+        `select author, name, team, title from todos join people on people.id = author join teams on teams.id = team
+          where org_id = $1 order by todos.id limit 2 offset 2`,
+        7
+      ]
+    ],
+    right: (rows) => [...found("author")(rows), teams.where({ id: rows.map(({ team }) => team ?? null) })],
+    wrong: {
+      "no people": [only(org, people.where({ id: [] }), teams.all), "people: id"],
+      "no teams": [(rows) => [...found("author")(rows), teams.where({ id: [] })], "teams: id"]
     }
   },
   "a list": {

@@ -7,8 +7,11 @@ import * as Effect from "effect/Effect"
 import { literal } from "../declare/Quote.js"
 import * as Shadows from "./Shadows.js"
 
-/** Gives the texts of some expressions with the query's parameters, or undefined if that fails. */
-export type Evaluate = (expressions: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<string> | undefined>
+/** Gives the texts of some expressions with the query's parameters, perhaps in a time zone, or undefined if that fails. */
+export type Evaluate = (
+  expressions: ReadonlyArray<string>,
+  zone?: string
+) => Effect.Effect<ReadonlyArray<string> | undefined>
 
 /** An expression for the number of a query's rows, a blank, and a hash of the set of `row` for each. */
 const digest = (query: string, row = "ghostdb_row") =>
@@ -32,6 +35,25 @@ const areApart = (whole: ReadonlyArray<string>, narrow: ReadonlyArray<string>): 
   const marks = new Set(whole.map(mark))
   return marks.size === 1 && !narrow.some((digest) => marks.has(mark(digest)))
 }
+
+/** The westernmost and the easternmost time zone. A day in any zone lies within their days and this session's. */
+const zones = ["Etc/GMT+12", "Etc/GMT-14"]
+
+/** A row without its instants, whose texts differ between time zones. */
+const withoutInstants = `regexp_replace(ghostdb_row, ${literal("\\d{4}-\\d\\d-\\d\\d[ T][\\d:.]+[+-][\\d:]+")}, '', 'g')`
+
+/**
+ * Whether a query finds the same rows in every time zone. The application's sessions may have another than this one, and
+ * the load has named the rows that it has found there.
+ */
+const ignoresZone = Effect.fnUntraced(function* (evaluate: Evaluate, query: string) {
+  const digests = [digest(query, withoutInstants)]
+  const [own, again] = (yield* evaluate([...digests, ...digests])) ?? []
+  // If the result is not certain, only the number of rows can tell.
+  const mark = own === again ? (digest: string) => digest : countOf
+  const others = yield* Effect.forEach(zones, (zone) => evaluate(digests, zone))
+  return own !== undefined && others.every((other) => other?.[0] !== undefined && mark(other[0]) === mark(own))
+})
 
 /** Whether the query depends on unnamed rows of `table`. `hidable` are the tables whose rows can be reordered. */
 const dependsOnOthers = Effect.fnUntraced(function* (
@@ -96,5 +118,7 @@ export const tablesOf = Effect.fnUntraced(function* (
     hidable.push(table)
     if (table.where !== undefined && alone[0] !== alone[1]) suspects.push(table)
   }
+  if (suspects.length === 0 || !(yield* ignoresZone(evaluate, Shadows.over(text, { tables, seen: () => undefined }))))
+    return []
   return yield* Effect.filter(suspects, (table) => dependsOnOthers(evaluate, text, table, { hidable, seed, tables }))
 })

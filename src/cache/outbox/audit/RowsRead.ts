@@ -115,13 +115,16 @@ const inTransaction = (
       if (!hasSavepoint) yield* run("savepoint attempt")
       hasSavepoint = true
       let isSlow = false
-      const evaluate: Narrowing.Evaluate = (expressions) =>
-        isSlow || isLate()
-          ? Effect.succeed(undefined)
-          : Effect.catchAll(valuesOf(expressions, parameters), (error) => {
-              isSlow = hasCode(error, /^57014$/)
-              return Effect.as(Effect.ignore(run("rollback to savepoint attempt")), undefined)
-            })
+      const undo = Effect.ignore(run("rollback to savepoint attempt"))
+      const evaluate: Narrowing.Evaluate = (expressions, zone) => {
+        if (isSlow || isLate()) return Effect.succeed(undefined)
+        const values = valuesOf(expressions, parameters)
+        const inZone = () => Effect.zipLeft(Effect.zipRight(run(`set local timezone = '${zone}'`), values), undo)
+        return Effect.catchAll(zone === undefined ? values : inZone(), (error) => {
+          isSlow = hasCode(error, /^57014$/)
+          return Effect.as(undo, undefined)
+        })
+      }
       const found = yield* Narrowing.tablesOf(evaluate, text.replace(locking, ""), named, seed)
       if (found.length === 0) continue
       const [rows] = yield* valuesOf([stateOf(tables)])

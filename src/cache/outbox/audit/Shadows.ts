@@ -15,6 +15,8 @@ export interface Relation {
   /** Its name for a report. */
   readonly shown: string
   readonly columns: ReadonlyArray<string>
+  /** The columns that are `NOT NULL`. */
+  readonly required: ReadonlyArray<string>
   /** Whether its name without the schema means another table. */
   readonly hasNamesake: boolean
   /** Whether it has policies that do not apply to this session, although they may apply to the application's. */
@@ -32,6 +34,7 @@ const nameOf = (table: string, number: string) =>
 export const catalog = (names: ReadonlyArray<string>): string => `(select json_agg((select json_build_object(
     'oid', t.oid::text, 'schema', nspname, 'name', relname, 'shown', t.oid::regclass::text,
     'columns', array(select attname from pg_attribute where attrelid = t.oid and attnum > 0 and not attisdropped order by attnum),
+    'required', array(select attname from pg_attribute where attrelid = t.oid and attnotnull),
     'hasNamesake', coalesce(to_regclass(quote_ident(relname)) <> t.oid, false),
     'skipsPolicies', relrowsecurity and not row_security_active(t.oid) and exists (select from pg_policy where polrelid = t.oid),
     'family', array(with recursive family(id) as (
@@ -85,6 +88,7 @@ const isDeclared = (where: TableTags.Values): string =>
  * - `declared`: the rows that the load has named.
  * - `referred`: also the keys, with null in the other columns, of the rows that the query's tables refer to. A foreign
  *   key keeps such a row from vanishing unnoticed, so a load need not name it if it only relies on its being there.
+ *   The row also keeps its own foreign keys that are `NOT NULL`, since a further join finds a row whatever they are.
  */
 export type Seen = "all" | "declared" | "referred"
 
@@ -100,7 +104,12 @@ const rowsOf = (table: Table, seen: Seen, tables: ReadonlyArray<Table>): string 
   const declared = `((select ${seen === "all"}) or ${isDeclared(table.where)})`
   const referrers = seen === "referred" ? referrersOf(table, tables) : []
   if (referrers.length === 0) return `select * ${from} where ${declared}`
-  const keys = referrers.flatMap(({ pairs }) => pairs.map(([, key]) => key))
+  const onward = tables.flatMap((other) =>
+    referrersOf(other, [table]).flatMap(({ pairs }) => pairs.map(([own]) => own))
+  )
+  const keys = referrers
+    .flatMap(({ pairs }) => pairs.map(([, key]) => key))
+    .concat(onward.filter((column) => table.required.includes(column)))
   const columns = table.columns.map((column) => {
     const name = identifier(column)
     return keys.includes(column) ? `r.${name}` : `case when ${declared} then r.${name} end as ${name}`
