@@ -109,12 +109,13 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
   it.scoped.each(["a value", "an absence"])("does not hold %s of a shard that its channel does not know", (kind) =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([16_383, 16_383])
-      const { raise, read, writer } = yield* twoProcesses(options)
+      const { raise, read, warnings, writer } = yield* twoProcesses(options)
       yield* Effect.all([writer(prices.delete("tea")), read, read, read])
       yield* moveSlot(servers, Number(yield* call(servers[0]!, "cluster", "KEYSLOT", "ghostdb:price:tea")))
       if (kind === "a value") {
         yield* writer(prices.put("tea", 1))
         expect(yield* Effect.all([read, read])).toEqual([1, 1])
+        expect(warnings()).toMatchObject([{ annotations: { reason: expect.stringContaining(`${servers[1]!.port}`) } }])
       }
       expect(yield* Effect.zipRight(raise, read)).toBe(2)
     })

@@ -42,7 +42,7 @@ export interface Invalidations {
 
 /**
  * Asks the servers to confirm that they have reported every write that has returned so far. When all have, the stream
- * has a message whose `confirms` is the ticket. Otherwise `refuse` is called, with a reason if that will not pass by
+ * has a message whose `confirms` is the ticket. Otherwise `refuse` is called, with a reason if that may not pass by
  * itself, or the stream has an `All`.
  *
  * @internal

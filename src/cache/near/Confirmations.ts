@@ -102,9 +102,10 @@ export const make = Effect.fnUntraced(function* (
     yield* wait(since)
     while (confirmed < since) yield* Effect.zipRight(Effect.sleep(probePause), wait(since))
   })
-  // The channel is treated like a server: once it has been silent for a read's timeout, reads do not wait for it.
+  // Once a confirmation has taken longer than a read's timeout, reads do not wait for the channel. Other confirmations
+  // do not count as progress, since each of them may be late too.
   const breakerOf = yield* CircuitBreaker.breakers(
-    { progress: (_: Confirm) => confirmed, probe: () => probe },
+    { progress: (_: Confirm) => undefined, probe: () => probe },
     (breaker) => breaker
   )
 

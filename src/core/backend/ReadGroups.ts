@@ -26,14 +26,12 @@ class Group {
   since = 0
   /** The time of the monotonic clock at which the group last began. */
   beganAt = 0
-  /** On Effect 4, a context that was captured in the group can bring it back after its end. */
-  hasEnded = false
   readonly clock: Clock.Clock
   /** Middleware also surrounds a streamed response and a WebSocket, whose reads answer later events. */
   readonly hasResponded: (() => boolean) | undefined
 
   constructor(
-    readonly fiber: AnyFiber,
+    fiber: AnyFiber,
     readonly outer: Group | undefined
   ) {
     this.clock = Fibers.clockOf(fiber)
@@ -48,35 +46,41 @@ class Group {
 }
 
 /**
- * The innermost group that a fiber is in. Forks inherit it only for their writes. For reads they must not, because a
- * fork may also work for later callers, as a resolver does.
+ * The innermost group that each fiber has entered itself, which its reads use. It is not part of the fiber's context: a
+ * fork may also work for later callers, as a resolver does, and a captured context could bring an older group back.
  */
-const local = /* @__PURE__ */ Fibers.inherited<Group | undefined>("effect-ghostdb/ReadGroups/1", undefined)
+const entered = /* @__PURE__ */ perProcess("ReadGroups/1/entered", () => new WeakMap<AnyFiber, Group | undefined>())
+
+/** The innermost group that a fiber has entered or inherited, which its writes concern. */
+const inherited = /* @__PURE__ */ Fibers.inherited<Group | undefined>("effect-ghostdb/ReadGroups/1", undefined)
+
+const innermostOf = (fiber: AnyFiber) => entered.get(fiber) ?? inherited.of(fiber)
 
 /** Runs an effect as a read group. */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Fibers.withCaller((fiber) => {
-    const group = new Group(fiber, local.of(fiber))
-    return Effect.onExit(
-      local.locallyWith(self, () => group),
-      () => {
-        group.hasEnded = true
-        return Effect.void
-      }
-    )
+    const [before, group] = [entered.get(fiber), new Group(fiber, innermostOf(fiber))]
+    const grouped = Effect.suspend(() => {
+      entered.set(fiber, group)
+      return inherited.locallyWith(self, () => group)
+    })
+    return Effect.onExit(grouped, () => {
+      entered.set(fiber, before)
+      return Effect.void
+    })
   })
 
-/** The tick at which a fiber's reads count as begun, or undefined if it is in no running group of its own. */
+/** The tick at which a fiber's reads count as begun, or undefined if it is in no group of its own. */
 export const sinceOf = (fiber: AnyFiber): number | undefined => {
-  const group = local.of(fiber)
-  if (group?.fiber !== fiber || group.hasEnded || group.hasResponded?.() === true) return undefined
+  const group = entered.get(fiber)
+  if (group === undefined || group.hasResponded?.() === true) return undefined
   if (Fibers.now(group.clock) - group.beganAt > maxAge) group.restart()
   return Math.max(group.since, ticks.ofRestart)
 }
 
 /** Runs a fiber's write. Its groups then begin afresh, since the write may have gone around their near cache. */
 export const writing = <A, E, R>(fiber: AnyFiber, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {
-  const innermost = local.of(fiber)
+  const innermost = innermostOf(fiber)
   if (innermost === undefined) return write
   return Effect.onExit(write, () => {
     for (let group: Group | undefined = innermost; group !== undefined; group = group.outer) group.restart()

@@ -187,6 +187,13 @@ describe("a confirmation of a request", () => {
     })
   )
 
+  it.scoped("does not return with its context inside a nested request", () =>
+    Effect.gen(function* () {
+      const again = Effect.flatMap(Effect.context<GhostDB>(), (context) => together(Effect.provide(price, context)))
+      expect(yield* afterWrite(again)).toBe(2)
+    })
+  )
+
   it.scoped.each(["a stream", "an upgrade"])("ends when the response begins, as %s", (kind) =>
     Effect.gen(function* () {
       const { raise, reader } = yield* withPrice()
@@ -260,15 +267,18 @@ describe("a channel that does not confirm", () => {
     })
   )
 
-  it.scoped("is not waited for again while it is slow and fails in between", () =>
+  it.scoped.each(["slow", "slow, and fails in between"])("is not waited for again while it is %s", (trouble) =>
     Effect.gen(function* () {
       const { network, reader } = yield* withPrice()
-      let sent = 0
-      const slow = onConfirmations((send) => (++sent % 2 === 0 ? noAnswer : Effect.delay(send, 700)))
+      let [sent, time] = [0, 0]
+      const slow = onConfirmations((send) =>
+        trouble !== "slow" && time >= 600 && ++sent % 2 === 1 ? noAnswer : Effect.delay(send, 600)
+      )
       const reads = Effect.gen(function* () {
-        expect(yield* within(600, reader(price))).toBe(1)
-        for (let round = 0; round < 10; round++) {
-          expect(yield* Effect.zipRight(within(300, Effect.void), within(0, reader(price)))).toBe(1)
+        for (; time < 1600; time += 100) {
+          const read = yield* within(0, reader(price))
+          if (time >= 800) expect([time, read]).toEqual([time, 1])
+          yield* within(100, Effect.void)
         }
       })
       yield* network.during(slow, reads)
