@@ -12,6 +12,7 @@ export interface Caller {
   readonly isPerRequest: boolean
   readonly isWrapped: boolean
   readonly nearCaches: ReadonlyArray<NearPlan>
+  readonly isConsistent: boolean
 }
 
 /** A key of a store of a tenant. There is one object for each. */
@@ -84,6 +85,8 @@ export interface Read {
   readonly hasOwnNamespace: boolean
   readonly isInTransaction: boolean
   readonly began: number
+  /** When its `NearCache.together` began, or else the read itself. */
+  readonly countsFrom: number
   ended: number
   /** An absence has no name, so a read that gets one lists all that it may have got. */
   got: ReadonlyArray<Value>
@@ -161,6 +164,14 @@ export interface Lag {
   readonly delay: number
 }
 
+/** A time in which a client's channels are slow, or silent if there is no `delay`. */
+export interface Stall {
+  readonly from: number
+  readonly until: number
+  readonly client: number
+  readonly delay: number | undefined
+}
+
 /** A call that has failed, died or never ended. */
 export interface Mishap {
   readonly what: string
@@ -197,6 +208,7 @@ export interface History {
   readonly changes: Array<Change>
   readonly disturbances: Array<Disturbance>
   readonly lags: Array<Lag>
+  readonly stalls: Array<Stall>
   readonly mishaps: Array<Mishap>
   readonly differences: Array<Difference>
   readonly alarms: Array<Alarm>

@@ -77,6 +77,8 @@ export interface NearPlan {
   readonly isTiny?: true
   readonly absenceTtl?: number
   readonly shareValues?: true
+  /** It counts only with `listens`. */
+  readonly consistent?: true
 }
 
 /** What lies between a client and its stores. `"rename"` counts only if there are tenants, and then is never missing. */
@@ -93,6 +95,12 @@ export interface ClientPlan {
   readonly isPerRequest?: true
 }
 
+/** Whether a client's outermost near cache is consistent. That one bypasses those beneath it. */
+export const isConsistent = ({ isReleased, layers }: ClientPlan): boolean => {
+  const near = layers.findLast((layer) => typeof layer === "object")
+  return !isReleased && near?.listens === true && near.consistent === true
+}
+
 /** Actions that one fiber runs in their order. */
 export interface Step {
   readonly at: number
@@ -107,12 +115,14 @@ export interface Step {
   readonly callers?: number
   /** The callers are the elements of a batched traversal, and their loads ask the source by a request. */
   readonly isBatched?: true
+  /** Each caller runs the actions in `NearCache.together`, if its client can. */
+  readonly isTogether?: true
   /** The first caller is interrupted after that time. */
   readonly givesUpAfter?: number
   readonly actions: ReadonlyArray<Action>
 }
 
-export type Action = Read | Write | Expire | Clear | Flush | Transaction
+export type Action = Read | Write | Expire | Clear | Flush | Transaction | Pause | Fork
 
 /** The ways that load what they miss. One that does not fit a store falls back to `getOrElse`. */
 export const loadingWays = [
@@ -191,6 +201,18 @@ export interface Transaction {
   readonly rollsBack?: true
 }
 
+export interface Pause {
+  readonly do: "pause"
+  readonly takes: number
+}
+
+/** Actions that run beside the rest of their list, and begin in the same turn of the event loop as its next one. */
+export interface Fork {
+  readonly do: "fork"
+  readonly actions: ReadonlyArray<Action>
+  readonly isTogether?: true
+}
+
 /** Whether `invalidating` can do what an action does. */
 export const isRemoval = (action: Action): action is Write | Expire =>
   ["delete", "deleteMany", "expire", "expireTags"].includes(action.do)
@@ -205,6 +227,8 @@ export type Trouble = { readonly at: number; readonly node?: number } & (
   | { readonly is: "cut"; readonly lasts: number; readonly client: number }
   /** Each reply to the client takes `delay` longer. Nothing fails by that, so the judges only allow for the time. */
   | { readonly is: "lag"; readonly lasts: number; readonly client: number; readonly delay: number }
+  /** What the client's channels get is `delay` late, or else held until the end. Its commands are not disturbed. */
+  | { readonly is: "stall"; readonly lasts: number; readonly client: number; readonly delay?: number }
   | { readonly is: "pause"; readonly lasts: number; readonly client: number }
   /** A node returns empty if it `loses`, and Redis as it was so long before it stopped. */
   | { readonly is: "restart"; readonly lasts: number; readonly loses?: number }

@@ -19,6 +19,8 @@ export interface Scene {
   readonly namespace?: Namespace | undefined
   /** The changes of this fiber so far. */
   readonly changes: Array<H.Change>
+  /** When this fiber has entered `NearCache.together`. */
+  readonly togetherSince?: number | undefined
   /** The changes that wait for the end of the transaction. */
   readonly postponed?: Array<H.Change>
   /** The values that are being loaded. */

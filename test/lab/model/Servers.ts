@@ -3,6 +3,7 @@ import type { Effect, Scope } from "effect"
 import type * as Package from "effect-ghostdb"
 import type * as Redis from "effect-ghostdb/Redis"
 import type { Process } from "../simulation/Process.js"
+import type { Channels } from "./Channels.js"
 import type { ClientPlan } from "./Program.js"
 
 /** The sources, or a recorded release. */
@@ -16,6 +17,7 @@ export interface Cache {
 
 /** A cache that can have troubles. Where a method takes a node, undefined stands for all. */
 export interface Servers extends Cache {
+  readonly channels: Channels
   readonly evict: (matches: (key: string) => boolean, node: number | undefined) => unknown
   /** Replaces the entries that match with a text that is not JSON. */
   readonly garble?: (matches: (key: string) => boolean) => unknown

@@ -1,5 +1,5 @@
 /** Carries out the actions of a step, and records what they ask for and get. */
-import { Cause, Effect, Exit, Option } from "effect"
+import { Cause, Effect, Exit, Fiber, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import * as Audits from "./audits.js"
 import * as H from "./History.js"
@@ -7,6 +7,7 @@ import * as Operator from "./operator.js"
 import {
   type Action,
   type Expire,
+  type Fork,
   isRemoval,
   listedTag,
   lookingWays,
@@ -208,6 +209,7 @@ const read = (scene: Scene, action: Read): Act => {
       hasOwnNamespace: action.namespace !== undefined,
       isInTransaction,
       began,
+      countsFrom: scene.togetherSince ?? began,
       ended: Infinity,
       got: [],
       outcome: "running"
@@ -514,7 +516,7 @@ const unlessRefused = (
   })
 }
 
-const act = (scene: Scene, action: Action): Act => {
+const act = (scene: Scene, action: Exclude<Action, Fork>): Act => {
   const { GhostDB } = scene.code
   switch (action.do) {
     case "transaction": {
@@ -522,6 +524,9 @@ const act = (scene: Scene, action: Action): Act => {
       const isPipeline = action.isPipeline && "invalidatingTags" in GhostDB && removals.length === action.actions.length
       return isPipeline ? pipeline(scene, action, removals) : transaction(scene, action)
     }
+    case "pause":
+      // After the yield, the fiber runs among the scheduler's tasks, where no microtask comes between it and its forks.
+      return Effect.zipRight(Effect.sleep(action.takes), Effect.yieldNow())
     case "flush":
       return sweep(scene, "flush", undefined, false, false, GhostDB.flush)
     case "expireTags": {
@@ -584,5 +589,20 @@ const act = (scene: Scene, action: Action): Act => {
   }
 }
 
-export const run = (scene: Scene, actions: ReadonlyArray<Action>): Act =>
-  Effect.forEach(actions, (action) => Effect.suspend(() => act(scene, action)), { discard: true })
+const run = (scene: Scene, actions: ReadonlyArray<Action>): Act =>
+  Effect.suspend(() => {
+    const [action, ...rest] = actions
+    if (action === undefined) return Effect.void
+    if (action.do !== "fork") return Effect.zipRight(act(scene, action), run(scene, rest))
+    const forked = Effect.fork(runFiber({ ...scene, changes: [...scene.changes] }, action))
+    return Effect.flatMap(forked, (fiber) => Effect.zipRight(run(scene, rest), Fiber.join(fiber)))
+  })
+
+/** Runs the actions of a step's caller, or of a fork. Neither is in a `NearCache.together` but its own. */
+export const runFiber = (scene: Scene, { actions, isTogether }: Pick<Fork, "actions" | "isTogether">): Act =>
+  Effect.suspend(() => {
+    const { NearCache } = scene.code
+    if (!isTogether || !("together" in NearCache)) return run({ ...scene, togetherSince: undefined }, actions)
+    scene.say("together")
+    return NearCache.together(run({ ...scene, togetherSince: scene.moment() }, actions))
+  })

@@ -10,6 +10,7 @@ import { Network } from "../simulation/Network.js"
 import { epoch } from "../simulation/Process.js"
 import * as Random from "../simulation/Random.js"
 import { type Execution, SimulatedNode } from "../simulation/SimulatedNode.js"
+import { Channels } from "./Channels.js"
 import { type Loop, subnet } from "./Loop.js"
 import { maxRequestBytesOf, type Program } from "./Program.js"
 import type { Code, Servers } from "./Servers.js"
@@ -23,6 +24,9 @@ const copying = (entries: Keyspace.Keyspace): Keyspace.Keyspace => {
 }
 
 const replicas = 20
+
+/** Only the channel of a near cache sends such requests, on connections of its own. */
+const asksForWrites = /POST \/writes |\{"Writes":null/
 
 export const nodes = (
   { clients, seed, server }: Program,
@@ -70,11 +74,24 @@ export const nodes = (
     )
   )
   const network = new Network(time, random, new Map(all.map((node) => [node.address, node])), () => {})
-  loop.connect = (process, options) => network.connect(process, options)
   const chosen = <A>(from: ReadonlyArray<A>, node: number | undefined) =>
     from.filter((_, at) => node === undefined || at === node % from.length)
+  const channels = new Channels(loop)
+  loop.connect = (process, options) => {
+    const socket = network.connect(process, options)
+    const [write, reply] = [socket.write.bind(socket), socket.reply.bind(socket)]
+    const lane = channels.lane(process, (node) => chosen(all, node)[0] === socket.node)
+    let isChannel = false
+    socket.write = (data) => {
+      isChannel ||= asksForWrites.test(Buffer.from(data).toString())
+      return write(data)
+    }
+    socket.reply = (...args) => (isChannel ? lane(() => reply(...args)) : reply(...args))
+    return socket
+  }
 
   return {
+    channels,
     client: ({ Client, NodesFile, SocketTransport }, plan) =>
       Effect.gen(function* () {
         const { failOpen, failover, isReleased } = plan

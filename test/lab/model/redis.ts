@@ -6,6 +6,7 @@ import { Duplex } from "node:stream"
 import type { Process } from "../simulation/Process.js"
 import * as Random from "../simulation/Random.js"
 import { phase } from "../simulation/VirtualTime.js"
+import { Channels } from "./Channels.js"
 import { type Loop, subnet } from "./Loop.js"
 import { maxRequestBytesOf, type Program } from "./Program.js"
 import type { Servers } from "./Servers.js"
@@ -28,6 +29,7 @@ class Socket extends Duplex {
     readonly process: Process,
     readonly toServer: Lane,
     readonly toClient: Lane,
+    private readonly ofChannel: Lane,
     private readonly onCommands: (socket: Socket, commands: ReadonlyArray<Command>) => unknown
   ) {
     super({ allowHalfOpen: false })
@@ -59,10 +61,13 @@ class Socket extends Duplex {
 
   reply(text: string): void {
     if (text === "") return
-    this.inProcess(() => {
-      this.bytesRead += text.length
-      this.push(Buffer.from(text, "latin1"))
-    })
+    const send = () =>
+      this.inProcess(() => {
+        this.bytesRead += text.length
+        this.push(Buffer.from(text, "latin1"))
+      })
+    if (this.isTracking) this.ofChannel(send)
+    else send()
   }
 
   fail(code: string): void {
@@ -94,6 +99,7 @@ export const redis = async (
   const sockets = new Set<Socket>()
   const cuts = new Map<Process, { count: number; readonly held: Array<() => void> }>()
   const lags = new Map<Process, number>()
+  const channels = new Channels(loop)
   const scripts = new Scripts()
   let [isUp, run, saved, restored] = [true, 0, 0, 0]
 
@@ -139,7 +145,7 @@ export const redis = async (
   }
 
   loop.connect = (process) => {
-    const socket = new Socket(process, lane(process, false), lane(process, true), carryOut)
+    const socket = new Socket(process, lane(process, false), lane(process, true), channels.lane(process), carryOut)
     sockets.add(socket)
     socket.once("close", () =>
       socket.toServer(() => {
@@ -168,6 +174,7 @@ export const redis = async (
   }
 
   return {
+    channels,
     client: ({ Redis }, { failOpen }) => Redis.make({ url, metrics: false, failOpen, maxRequestBytes }),
     invalidations: ({ Redis }) => Redis.invalidations({ url }),
     evict: (matches) => change(matches, (key) => ["del", key]),

@@ -56,6 +56,7 @@ class Run {
       changes: [],
       disturbances: [],
       lags: [],
+      stalls: [],
       mishaps: [],
       differences: [],
       alarms: [],
@@ -115,7 +116,7 @@ class Run {
           changes: []
         }
         const namespace = step.namespace === "all" ? namespaces[at % 3] : step.namespace
-        const own = inNamespace(scene, namespace, (scene) => Actions.run(scene, step.actions))
+        const own = inNamespace(scene, namespace, (scene) => Actions.runFiber(scene, step))
         const leaves = step.leavesNamespace && "withoutNamespace" in code.GhostDB
         const actions = (leaves ? code.GhostDB.withNamespace(code.GhostDB.withoutNamespace(own), "x") : own).pipe(
           Effect.provideService(code.GhostDB, all[tenant % all.length]!),

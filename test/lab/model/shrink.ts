@@ -25,11 +25,13 @@ const needed = new Set([
   "isReleased"
 ])
 
+const isPause = (part: object) => "do" in part && part.do === "pause"
+
 const isNeeded: IsNeeded = (path, parent, name) => {
   const isOption = path.length === 2 && path[0] === "stores"
   return Array.isArray(parent)
     ? path[0] === "stores" || (parent.length === 1 && ["clients", "tags", "actions"].includes(path.at(-1) ?? ""))
-    : !isOption && (needed.has(name) || name === "tags" || name === "ttl")
+    : !isOption && (needed.has(name) || name === "tags" || name === "ttl" || (name === "takes" && isPause(parent)))
 }
 
 /** The smallest program that was found to fail, within about a thousand runs. */

@@ -2,7 +2,7 @@
 import { Context, Duration, Effect, Layer, Option, type Scope } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
 import type { Caller } from "./History.js"
-import type { ClientPlan, LayerPlan, Program } from "./Program.js"
+import { type ClientPlan, isConsistent, type LayerPlan, type Program } from "./Program.js"
 import type { Cache, Code } from "./Servers.js"
 
 /** The tenant of a fiber. */
@@ -19,7 +19,8 @@ export const callerOf = (program: Program, plan: ClientPlan, client: number, ten
   failsOpen: plan.failOpen === true || plan.layers.includes("failOpen"),
   isPerRequest: plan.isPerRequest === true,
   isWrapped: program.tenants !== undefined || plan.layers.includes("count"),
-  nearCaches: plan.layers.filter((layer) => typeof layer === "object")
+  nearCaches: plan.layers.filter((layer) => typeof layer === "object"),
+  isConsistent: isConsistent(plan)
 })
 
 /** A wrapper as the guide shows it: it spreads the client, and runs an effect before each command. */
@@ -58,6 +59,7 @@ export const build = (
       ttl: Duration.millis(layer.ttl),
       absenceTtl: layer.absenceTtl === undefined ? undefined : Duration.millis(layer.absenceTtl),
       shareValues: layer.shareValues,
+      ...(layer.listens && layer.consistent && !plan.isReleased && { consistent: true }),
       invalidations: layer.listens && cache.invalidations(code)
     })
     return Effect.map(Effect.provideService(Layer.build(near), GhostDB, db), (context) => [

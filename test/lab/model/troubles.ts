@@ -108,6 +108,12 @@ export const schedule = (world: World, servers: Servers, trouble: Trouble): void
       history.lags.push({ from: at, until: ends + trouble.delay, client, delay: trouble.delay })
       loop.at(at, () => loop.at(ends, servers.lag(process, node, trouble.delay)))
       return
+    case "stall": {
+      const { delay } = trouble
+      history.stalls.push({ from: at, until: ends + (delay ?? 0), client, delay })
+      servers.channels.stalls.push({ process, node, from: at, until: ends, delay })
+      return
+    }
     case "pause":
       disturbs({ client })
       loop.at(at, () => process.stall(lasts))

@@ -1,6 +1,7 @@
 /** The program of a seed. */
 import * as Random from "../../simulation/Random.js"
 import { isInProcess, type Program } from "../Program.js"
+import { firstConsistentSeed, withConsistentClients, withRequests } from "./consistency.js"
 import { withGuesses } from "./guesses.js"
 import { mixed } from "./mixed.js"
 import { withNamespaces } from "./namespaces.js"
@@ -30,8 +31,10 @@ const withOperator = (program: Program): Program => ({
 export const generate = (seed: number, choices: Choices): Program => {
   const random = Random.make(seed, "model")
   const draw = { mixed, races }[choices.kind ?? (seed % 4 === 0 ? "mixed" : "races")]
-  const drawn = { seed, ...draw(random, settingOf(random, choices)) }
-  const program = withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn)
+  const setting = settingOf(random, choices)
+  const isConsistent = seed >= firstConsistentSeed && random.chance(0.7)
+  const drawn = { seed, ...draw(random, isConsistent ? withConsistentClients(random, setting) : setting) }
+  const program = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
   if (isInProcess(program.server)) return inOneProcess(program)
   return seed % 3 === 0 ? withOperator(program) : program
 }

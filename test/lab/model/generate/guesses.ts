@@ -15,7 +15,7 @@ export const withGuesses = ({ chance, pick }: Draw, program: Program): Program =
   })
 
   const declaring = (action: Action, at: number): Action => {
-    if (action.do === "transaction") return { ...action, actions: action.actions.map((one) => declaring(one, at)) }
+    if ("actions" in action) return { ...action, actions: action.actions.map((one) => declaring(one, at)) }
     if (!isRead(action)) return action
     // An action keeps its kind.
     const inner = action.inner && { inner: action.inner.map((one) => declaring(one, at) as Read) }

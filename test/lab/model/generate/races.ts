@@ -5,6 +5,7 @@
 import {
   type Action,
   effective,
+  isConsistent,
   isRemoval,
   listedTag,
   lookingWays,
@@ -15,6 +16,7 @@ import {
   type Trouble,
   unstorables
 } from "../Program.js"
+import { stallOf } from "./consistency.js"
 import { type Draw, flag, maybe, several } from "./draws.js"
 import { isListening, type Setting } from "./setting.js"
 import { subjectOf } from "./subject.js"
@@ -219,6 +221,45 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     add(at + 300, b, subject.invalidate())
     add(at + 320, a, [subject.read(1)])
     return at + 600
+  }
+
+  /** A consistent near cache holds the entry, and its channel has not reported the invalidation when it is read. */
+  const unreportedWrite: Race = (at, a, b) => {
+    add(at, a, [subject.read(1), subject.read(1)])
+    add(at + 100, a, [readAgain(), readAgain()])
+    if (chance(0.8)) troubles.push(stallOf(random, setting, at + 199, a))
+    else troubles.push({ at: at + 199, is: "pause", client: a, lasts: pick([40, 600]) })
+    intrude(at + 200, b)
+    for (const after of [pick([204, 220]), between(220, 800), between(800, 1500)])
+      add(at + after, a, [readAgain(), readAgain()], { ...flag(random, 0.4, "isTogether"), callers: pick([1, 1, 2]) })
+    return at + pick([1600, 3000])
+  }
+
+  /**
+   * A request has its confirmation when the entry is invalidated. Then it reads again, beside its forks and later
+   * callers. Its read of two keys may need the server for the other one, and so stay in flight for them to join.
+   */
+  const longRequest: Race = (at, a, b) => {
+    const both = (): Read => ({ ...subject.read(1), do: pick(["getOrElseMany", "rows"] as const), withOther: true })
+    add(at, a, [subject.read(1), subject.read(1)])
+    if (chance(0.7)) add(at + 50, b, [{ do: "delete", store: 0, key: 1 }])
+    add(at + 100, a, [subject.read(1), subject.read(1)])
+    const rest = several(int(1, 3), (): ReadonlyArray<Action> => {
+      const fork: Action = { do: "fork", actions: [pick([readAgain, both])()], ...flag(random, 0.3, "isTogether") }
+      return weighted<ReadonlyArray<Action>>([
+        [4, [fork, both()]],
+        [1, [fork, readAgain()]],
+        [1, [readAgain()]],
+        [1, [...subject.invalidate(), readAgain()]],
+        [1, [{ do: "pause", takes: pick([20, 1100]) }, readAgain()]]
+      ])
+    })
+    add(at + 200, a, [readAgain(), { do: "pause", takes: 100 }, ...rest.flat()], { isTogether: true })
+    if (chance(0.85)) troubles.push(stallOf(random, setting, at + 249, a))
+    intrude(at + 250, pick([a, b, b, b, b]))
+    for (const after of [between(298, 306), 320])
+      if (chance(0.4)) add(at + after, a, [readAgain()], flag(random, 0.5, "isTogether"))
+    return at + pick([1600, 3000])
   }
 
   const openTransaction: Race = (at, a, b) => {
@@ -439,6 +480,8 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [subject.parts === undefined ? 0 : 3, sharedBatch],
       [subject.stores[0]?.lock ? 5 : 0, lockWait],
       [clients[a]?.layers.some((layer) => typeof layer === "object") ? 5 : 0, lateNearCache],
+      [isConsistent(clients[a]!) ? 20 : 0, unreportedWrite],
+      [isConsistent(clients[a]!) ? 40 : 0, longRequest],
       [3, slowReplies],
       [1.5, openTransaction],
       [2.5, slowWrite],

@@ -47,7 +47,7 @@ const storeOf = (random: Draw): StorePlan =>
     )
   )
 
-const nearOf = (random: Draw, mayListen: boolean): NearPlan => ({
+export const nearOf = (random: Draw, mayListen: boolean): NearPlan => ({
   ...(mayListen && random.chance(0.8) ? { ttl: 60_000, listens: true } : { ttl: random.pick([1000, 3000]) }),
   ...flag(random, 0.1, "isTiny"),
   ...maybe(random, 0.5, () => ({ absenceTtl: random.pick([1000, 60_000]) })),

@@ -2,7 +2,7 @@
  * When things take effect: which troubles concern a call, by when a value is stored, and how late a near cache is. The
  * numbers in the comments of this folder are those of `examples/guide/specification.md`.
  */
-import type { Caller, Change, Disturbance, Entry, History, Target, Value } from "../History.js"
+import type { Caller, Change, Disturbance, Entry, History, Read, Stall, Target, Value } from "../History.js"
 
 /** A few round trips of the simulated network take no longer than this, unless it lags. */
 const roundTrips = { count: 8, millis: 40 }
@@ -197,6 +197,17 @@ export class Timeline {
     if (by.nearCaches.length === 0) return time
     const latest = time + latenessOf(by)
     const soon = time + holdingTime(by) + this.margin(by, time)
-    return this.isCalm(by, {}, time - latenessOf(by), soon) ? soon : Math.max(latest, soon)
+    const isCalm = this.isCalm(by, {}, time - latenessOf(by), soon) && this.stalls(by, time, soon).length === 0
+    return isCalm ? soon : Math.max(latest, soon)
+  }
+
+  /** From when on a read knows of what a server did at that time. V7 does not excuse a consistent near cache (R1). */
+  knownTo({ by, countsFrom }: Read, time: number): number {
+    return by.isConsistent && time < countsFrom ? time : this.heardBy(by, time)
+  }
+
+  /** The troubles of a caller's channels in that time. */
+  stalls({ client }: Caller, from: number, until: number): Array<Stall> {
+    return this.history.stalls.filter((one) => one.client === client && one.from <= until && from <= one.until)
   }
 }

@@ -123,7 +123,7 @@ export const dueFor = (time: Timeline, change: Change, read: Read, value: Value)
     .map((stoppedAt) => (change.by?.isPerRequest ? Infinity : time.calmAfter(stoppedAt)))
   const holds = Math.max(isHiddenFrom(time, change, by) ? change.ended : holdsFrom(time, change, by), ...repairs)
   // V7: a near cache is late, but not for its own caller's changes. R4: a load does not read from it.
-  return read.isNested || (change.by === by && holds === change.ended) ? holds : time.heardBy(by, holds)
+  return read.isNested || (change.by === by && holds === change.ended) ? holds : time.knownTo(read, holds)
 }
 
 /** Why a read must not get a value; undefined if it may. */
@@ -149,7 +149,7 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
     return ["R21, a failure that is not the batch's", "a read of one key has cached it"]
 
   // R1: a read heeds its own tags too. V10: that needs their versions, which end, and which a trouble may lose.
-  const heeds = time.history.program.troubles.every(({ is }) => is === "lag")
+  const heeds = time.history.program.troubles.every(({ is }) => is === "lag" || is === "stall")
   const isEnded = (change: Change) =>
     ends(time, change, value) ||
     (heeds &&
@@ -167,7 +167,7 @@ const objection = (time: Timeline, read: Read, value: Value): readonly [rule: st
   for (const change of time.history.changes) {
     const due = dueFor(time, change, read, value)
     if (began <= due) continue
-    if (began > time.heardBy(read.by, repeatedBy(time, change, value)))
+    if (began > time.knownTo(read, repeatedBy(time, change, value)))
       return ["R15, retries out of order", `${change.name} came after the invalidation of its part`]
     // V6: `keepStale` keeps the value for `staleFor`. R6: all who wait for a later load get what it makes of that value.
     const keptUntil = change.keepsStale ? Math.max(due + staleFor, value.madeAt > change.began ? value.ended : 0) : due

@@ -9,6 +9,12 @@ const lease = 10_000
 /** A request whose connection is refused or reset is tried again for about so long. */
 const retries = 150
 
+/** A read without a `readTimeout` waits so long for a silent channel (R16). */
+const channelTimeout = 500
+
+/** A read asks for at most so many confirmations in a row: for its entry, for tags, and for both again after a wait. */
+const confirmations = 4
+
 /** The time of a read in which no load of its keys was running, and its process was not paused. */
 const waitOf = ({ history: { program, values } }: Timeline, { asked, began, by, ended }: Read): number => {
   const busy = [
@@ -60,18 +66,26 @@ const patienceOf = (time: Timeline, read: Read): number => {
   const { program, reads } = time.history
   const { lock, readTimeout } = entry.options
   // R16: the callers of a batched traversal wait for each other.
-  if (readTimeout === undefined || step.isBatched) return Infinity
+  if (step.isBatched) return Infinity
   // R11: it may have waited for a lock, also for one that its holder could not release.
   const mayHold = (one: Read) =>
     one.asked !== asked && asked.includes(one.entry) && one.began < ended && began < one.ended + lease
   if (lock && read.way !== "look" && reads.some(mayHold)) return Infinity
   const roundTrips = 2 * Math.max(time.margin(by, began), time.margin(by, ended))
-  if (isKnownSilent(time, read, readTimeout)) return roundTrips
   // R16: each server has a timeout of its own.
   const silences = time
     .troubles(by, read, began, ended)
     .reduce((sum, { strikes }) => sum + (program.server.isCluster && strikes === undefined ? 3 : 1), 0)
-  return silences === 0 ? Infinity : roundTrips + silences * (readTimeout + retries)
+  // R16: so has the channel of a consistent near cache, which a trouble of any server may silence.
+  const asks = by.nearCaches.some(({ consistent }) => consistent)
+  const stalls = asks ? [...time.stalls(by, began, ended), ...time.troubles(by, {}, began, ended)] : []
+  const forChannel = stalls.reduce(
+    (sum, one) => sum + ("delay" in one && one.delay ? confirmations * one.delay : (readTimeout ?? channelTimeout)),
+    0
+  )
+  if (silences === 0) return stalls.length === 0 ? Infinity : roundTrips + forChannel
+  if (readTimeout === undefined) return Infinity
+  return roundTrips + forChannel + (isKnownSilent(time, read, readTimeout) ? 0 : silences * (readTimeout + retries))
 }
 
 export const unsafeReads = (time: Timeline): ReadonlyArray<Finding> => [
