@@ -99,6 +99,17 @@ describe("another process's write", () => {
     })
   )
 
+  it.scoped("is seen above another near cache that is above a wrapper", () =>
+    Effect.gen(function* () {
+      const { network, raise } = yield* withPrice()
+      const lower = yield* nearCacheOn({ ...network.db, get: (key) => network.db.get(key) }, {})
+      const { run } = yield* nearCacheOn(lower.db, consistent)
+      expect(yield* run(Effect.all([price, price]))).toEqual([1, 1])
+      yield* raise
+      expect(yield* run(price)).toBe(2)
+    })
+  )
+
   it.scoped("is seen on each of several nodes", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
