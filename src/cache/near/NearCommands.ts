@@ -90,7 +90,8 @@ const onWrapper = (backend: Backend, tier: Tier): Commands => {
     if (client.wrapper !== undefined) return client
     home ??= client.context
     const reads = () => (client.context === home ? NearReads.make(client, tier) : client)
-    const near = nears.get(client) ?? withMiddleware(client, { ...commands(client, reads(), dropping(tier)), isNear: true })
+    const near =
+      nears.get(client) ?? withMiddleware(client, { ...commands(client, reads(), dropping(tier)), isNear: true })
     nears.set(client, near)
     return near
   }

@@ -125,6 +125,15 @@ describe("another process's write", () => {
   )
 })
 
+it.scoped("a slow read of one key does not load what a later caller has stored meanwhile", () =>
+  Effect.gen(function* () {
+    const { network, reader } = yield* twoProcesses()
+    const slow = yield* network.inFlight(reader(prices.getOrElse("tea", Effect.succeed(1))))
+    yield* reader(prices.getOrElse("tea", Effect.succeed(2)))
+    expect(yield* slow.finish).toBe(2)
+  })
+)
+
 describe("round trips", () => {
   const five = Effect.all([price, price, price, price, price])
   const two = Effect.all([price, prices.get("tea")], concurrently)
