@@ -1,6 +1,8 @@
 /** The rest of the model test's short run, which `model.test.ts` begins. */
 import { expect, it } from "vitest"
-import { shortRun } from "./lab/model/shortRun.js"
+import { firstConsistentSeed } from "./lab/model/generate/consistency.js"
+import { serverKinds } from "./lab/model/Program.js"
+import { consistentSeeds, shortRun } from "./lab/model/shortRun.js"
 import { isInstalled } from "./redis/programs.js"
 import { expectNoFinding, quickSeeds, replay, timeout } from "./support/model.js"
 
@@ -11,6 +13,10 @@ for (const [at, { name, seeds, servers }] of shortRun.entries()) {
     () => expectNoFinding(servers, at === 0 ? quickSeeds + 1 : 1, seeds)
   )
 }
+
+it.skipIf(!isInstalled)("the programs with consistent near caches break no rule", { timeout }, () =>
+  expectNoFinding(serverKinds.join(), firstConsistentSeed, firstConsistentSeed + consistentSeeds - 1)
+)
 
 it("the judges find the faults of 0.3.0", async () => {
   const lines = (await replay("nodes", "--released", "all", "--release", "0.3.0-7b125c3")).filter((line) =>

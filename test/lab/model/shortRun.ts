@@ -4,5 +4,8 @@ export const shortRun = [
   { name: "Redis", servers: "redis", seeds: 60 }
 ] as const
 
+/** So many of the seeds that may have consistent near caches run for each change, on all kinds of servers. */
+export const consistentSeeds = 40
+
 /** So many seeds of the outbox's model run for each change, beside its saved programs. */
 export const outboxSeeds = 16
