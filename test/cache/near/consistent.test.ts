@@ -134,6 +134,18 @@ it.scoped("a slow read of one key does not load what a later caller has stored m
   })
 )
 
+it.scoped("nor does a batch that has waited for the slow lookup of another key", () =>
+  Effect.gen(function* () {
+    const { network, reader } = yield* twoProcesses()
+    const batch = prices.getOrElseMany(["tea", "coffee"], (keys) =>
+      Effect.succeed(keys.map((key) => [key, 1] as const))
+    )
+    const slow = yield* network.inFlight(reader(Effect.all([price, batch], concurrently)), "price:tea")
+    yield* Effect.zipRight(settle, reader(prices.getOrElse("coffee", Effect.succeed(2))))
+    expect((yield* slow.finish)[1].get("coffee")).toBe(2)
+  })
+)
+
 describe("round trips", () => {
   const five = Effect.all([price, price, price, price, price])
   const two = Effect.all([price, prices.get("tea")], concurrently)
