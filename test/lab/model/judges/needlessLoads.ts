@@ -114,8 +114,10 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
   const isSameClient = other.by === by && (!by.isPerRequest || theirs.step === step)
   const isUndisturbed =
     time.isCalm(by, read, theirs.began - latenessOf(by), until) && time.isCalm(other.by, read, theirs.began, until)
-  // L12: in an outage, lookups fail at different times, so only callers that ask together are sure to share a load.
-  const isMet = isUndisturbed || (theirs.step === step && !read.isNested && !theirs.isNested)
+  // L12: in an outage, lookups fail at different times, so only callers that ask together, before the load begins, are
+  // sure to share it.
+  const isTogether = theirs.step === step && read.began < other.madeAt && !read.isNested && !theirs.isNested
+  const isMet = isUndisturbed || isTogether
   // L8: the first caller was interrupted. L10: its load takes long.
   const isGivenUp = other.isAbandoned || until > other.askedAt + (isReload(other) ? reloadPatience : loadPatience - 1)
   // L8: `getOrElse` and `getOrElseMany` do not share a failure or an absence, and with a lock nobody need.
