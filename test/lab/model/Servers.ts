@@ -26,8 +26,8 @@ export interface Servers extends Cache {
   readonly cut: (process: Process, node: number | undefined) => () => void
   /** Delays the replies to a process, until the returned function is called. */
   readonly lag: (process: Process, node: number | undefined, delay: number) => () => void
-  /** The keys that clients have used, and that belong to one of several nodes. */
-  readonly keysOf?: (node: number) => ReadonlyArray<string>
+  /** The keys that have reached any node, and that belong to this one. */
+  readonly keysOf?: (node: number | undefined) => ReadonlyArray<string>
   /** Notes the state to which a server that loses writes goes back. Nodes go back to none. */
   readonly save?: () => unknown
   readonly stop: (node: number | undefined) => void

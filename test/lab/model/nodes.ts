@@ -134,7 +134,7 @@ export const nodes = (
     },
     keysOf: (node) => {
       const ring = Ring.make(addresses, { replicas })
-      return [...used].filter((key) => Ring.owner(ring, key) === addresses[node % addresses.length])
+      return [...used].filter((key) => chosen(addresses, node).some((one) => one === Ring.owner(ring, key)))
     },
     stop: (node) => {
       for (const one of chosen(all, node)) one.stop()

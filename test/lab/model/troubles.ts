@@ -41,10 +41,12 @@ const isKeyOf = ({ stores }: Program, { entry, tag }: Target, key: string): bool
 /** The judges ask when the run is over, and so when all keys are known. */
 const strikesOf = (program: Program, { keysOf }: Servers, node: number | undefined): Strikes | undefined => {
   if (node === undefined || keysOf === undefined || !program.server.isCluster) return undefined
-  let keys: ReadonlyArray<string> | undefined
+  let keys: Readonly<Record<"own" | "all", ReadonlyArray<string>>> | undefined
   return (target, tenant) => {
-    keys ??= keysOf(node)
-    return keys.some((name) => !name.startsWith(`tenant-${1 - tenant}:`) && isKeyOf(program, target, name))
+    keys ??= { own: keysOf(node), all: keysOf(undefined) }
+    const isMeant = (name: string) => !name.startsWith(`tenant-${1 - tenant}:`) && isKeyOf(program, target, name)
+    // The node of an entry is unknown if no request for it has ever arrived.
+    return keys.own.some(isMeant) || (target.entry !== undefined && !keys.all.some(isMeant))
   }
 }
 
