@@ -156,8 +156,12 @@ export const threeShards = Effect.fnUntraced(function* (
     yield* hasRole(shard.replica, "master")
     Object.assign(shard, { master: shard.replica, replica: shard.master })
   })
-  const promote = (shard: Shard) =>
-    Effect.suspend(() => Effect.zipRight(call(shard.replica, "cluster", "FAILOVER"), replaced(shard)))
+  /** A replica gives a manual failover up after five seconds, which a busy machine may need. It is then asked again. */
+  const promote = Effect.fnUntraced(function* (shard: Shard) {
+    const { replica } = shard
+    const ask = Effect.ignore(Effect.tryPromise(() => replica.client.cluster("FAILOVER")))
+    yield* Effect.raceFirst(replaced(shard), Effect.forever(Effect.zipRight(ask, Effect.sleep("6 seconds"))))
+  })
   const startReplica = Effect.fnUntraced(function* (shard: Shard) {
     shard.replica = yield* Servers.restart(shard.replica)
     yield* inSync(shard.replica)

@@ -3,7 +3,7 @@
  * it lists them.
  *
  *   --seconds N     how long, default 40; `shards` and `sentinels` run until each of their troubles has come
- *   --only NAME,…   only these of those troubles
+ *   --only NAME,…   only these of those troubles, or for `consistent` of `nodes`, `redis`, `cluster` and `sentinel`
  *   --seed N        of what the processes do, default 1
  *   --pace N        the share of the usual reads and writes in a second, default 1
  *   --beside ROOT   every second process uses the sources of another release, in this folder
@@ -16,27 +16,26 @@
  * Exits with 1 if a read was too old, if an entry was lost for nothing, or if a command failed without a fault or
  * without naming one. An old value does not count if that
  * release read or loaded it, or replaced it in a mode with faults. `shards` and `sentinels` also fail if a hit rate is not
- * back within ten seconds after a trouble, or if 5 % of the reads are slow while a shard is away.
+ * back within ten seconds after a trouble, or if 5 % of the reads are slow while a shard is away. `consistent` has processes
+ * and a judge of its own, in the folder of that name, and ignores `--beside`, `--instead`, `--costs` and `--audit`.
  */
 
-import { type ChildProcess, fork } from "node:child_process"
+import { fork } from "node:child_process"
 import { once } from "node:events"
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
-import { join, relative, resolve } from "node:path"
+import { resolve } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
-import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Fiber } from "effect"
-import { build, type Plugin } from "esbuild"
 import * as Random from "../simulation/Random.js"
 import * as Alarms from "./alarms.js"
+import * as Consistent from "./consistent/run.js"
 import * as Costs from "./costs.js"
 import { describe, Judge, type Old, type Seen, unexplained } from "./judge.js"
-import { parts, sourceWithout } from "./parts.js"
 import { type Place, places } from "./places.js"
+import { bundler, children, folder, root } from "./processes.js"
 import { Recovery } from "./recovery.js"
 import type { Report, Work } from "./user.js"
 import { isComparable, keyCount } from "./ways.js"
@@ -67,45 +66,7 @@ const runsOther = (me: number) => values.instead !== undefined || (release !== u
 /** The longest life of a process, in seconds: one that begins knows nothing of what others have written. */
 const lifetime = 60 / pace
 
-const root = fileURLToPath(new URL("../../..", import.meta.url))
-
-const folder = Effect.acquireRelease(
-  Effect.sync(() => {
-    mkdirSync(join(root, "build"), { recursive: true })
-    return mkdtempSync(join(root, "build", "fresh-"))
-  }),
-  (folder) => Effect.sync(() => rmSync(folder, { recursive: true, force: true }))
-)
-
-const switchOff: Plugin = {
-  name: "without",
-  setup: ({ onLoad }) => {
-    if (values.without === undefined) return
-    const part = parts[values.without]
-    if (part === undefined) throw new Error(`--without takes one of ${Object.keys(parts).join(", ")}`)
-    const contents = sourceWithout(part)
-    onLoad({ filter: /\.ts$/ }, ({ path }) =>
-      relative(root, path) === part.file ? { contents, loader: "ts" } : undefined
-    )
-  }
-}
-
-/** The program of the processes, with the sources of a release. */
-const bundle = async (folder: string, release: string, name: string, program = "user.ts"): Promise<string> => {
-  const outfile = join(folder, `${name}.mjs`)
-  await build({
-    entryPoints: [fileURLToPath(new URL(program, import.meta.url))],
-    outfile,
-    bundle: true,
-    format: "esm",
-    platform: "node",
-    packages: "external",
-    tsconfig: join(release, "tsconfig.json"),
-    logLevel: "error",
-    plugins: [switchOff]
-  })
-  return outfile
-}
+const bundle = bundler(values.without)
 
 /** Holds the versions. A load takes up to 80 ms, and reads the version at some moment of it. */
 const source = (random: Random.Random) =>
@@ -134,11 +95,6 @@ const source = (random: Random.Random) =>
     )
     return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, counts }
   })
-
-const children = Effect.acquireRelease(
-  Effect.sync(() => new Set<ChildProcess>()),
-  (children) => Effect.sync(() => children.forEach((child) => void child.kill("SIGKILL")))
-)
 
 /** Old reads of one kind. */
 class Tally {
@@ -333,9 +289,12 @@ const compareCosts = (start: (typeof places)[string][1], release: string) =>
   }).pipe(Effect.scoped)
 
 const place = places[mode]
-if (place !== undefined) {
+if (mode === "consistent") {
+  NodeRuntime.runMain(Consistent.run({ bundle, only: values.only?.split(","), pace, seconds, seed }))
+} else if (place !== undefined) {
   NodeRuntime.runMain(values.costs === undefined ? run(place[1]) : compareCosts(place[1], values.costs))
 } else {
   for (const [name, [about]] of Object.entries(places)) console.log(`${name.padEnd(10)} ${about}`)
+  console.log("consistent consistent near caches, whose readers are told of each write and read at once")
   if (mode !== "") process.exitCode = 2
 }

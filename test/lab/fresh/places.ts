@@ -4,13 +4,13 @@ import { once } from "node:events"
 import { mkdirSync, writeFileSync } from "node:fs"
 import { connect } from "node:net"
 import { join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { Effect, type Scope } from "effect"
 import * as Servers from "../../redis/servers.js"
 import type { Random } from "../simulation/Random.js"
 import * as Groups from "./groups.js"
 import type { Old } from "./judge.js"
 import * as Neighbours from "./neighbours.js"
+import { root } from "./processes.js"
 import type { Cache } from "./user.js"
 
 /** A running cache. */
@@ -32,7 +32,6 @@ export interface Place {
 
 type Start = (folder: string, random: Random) => Effect.Effect<Place, unknown, Scope.Scope>
 
-const root = fileURLToPath(new URL("../../..", import.meta.url))
 const host = "127.0.0.1"
 
 const isListening = (port: number) =>

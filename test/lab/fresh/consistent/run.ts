@@ -1,0 +1,146 @@
+/**
+ * The mode `consistent`. Two writers, of which one runs the last release, tell four readers of each write. Two readers
+ * have a consistent near cache. One has an ordinary near cache, and must get old values. One has none, and shows what a
+ * failover does by itself.
+ */
+import { type ChildProcess, fork } from "node:child_process"
+import { once } from "node:events"
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { pathToFileURL } from "node:url"
+import { Console, Effect, Fiber, type Scope } from "effect"
+import * as Random from "../../simulation/Random.js"
+import type { Episode } from "../groups.js"
+import { type Place, places } from "../places.js"
+import { type bundler, children, folder, root } from "../processes.js"
+import { keys, now } from "./application.js"
+import { disturbancesOf } from "./disturbances.js"
+import type * as Reader from "./reader.js"
+import { Verdict } from "./Verdict.js"
+import type * as Writer from "./writer.js"
+
+export interface Options {
+  /** For how long the readers are disturbed on each kind of servers, before any failover. */
+  readonly seconds: number
+  readonly seed: number
+  readonly pace: number
+  readonly only: ReadonlyArray<string> | undefined
+  readonly bundle: ReturnType<typeof bundler>
+}
+
+/** A failover of `groups.ts`, how often it comes, and whether V25 and V29 apply to it. */
+type Failover = readonly [episode: string, times: number, mayGiveOld: boolean]
+
+/** Each kind of servers, with the mode that starts them. A Cluster's planned failover loses nothing, and has no excuse. */
+const servers: Readonly<Record<string, readonly [mode: string, ...Array<Failover>]>> = {
+  nodes: ["nodes"],
+  redis: ["redis"],
+  cluster: ["shards", ["planned", 6, false], ["kill", 2, true]],
+  sentinel: ["sentinels", ["planned", 4, true], ["kill", 2, true]]
+}
+
+const release = pathToFileURL(join(root, "test/released/0.6.0-f53ebfb/package.mjs")).href
+
+const kinds: ReadonlyArray<Reader.Kind> = ["consistent", "consistent", "ordinary", "none"]
+
+/** A failover is counted until so many milliseconds after its new master is known, and excuses reads until so many (V29). */
+const [aftermath, excused] = [2000, 5000]
+
+const extraRounds = 20
+
+const ended = "a process has ended"
+
+const on = Effect.fnUntraced(function* (
+  name: string,
+  { bundle, pace, seconds, seed }: Options
+): Effect.fn.Return<boolean, unknown, Scope.Scope> {
+  const [mode, ...failovers] = servers[name]!
+  const dir = yield* folder
+  const { cache, episodes }: Place = yield* places[mode]![1](dir, Random.make(seed, "faults"))
+  const source = join(dir, "source")
+  writeFileSync(source, new Uint32Array(keys.length))
+  const [reader, writer] = yield* Effect.forEach(["reader", "writer"], (program) =>
+    Effect.promise(() => bundle(dir, root, program, `consistent/${program}.ts`))
+  )
+  const all = yield* children
+  const start = (program: string, work: Reader.Work | Writer.Work) => {
+    const child = fork(program, [JSON.stringify(work)], { execArgv: [] })
+    all.add(child)
+    return child
+  }
+  /** A process that has ended sends nothing more, so that is a defect. */
+  const firstMessage = (child: ChildProcess) =>
+    Effect.promise(() => Promise.race([once(child, "message"), once(child, "exit").then(() => Promise.reject(ended))]))
+
+  const verdict = new Verdict()
+  const readers = kinds.map((kind, at) =>
+    start(reader!, { cache, source, kind, seed: seed + at }).on("message", (report: Reader.Report | number) => {
+      if (typeof report === "object") verdict.reports[kind].push(report)
+    })
+  )
+  const atOnce = { concurrency: "unbounded" } as const
+  const ports = (yield* Effect.forEach(readers, firstMessage, atOnce)).map(([port]) => Number(port))
+  const writes = { returned: 0, failed: 0 }
+  const writers = [undefined, release].map((release, me) =>
+    start(writer!, { cache, source, seed, pace, me, release, readers: ports }).on(
+      "message",
+      (outcome: Writer.Outcome) => writes[outcome]++
+    )
+  )
+  yield* Effect.forEach(writers, firstMessage, atOnce)
+  // The processes warm up, and the near caches fill.
+  yield* Effect.repeat(Effect.sleep("100 millis"), { until: () => writes.returned >= 50, times: 300 })
+
+  const disturbances = disturbancesOf(readers, Random.make(seed, "disturbances"))
+  type Disturbance = keyof typeof disturbances
+  /** Gives the times at which the work began and ended. */
+  const during = Effect.fnUntraced(function* (disturbance: Disturbance, work: Episode["run"]) {
+    const [from, fiber] = [now(), yield* Effect.fork(Effect.forever(disturbances[disturbance]))]
+    yield* Effect.zipRight(work, Fiber.interrupt(fiber))
+    return { from, until: now() }
+  })
+  const disturb = Effect.fnUntraced(function* (name: Disturbance) {
+    const share = (1000 * seconds) / Object.keys(disturbances).length
+    verdict.phases.push({ name, ...(yield* during(name, Effect.sleep(share))) })
+  })
+  const failOver = Effect.fnUntraced(function* ([episode, , mayGiveOld]: Failover, round: number) {
+    const { heal = Effect.void, run } = episodes!.find(({ name }) => name === episode)!
+    yield* Effect.sleep("3 seconds")
+    const times = yield* during(
+      round % 2 === 0 ? "calm" : "slow channel",
+      Effect.zipRight(run, Effect.sleep(aftermath))
+    )
+    const excusesUntil = mayGiveOld ? times.until - aftermath + excused : times.from
+    verdict.phases.push({ name: `failover (${episode})`, ...times, excusesUntil })
+    yield* heal
+  })
+  /** On a slow machine, a run needs more rounds before it proves anything. */
+  const whileBlind = Effect.fnUntraced(function* (act: (round: number) => Episode["run"]) {
+    for (let round = 0; round < extraRounds && verdict.blindness !== undefined; round++) yield* act(round)
+  })
+
+  yield* Effect.forEach(Object.keys(disturbances) as Array<Disturbance>, disturb)
+  yield* whileBlind(() => disturb("slow channel"))
+  for (const failover of failovers) for (let round = 0; round < failover[1]; round++) yield* failOver(failover, round)
+  if (failovers.length > 0) yield* whileBlind((round) => failOver(failovers[0]!, round))
+  // The reads that are still running come into the last reports.
+  yield* Effect.sleep("1 second")
+
+  const hasEnded = [...all].some(({ exitCode, signalCode }) => exitCode !== null || signalCode !== null)
+  const faults = [...verdict.faults(), ...(hasEnded ? [ended] : [])]
+  const lines = [...new Set(verdict.phases.map(({ name }) => name))].flatMap((name) => {
+    const phases = verdict.phases.filter((phase) => phase.name === name)
+    return [`  ${name}${phases.length > 1 ? `, ${phases.length} times` : ""}`, ...verdict.lines(phases)]
+  })
+  const total = `  in all, with ${writes.returned} writes that returned and ${writes.failed} that failed`
+  yield* Console.log([name, ...lines, total, ...verdict.lines(), ...faults].join("\n"))
+  return faults.length === 0
+})
+
+export const run = (options: Options): Effect.Effect<void, unknown> =>
+  Effect.gen(function* () {
+    const names = options.only ?? Object.keys(servers)
+    if (names.some((name) => !(name in servers)))
+      return yield* Effect.dieMessage(`--only takes ${Object.keys(servers).join(", ")}`)
+    for (const name of names) if (!(yield* Effect.scoped(on(name, options)))) process.exitCode = 1
+  })
