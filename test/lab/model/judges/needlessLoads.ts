@@ -122,8 +122,10 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
   const isGivenUp = other.isAbandoned || until > other.askedAt + (isReload(other) ? reloadPatience : loadPatience - 1)
   // L8: `getOrElse` and `getOrElseMany` do not share a failure or an absence, and with a lock nobody need.
   const isShareable = !isGivenUp && (other.kind === "value" || (theirs.way === read.way && !entry.options.lock))
-  // L1: a load that stores nothing may end while the next caller is still looking the key up.
-  const lookup = freshUntil(time, other, read) > until ? 0 : time.margin(by, read.began) / 4
+  // L1: a load that stores nothing may end while the next caller is still looking the key up, which includes the wait
+  // for a slow confirmation.
+  const isStalled = by.isConsistent && time.stalls(by, read.began, other.ended).length > 0
+  const lookup = freshUntil(time, other, read) > until ? 0 : isStalled ? Infinity : time.margin(by, read.began) / 4
   if (isSameClient && isMet && isShareable && read.began + lookup < other.ended)
     return ["R10, a load that is not shared", `the same client was loading #${other.id}`]
 
