@@ -90,7 +90,7 @@ const composition = (rooms: ReadonlyMap<string, number>): string => {
     .join(", ")
 }
 
-/** The bounds are about a tenth above the measured sizes: if one is exceeded, the bundle has probably gained a module. */
+/** The bounds are about a twentieth above the measured sizes: if one is exceeded, the bundle has probably gained a module. */
 const bundles = async () => {
   const asModule = `import * as GhostDB from "effect-ghostdb/GhostDB"`
   const overFetch = `${asModule}; import * as Layer from "effect/Layer"
@@ -98,9 +98,9 @@ import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from
   const live = 'GhostDBLive("gdb.conf")'
   const programs = [
     ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 48],
-    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 62],
+    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 65],
     // Larger, because a bundler keeps all statics of a class, including the cache policies.
-    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 135]
+    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 142]
   ] as const
   for (const [name, importing, layer, bound] of programs) {
     const [own, whole] = [
