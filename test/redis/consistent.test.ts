@@ -17,6 +17,7 @@ import {
   masters,
   moveSlot,
   poll,
+  replicaOf,
   type Server,
   sentinelOf,
   start,
@@ -90,19 +91,27 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       yield* call(server, "ACL", "SETUSER", "default", "-ping")
       const before = yield* hits
       expect([yield* read, yield* read, yield* hits]).toEqual([1, 1, before])
-      expect(warnings()).toMatchObject([{ annotations: { reason: expect.stringContaining("NOPERM") } }])
+      expect(warnings()).toMatchObject([{ text: expect.stringContaining("NOPERM") }])
     })
   )
 
-  it.scoped("does not believe a channel to Redis in front of another client", () => {
+  it.scoped.each(["in front of another client", "to a replica"])("does not believe a channel %s", (kind) => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
-      const invalidations = Redis.invalidations({ url: urlOf(yield* oneServer), ...patient })
-      const near = yield* nearCacheOn(yield* GhostDB, { invalidations, consistent: true })
+      const server = yield* oneServer
+      const isReplica = kind === "to a replica"
+      const client = isReplica ? yield* Redis.make({ url: urlOf(server), ...patient }) : yield* GhostDB
+      if (isReplica) yield* call(server, "config", "SET", "repl-diskless-sync-delay", 0)
+      const invalidations = Redis.invalidations({
+        url: urlOf(isReplica ? yield* replicaOf(server) : server),
+        ...patient
+      })
+      const [near, writer] = [yield* nearCacheOn(client, { invalidations, consistent: true }), inProcess(client)]
       const isWarned = Effect.sync(() => lines.some(({ text }) => text.includes("reads from the servers")))
-      yield* prices.put("tea", 1)
+      yield* writer(prices.put("tea", 1))
       yield* poll(Effect.zipRight(near.run(price), isWarned), Boolean)
-      expect(yield* Effect.zipRight(prices.put("tea", 2), near.run(price))).toBe(2)
+      expect(yield* Effect.zipRight(writer(prices.put("tea", 2)), near.run(price))).toBe(2)
+      expect((yield* near.stats).hits).toBe(0)
     }).pipe(Effect.provide([GhostDBTest, layer]))
   })
 
@@ -115,7 +124,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       if (kind === "a value") {
         yield* writer(prices.put("tea", 1))
         expect(yield* Effect.all([read, read])).toEqual([1, 1])
-        expect(warnings()).toMatchObject([{ annotations: { reason: expect.stringContaining(`${servers[1]!.port}`) } }])
+        expect(warnings()).toMatchObject([{ text: expect.stringContaining(`${servers[1]!.port}`) }])
       }
       expect(yield* Effect.zipRight(raise, read)).toBe(2)
     })
@@ -141,6 +150,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
         ({ _tag }) => _tag === "Success"
       )
       yield* inSync(heir)
+      for (const server of servers) yield* until(server, ["cluster", "NODES"], /slave/)
       const { raise, read } = yield* twoProcesses(options)
       const pings = Effect.forEach([first, owner], (server) => callsOf(server, "hello"))
       const [before, , after] = yield* Effect.all([pings, read, pings])
@@ -148,8 +158,11 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
 
       // With a wrong password, the former master gets no write of the new one, and so reports none.
       yield* call(master, "config", "SET", "masterauth", "wrong")
-      yield* call(heir, "cluster", "FAILOVER", "TAKEOVER")
-      yield* until(master, ["info", "replication"], /role:slave/)
+      // A takeover is lost if the masters of a new Cluster are still raising their epochs.
+      const takeOver = Effect.exit(call(heir, "cluster", "FAILOVER", "TAKEOVER"))
+      yield* poll(Effect.zipRight(takeOver, call(master, "info", "replication")), (info) =>
+        /role:slave/.test(`${info}`)
+      )
       expect(yield* Effect.zipRight(raise, read)).toBe(2)
     })
   )

@@ -1,4 +1,7 @@
-/** Finds the tables that a load on an audited client has read without declaring them. It needs no write and no hit. */
+/**
+ * Finds the tables that a load on an audited client has read without declaring them, and then has its rows checked. It
+ * needs no write and no hit.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -124,7 +124,7 @@ export const make = Effect.fnUntraced(function* (
           if (since < confirmed) return read(options)
           if (breaker.isSilent(confirm)) return Effect.flatMap(warnOnce(context, isSilent), fromServers)
           if (lastingReason === undefined) return fromServers()
-          return Effect.flatMap(warnOnce(context, cannotConfirm, lastingReason), fromServers)
+          return Effect.flatMap(warnOnce(context, `${cannotConfirm}: ${lastingReason}`), fromServers)
         })
       }
       // A read that needs a server anyway gets all its keys there. A confirmation beside it serves the rest of its group.
@@ -137,6 +137,7 @@ export const make = Effect.fnUntraced(function* (
       if (_tag === "All") giveUp(Infinity)
       if (confirms === undefined || confirms <= confirmed) return
       confirmed = confirms
+      lastingReason = undefined
       release(confirms)
     },
     end: () => {

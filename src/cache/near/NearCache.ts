@@ -119,8 +119,8 @@ export interface NearCacheService {
 /**
  * A near cache. Its layer takes a `GhostDB` and gives one whose `get` answers from this process where it can:
  *
- * - A value is held after a `get` found it. Concurrent gets of a key share one request. Values are frozen because
- *   callers share them.
+ * - A value is held after a `get` found it. Concurrent gets of a key share one request, with `consistent` only
+ *   once they are confirmed. Values are frozen because callers share them.
  * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so its keys are not held for
  *   twice the client's `deadline`. That includes a write that `failOpen` drops. After a flush that is not confirmed,

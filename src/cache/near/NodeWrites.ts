@@ -108,6 +108,8 @@ export const make = (
         : ask(polls, "writes", { After }, sentAt)
       if (typeof news !== "string") {
         After = news.Next
+        // The node may have been replaced by a newer one.
+        if (news.Keys === null) canConfirm = true
         if (!news.More) until = polls.isInProcess === true ? Infinity : sentAt + trustTime
         report({ _tag: "Told", keys: news.Keys, until, owed: news.Owed })
         const rest = news.More || polls.isInProcess === true ? 0 : sentAt + gap - Fibers.now(clock)
@@ -115,8 +117,6 @@ export const make = (
         continue
       }
       After = undefined
-      // The node may be replaced by a newer one meanwhile.
-      canConfirm = true
       report({ _tag: news })
       if (news === "Silent") yield* Effect.zipRight(release, check)
       yield* Effect.sleep(retryTime)

@@ -8,8 +8,8 @@ export type Send = (args: ReadonlyArray<string>, onReply: (reply: Reply) => void
 /** Calls `confirmed` or `refused` at most once. It calls neither if the connection is lost. */
 export type ConfirmOne = (confirmed: () => void, refused: (lastingReason?: string) => void) => void
 
-/** The number of a server's I/O threads is asked for again after this many milliseconds, since it can be changed. */
-const threadsKeptFor = 5000
+/** A server's role and its number of I/O threads are asked for again after this many milliseconds. */
+const keptFor = 5000
 
 const fieldOf = (map: Reply, name: string) => (Array.isArray(map) ? map[map.indexOf(name) + 1] : undefined)
 
@@ -24,31 +24,31 @@ const lastingReasonOf = (reply: Reply): string | undefined => {
  * A second `PING` that follows this `PONG` is read in a later turn, so it is sent unless one thread is certain.
  */
 export const make = (send: Send, isCluster: boolean, now: () => number): ConfirmOne => {
-  let hasOneThread = false
-  let askThreadsAt = -Infinity
-  const askThreads = () => {
-    askThreadsAt = now() + threadsKeptFor
+  let [isMaster, hasOneThread, showsThreads] = [false, false, true]
+  let askAt = -Infinity
+  const askRole = () =>
+    send(["HELLO", "3"], (reply) => {
+      isMaster = fieldOf(reply, "role") === "master"
+    })
+  const askThreads = () =>
     send(["CONFIG", "GET", "io-threads"], (reply) => {
       hasOneThread = fieldOf(reply, "io-threads") === "1"
       // Hosted servers and restricted users lack this command, and each attempt would fill their logs.
-      if (lastingReasonOf(reply) !== undefined) askThreadsAt = Infinity
+      showsThreads = lastingReasonOf(reply) === undefined
     })
-  }
 
   return (confirmed, refused) => {
     // No other reply confirms anything: during a long script, Redis answers `BUSY` and holds its reports back.
     const ping = (then: () => void) =>
       send(["PING"], (reply) => (reply === "PONG" ? then() : refused(lastingReasonOf(reply))))
-    let isMaster = true
-    if (now() >= askThreadsAt) askThreads()
-    // A Cluster's former master redirects reads at once, but it still answers `PING`, and its reports are late.
-    if (isCluster) {
-      send(["HELLO", "3"], (reply) => {
-        isMaster = fieldOf(reply, "role") === "master"
-      })
-    }
+    const isDue = now() >= askAt
+    if (isDue) askAt = now() + keptFor
+    if (isDue && showsThreads) askThreads()
+    // A replica answers `PING` before it has a write. A Cluster's former master redirects reads at once, so there the
+    // role is asked for each time.
+    if (isDue || isCluster || !isMaster) askRole()
     ping(() => {
-      if (!isMaster) refused()
+      if (!isMaster) refused("the channel listens to a replica")
       else if (hasOneThread) confirmed()
       else ping(confirmed)
     })

@@ -94,12 +94,16 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
     )
 
     test(
-      "nor does a policy that applies only to the application's sessions",
+      "nor does a policy that shows the application's sessions other rows",
       Effect.gen(function* () {
         const other = yield* session()
         yield* other(run("set role tenant", "set app.org = 7"))
         const { right, statements } = kinds["a policy, after set role"]!
-        expect(yield* findingOf(load(Outbox.reads(...right([])), other(query(...statements.at(-1)!))))).toBe("")
+        const read = load(Outbox.reads(...right([])), other(query(...statements.at(-1)!)))
+        expect(yield* findingOf(read)).toBe("")
+        // Now the policy applies to the layer's only connection too, where it shows the rows of another tenant.
+        yield* run("grant usage on schema archive to tenant", "set role tenant", "set app.org = 8")
+        expect(yield* findingOf(read)).toBe("")
       })
     )
 

@@ -97,7 +97,7 @@ const inTransaction = (
     )
     const [catalog = "[]"] = yield* valuesOf([Shadows.catalog(declared.map(({ id }) => id)), ...settings])
     let tables = tablesOf(declared, catalog)
-    let hasSavepoint = false
+    let [hasSavepoint, hasSettings] = [false, false]
     for (const statement of statements) {
       const { parameters, text } = statement
       if (isLate()) break
@@ -108,10 +108,13 @@ const inTransaction = (
         const [again = "[]"] = yield* valuesOf([Shadows.catalog(known.map(({ id }) => id))])
         tables = tablesOf(known, again)
         hasSavepoint = false
+        hasSettings = true
         continue
       }
       const named = tables.filter((table) => Shadows.isIn(text, table))
-      if (named.some(({ skipsPolicies }) => skipsPolicies) || named.every(({ where }) => where === undefined)) continue
+      // Policies may show the application's sessions fewer rows than this one, unless the load has set them up itself.
+      const maySeeMore = named.some(({ policies }) => policies === "skipped" || (policies === "active" && !hasSettings))
+      if (maySeeMore || named.every(({ where }) => where === undefined)) continue
       if (!hasSavepoint) yield* run("savepoint attempt")
       hasSavepoint = true
       let isSlow = false

@@ -19,8 +19,8 @@ export interface Relation {
   readonly required: ReadonlyArray<string>
   /** Whether its name without the schema means another table. */
   readonly hasNamesake: boolean
-  /** Whether it has policies that do not apply to this session, although they may apply to the application's. */
-  readonly skipsPolicies: boolean
+  /** Whether it has policies for row-level security, and whether they apply to this session. */
+  readonly policies: "none" | "active" | "skipped"
   /** The table and those of which it is a partition or a child. */
   readonly family: ReadonlyArray<string>
   /** The foreign keys that refer to it: their table, and each of their columns with the column that it refers to. */
@@ -36,7 +36,8 @@ export const catalog = (names: ReadonlyArray<string>): string => `(select json_a
     'columns', array(select attname from pg_attribute where attrelid = t.oid and attnum > 0 and not attisdropped order by attnum),
     'required', array(select attname from pg_attribute where attrelid = t.oid and attnotnull),
     'hasNamesake', coalesce(to_regclass(quote_ident(relname)) <> t.oid, false),
-    'skipsPolicies', relrowsecurity and not row_security_active(t.oid) and exists (select from pg_policy where polrelid = t.oid),
+    'policies', case when not (relrowsecurity and exists (select from pg_policy where polrelid = t.oid)) then 'none'
+      when row_security_active(t.oid) then 'active' else 'skipped' end,
     'family', array(with recursive family(id) as (
       select t.oid union select inhparent from family join pg_inherits on inhrelid = id) select id::text from family),
     'referrers', array(select json_build_object('oid', conrelid::text, 'pairs', array(
