@@ -47,12 +47,13 @@ const withoutInstants = `regexp_replace(ghostdb_row, ${literal("\\d{4}-\\d\\d-\\
  * the load has named the rows that it has found there.
  */
 const ignoresZone = Effect.fnUntraced(function* (evaluate: Evaluate, query: string) {
-  const digests = [digest(query, withoutInstants)]
-  const [own, again] = (yield* evaluate([...digests, ...digests])) ?? []
-  // If the result is not certain, only the number of rows can tell.
-  const mark = own === again ? (digest: string) => digest : countOf
-  const others = yield* Effect.forEach(zones, (zone) => evaluate(digests, zone))
-  return own !== undefined && others.every((other) => other?.[0] !== undefined && mark(other[0]) === mark(own))
+  const thrice = Array.from({ length: 3 }, () => digest(query, withoutInstants))
+  const results = yield* Effect.forEach([undefined, ...zones], (zone) => evaluate(thrice, zone))
+  if (results.includes(undefined)) return false
+  const all = results.flatMap((digests) => digests ?? [])
+  // If the result varies even in one zone, only the number of rows can tell.
+  const varies = results.some((digests) => new Set(digests).size > 1)
+  return new Set(varies ? all.map(countOf) : all).size === 1
 })
 
 /** Whether the query depends on unnamed rows of `table`. `hidable` are the tables whose rows can be reordered. */
