@@ -1,5 +1,6 @@
 /** Asks a server, on its tracking connection, to confirm that it has reported every write that has returned. */
 import { faultOf, isPassing } from "../connection/Faults.js"
+import { fieldOf } from "../connection/Fields.js"
 import { type Reply, ReplyError } from "./Resp3.js"
 
 /** Sends a command, and passes its reply on. */
@@ -10,8 +11,6 @@ export type ConfirmOne = (confirmed: () => void, refused: (lastingReason?: strin
 
 /** A server's role and its number of I/O threads are asked for again after this many milliseconds. */
 const keptFor = 5000
-
-const fieldOf = (map: Reply, name: string) => (Array.isArray(map) ? map[map.indexOf(name) + 1] : undefined)
 
 const lastingReasonOf = (reply: Reply): string | undefined => {
   const fault = reply instanceof ReplyError ? faultOf(reply) : undefined
