@@ -7,7 +7,7 @@
  * nobody.
  *
  * The winner also puts its version into a head, the entry where the next change begins to read. A head may lag, and
- * then the links lead on from it. There are two heads, written in turn, since a key of GhostDB's own servers is absent
+ * then the links lead on from it. There are two heads, written in turn, since a key of GhostDB's Go servers is absent
  * for a moment during a `put`.
  */
 import * as Arr from "effect/Array"
@@ -127,7 +127,7 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
     const ttl = ttlForServer(Math.max(0, next.count.until - (yield* Clock.currentTimeMillis)))
     const result = yield* write("add", entry, next, ttl)
     // The link is read back to see who has won, since the result of `add` is not reliable: a reply may be lost, and
-    // GhostDB's own servers may accept two adds.
+    // GhostDB's Go servers may accept two adds.
     const [head, link] = yield* read(backend, key, entry)
     const isOwn = isVersion(link) ? link.id === next.id : result === "STORED"
     if (!isOwn) {

@@ -21,7 +21,7 @@ export interface RateLimiterOptions {
  *
  * - Redis and this package's nodes count by their own clock, in one round trip. Calls of a process on one key at the
  *   same time share a request. The cost does not depend on the limit.
- * - On GhostDB's own servers, on earlier nodes, and where scripts are forbidden, each process counts by its own `Clock`.
+ * - On GhostDB's Go servers, on earlier nodes, and where scripts are forbidden, each process counts by its own `Clock`.
  *   A call that takes tokens then needs four round trips, and two more whenever another process is first.
  * - The counts are entries of a cache: if servers lose them (a restart, a failover, full memory, `flush`), their tokens
  *   can be taken again. GhostDB's servers of versions 1 and 2 may rarely give tokens twice: their `add` is not atomic.

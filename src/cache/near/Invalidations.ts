@@ -20,7 +20,7 @@ export type { Invalidation, Invalidations } from "./Channel.js"
  * - Nodes of this package tell of each write of any client as it happens, on one more connection to each. A near cache
  *   is a few milliseconds late, and never more than a second: it holds nothing while a live node is silent, and drops
  *   everything when a node dies, returns, is added or removed.
- * - GhostDB's own servers, older nodes, gateways and Redis cannot tell. There, near caches with this channel tell each
+ * - GhostDB's Go servers, older nodes, gateways and Redis cannot tell. There, near caches with this channel tell each
  *   other of their writes, in one entry that each reads ten times a second. They see other writes when their `ttl`
  *   ends: those of other programs, and the last ones of a process that is killed or cannot reach that entry's node. On
  *   Redis, `Redis.invalidations` is better.

@@ -357,7 +357,7 @@ export interface StoreOf<
    *   pass equivalent effects. The others get copies of the value; parts that the schema passes through unchanged are
    *   frozen.
    * - A write of the key takes precedence over a run in flight: the run's value is not stored, and later callers do not
-   *   get it. On GhostDB's own servers this holds for writes of this process.
+   *   get it. On GhostDB's Go servers this holds for writes of this process.
    * - A function instead of an effect gets the previous value as an `Option`, not the key. Only if that argument is
    *   converted to a string or a number does it give the key.
    * - A failure of the effect is not cached, unless `failure` says so; then it is the answer until its TTL ends.

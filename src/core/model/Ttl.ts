@@ -61,7 +61,7 @@ export const durationMillis = (name: string, input: DurationLike | ShortText): n
  * `"5 minutes"` or `"5m"`, is rounded up to whole seconds. Anything else (a fraction, 0, NaN, more than 2^53-1) is a
  * defect.
  *
- * GhostDB's own servers expire entries late: they look for those whose time is over every 300 seconds by default, and
+ * GhostDB's Go servers expire entries late: they look for those whose time is over every 300 seconds by default, and
  * each read restarts an entry's time.
  *
  * @category models

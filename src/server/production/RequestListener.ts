@@ -15,7 +15,7 @@ import { maxHeadLength } from "./RequestHead.js"
 import type { Access } from "./TokenAuth.js"
 import { Unread } from "./UnreadReplies.js"
 
-/** A request with a larger body resets the connection without being read, as on GhostDB's own servers. */
+/** A request with a larger body resets the connection without being read, as on GhostDB's Go servers. */
 export const maxBodyBytes = 4 * 1024 * 1024
 
 /** What `node:http` keeps of a request until its reply is written, in bytes. */

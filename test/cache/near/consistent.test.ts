@@ -354,7 +354,7 @@ describe("a channel that does not confirm", () => {
     }).pipe(Effect.provide(layer))
   })
 
-  it.scoped("of GhostDB's own servers leaves all reads to them, and the log says so", () => {
+  it.scoped("of GhostDB's Go servers leaves all reads to them, and the log says so", () => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       const near = yield* nearCacheOn(yield* (yield* TestCluster).client(), consistent)
