@@ -14,7 +14,7 @@ const [, oldest3, oldest4] = /^\^(\S+) \|\| \^(\S+)\.0$/.exec(manifest.peerDepen
 it("each entry point names the oldest Effect 4, so that a prerelease is not just sent to the other edition", () => {
   for (const files of Object.values(manifest.exports)) {
     if (typeof files === "string") continue
-    expect(files.node.startsWith("./src/") ? read(files.node) : files.node).toContain(`Effect ${oldest4} or later`)
+    expect(files.node.startsWith("./src/") ? read(files.node) : files.node).toContain(`effect-${oldest4}-or-later`)
   }
 })
 

@@ -21,8 +21,8 @@ export interface Edition {
    */
   readonly fileOf: (subpath: string) => string
   /**
-   * Like `fileOf`, for the bundled entry file in the folder `node`. This path contains spaces, so that the error of
-   * Node.js ends with a sentence.
+   * Like `fileOf`, for the bundled entry file in the folder `node`. The error of Node.js shows no line of that file, so
+   * this path also names the oldest Effect 4.
    */
   readonly nodeFileOf: (subpath: string) => string
   /** What the compiler says to a program that imports one of these subpaths beside the other version of Effect. */
@@ -35,6 +35,7 @@ const oldest = { 3: "3.17.1", 4: "4.1" }
 const needs4 = `Needs Effect ${oldest[4]} or later`
 const with4 = `With Effect ${oldest[4]} or later, import`
 const with3 = `${needs4}. With Effect 3, import`
+const oldest4 = `effect-${oldest[4]}-or-later`
 
 const importing = (advice: string, name: string) => (subpaths: ReadonlyArray<string>) =>
   `${advice} ${subpaths.map((subpath) => `'${name}${subpath}'`).join(" or ")}`
@@ -50,7 +51,7 @@ export const editions: Readonly<Record<"root" | "v4" | "alone", Edition>> = {
     folder: join(root, "dist"),
     modules: join(root, "dist"),
     fileOf: (subpath) => `with-effect-4-import/effect-ghostdb/v4${subpath}`,
-    nodeFileOf: (subpath) => `${with4} effect-ghostdb/v4${subpath}`,
+    nodeFileOf: (subpath) => `with-${oldest4}-import/effect-ghostdb/v4${subpath}`,
     remedy: importing(with4, "effect-ghostdb/v4")
   },
   v4: {
@@ -59,7 +60,7 @@ export const editions: Readonly<Record<"root" | "v4" | "alone", Edition>> = {
     folder: join(root, "dist", "v4"),
     modules: join(root, "dist", "v4", "lib"),
     fileOf: (subpath) => `with-effect-3-import/effect-ghostdb${subpath}`,
-    nodeFileOf: (subpath) => `${with3} effect-ghostdb${subpath}`,
+    nodeFileOf: (subpath) => `needs-${oldest4}/with-effect-3-import/effect-ghostdb${subpath}`,
     remedy: importing(with3, "effect-ghostdb")
   },
   alone: {
@@ -68,7 +69,7 @@ export const editions: Readonly<Record<"root" | "v4" | "alone", Edition>> = {
     folder: join(target, "dist"),
     modules: join(target, "dist"),
     fileOf: (subpath) => `install-effect@4${subpath || "/index"}`,
-    nodeFileOf: (subpath) => `${needs4}${subpath || "/index"}`,
+    nodeFileOf: (subpath) => `needs-${oldest4}${subpath || "/index"}`,
     remedy: () => needs4
   }
 }

@@ -100,7 +100,7 @@ export const subpaths: ReadonlyArray<string> = entries.map(({ name }) => name.sl
 /** The name by which a program imports an edition. */
 export const nameOf = (edition: Edition): string => (edition === 3 ? "effect-ghostdb" : "effect-ghostdb/v4")
 
-/** How the advice to import an edition begins. */
+/** How the compiler's advice to import an edition begins. */
 export const adviceFor = (edition: Edition): string => `With Effect ${edition === 3 ? 3 : "4.1 or later"}, import`
 
 /** README's first program, which has a store: unchanged for Effect 4, and with the import that its comment names for Effect 3. */
@@ -121,9 +121,8 @@ export const checkWrongImports = async (folder: string, edition: Edition, comman
     const wrong = `${nameOf(edition === 3 ? 4 : 3)}${subpath}`
     writeFileSync(join(folder, "wrong.mjs"), `import "${wrong}"\n`)
     const { stderr } = await run(runtime, [...args, "wrong.mjs"], folder)
-    // Deno prints the file's URL.
-    const message = stderr.replaceAll("%20", " ")
-    ok(message.includes(`${adviceFor(edition)} ${nameOf(edition)}${subpath}.js`), `${wrong}: ${stderr}`)
+    const advice = `with-effect-${edition === 3 ? 3 : "4.1-or-later"}-import/${nameOf(edition)}${subpath}.js`
+    ok(stderr.includes(advice), `${wrong}: ${stderr}`)
   }
 }
 
