@@ -58,14 +58,21 @@ it.each(["GhostDB.store(", "GhostDB.memoize("])("the help of the options of %sâ€
   assert.include(hover(call, "ttl").help, "It is required")
 })
 
-it.each([
-  ["forSchema", "store"],
-  ["cached", "store"],
-  ["cachedFunction", "memoize"]
-])("the help of %s begins by naming %s", (older, newer) => {
-  for (const owner of ["GhostDB.", "functions."]) {
-    const at = program.indexOf(`${owner}${older}`) + owner.length
-    const [first] = ts.displayPartsToString(service.getQuickInfoAtPosition(file, at)?.documentation).split("\n")
-    assert.match(first ?? "", new RegExp(`^Prefer .*\\{@link (GhostDB\\.)?${newer}\\b`), owner)
-  }
+it.each(["GhostDB.", "functions."])("the help of %sforSchema begins by naming store", (owner) => {
+  const info = service.getQuickInfoAtPosition(file, program.indexOf(`${owner}forSchema`) + owner.length)
+  assert.match(ts.displayPartsToString(info?.documentation), /^Prefer .*\{@link (GhostDB\.)?store\b/)
 })
+
+it.each(["GhostDB.", "functions."])(
+  "completion after %s strikes out two functions, which name their successors",
+  (owner) => {
+    const offered = service.getCompletionsAtPosition(file, program.indexOf(`${owner}forSchema`) + owner.length, {})
+    const struck = offered?.entries.filter(({ kindModifiers }) => kindModifiers?.includes("deprecated"))
+    assert.sameMembers(struck?.map(({ name }) => name) ?? [], ["cached", "cachedFunction"])
+    for (const [older, newer] of Object.entries({ cached: "store", cachedFunction: "memoize" })) {
+      const info = service.getQuickInfoAtPosition(file, program.indexOf(`${owner}${older}`) + owner.length)
+      const advice = ts.displayPartsToString(info?.tags?.find(({ name }) => name === "deprecated")?.text)
+      assert.match(advice, new RegExp(`^Use .*\\{@link GhostDB\\.${newer}\\b`))
+    }
+  }
+)
