@@ -8,7 +8,10 @@ import { count, isolated, ofUsers, run, serverLayer, value } from "./support.js"
 
 const migration = Outbox.migration([ofUsers("names")], { schema: "ghostdb" })
 
-const sections = readFileSync(new URL("../../../src/cache/outbox/README.md", import.meta.url), "utf8").split(/^## /m)
+const sections = readFileSync(
+  new URL("../../../examples/guide/outbox-administration.md", import.meta.url),
+  "utf8"
+).split(/^## /m)
 
 /** The statements of the SQL blocks under a heading of the page for administrators. */
 const statementsOf = (heading: string) =>
