@@ -36,7 +36,7 @@ const inDocuments = (filesOf: typeof programsOf) => (): ReadonlyArray<Snippet> =
     }))
   )
 
-/** The examples in `src/effect4` are written for Effect 4, and `test/lab/effect4/smoke.ts` compiles them. */
+/** The examples in `src/effect4` are found in the translated project, where their modules replace the others. */
 const sources = () => below("src").filter((file) => file.endsWith(".ts") && !/^src.(build|effect4)\b/.test(file))
 
 const comments = (): ReadonlyArray<Snippet> =>
@@ -48,8 +48,19 @@ const comments = (): ReadonlyArray<Snippet> =>
     }))
   })
 
-/** Every program and test file of the documents, and every example of a doc comment. */
-export const snippets = { readme: inDocuments(programsOf), suites: inDocuments(suitesOf), comments }
+/** Whether the example of a doc comment starts by itself, and so needs a process of its own. */
+export const isProgram = ({ code }: Snippet): boolean => code.includes("runMain")
+
+/** An example is named without its line, which differs between the editions. */
+const programs = (): ReadonlyArray<Snippet> => [
+  ...inDocuments(programsOf)(),
+  ...comments()
+    .filter(isProgram)
+    .map(({ code, source }) => ({ code, source: source.replace(/:\d+$/, "") }))
+]
+
+/** Every program that starts by itself, every test file of the documents, and every example of a doc comment. */
+export const snippets = { readme: programs, suites: inDocuments(suitesOf), comments }
 
 /** Writes snippets as modules into a folder within the project, so that their imports resolve as in the project. */
 export const write = (
