@@ -16,7 +16,7 @@ const programOf = (folder: string, modules: ReadonlyArray<string>): ts.Program =
   const host = ts.createCompilerHost(options, true)
   const fileExists = (file: string) => !relative(folder, file).startsWith("..") && host.fileExists(file)
   const files = modules.map((module) => join(folder, `${module}.d.ts`))
-  return ts.createProgram(files, options, { ...host, fileExists })
+  return ts.createProgram(files, options, { ...host, fileExists, jsDocParsingMode: ts.JSDocParsingMode.ParseNone })
 }
 
 /**

@@ -10,7 +10,9 @@ export interface Surface {
 
 const namesIn = (declarations: string): ReadonlySet<string> => {
   const names = new Set<string>()
-  const file = ts.createSourceFile("module.d.ts", declarations, ts.ScriptTarget.Latest)
+  // Most of Effect's declarations are doc comments, which are slow to parse.
+  const options = { languageVersion: ts.ScriptTarget.Latest, jsDocParsingMode: ts.JSDocParsingMode.ParseNone }
+  const file = ts.createSourceFile("module.d.ts", declarations, options)
   for (const statement of file.statements) {
     if (ts.isVariableStatement(statement)) {
       for (const { name } of statement.declarationList.declarations) if (ts.isIdentifier(name)) names.add(name.text)
