@@ -1,6 +1,7 @@
 /**
- * Checks the site that `npm run docs` has built: every link and anchor has a target, and in Chromium, users' searches
- * lead to the right pages. With a folder as its argument, it saves screenshots of both themes there.
+ * Checks the site that `npm run docs` has built: every link and anchor has a target, and the reference is for Effect 4.
+ * In Chromium, users' searches lead to the right pages, and the guide fits a phone. With a folder as its argument, it
+ * saves screenshots of both themes and of a phone there.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { createServer } from "node:http"
@@ -16,6 +17,21 @@ const searches = {
   stale: "guide/stale-values.html",
   "redis sentinel": "guide/redis.html",
   "old value after a write": "guide/errors.html#i-read-an-old-value-after-a-write",
+  "remove triggers": "guide/outbox-administration.html#remove-the-outbox-and-its-triggers",
+  partition: "guide/outbox-administration.html",
+  mysql: "guide/invalidation.html#mysql-sqlite-and-other-databases",
+  "getting started": "guide/getting-started.html",
+  "invalidate by tag": "guide/invalidation.html",
+  "postgres triggers setup": "guide/with-postgresql.html",
+  "test layer": "guide/testing.html",
+  "stale data after update": "guide/errors.html#i-read-an-old-value-after-a-write",
+  "rate limit per tenant": "guide/rate-limits.html",
+  "redis setup": "guide/redis.html",
+  "gdb.conf": "guide/running-nodes.html#connect-your-program",
+  "postgres triggers migration": "guide/outbox.html",
+  "invalidate multiple keys": "guide/invalidation.html",
+  "mock cache in tests": "guide/testing.html",
+  "hit rate metrics": "guide/monitoring.html",
   NoMoreServers: "guide/errors.html",
   'Error: Dynamic require of "events" is not supported': "guide/errors.html#dynamic-require-of-events",
   "GhostDB has another ring than other clients": "guide/errors.html#another-program-misses-my-entries"
@@ -50,6 +66,15 @@ const problems = links.flatMap(({ link, page }) => {
   const hasAnchor = anchor === "" || (anchors.get(fileAt(url))?.has(anchor) ?? true)
   return exists(url) && hasAnchor ? [] : `${page}: ${link} has no target`
 })
+
+/** The text of a member's entry on the page of the class `GhostDB`. */
+const entryOf = (name: string) => {
+  const [, entry = ""] = text("classes/GhostDB.GhostDB.html").split(` id="${name}">`)
+  return entry.slice(0, entry.indexOf("</section>")).replace(/<.*?>/g, "")
+}
+if (!/effect-ghostdb\/v4.*Schema\.Tuple\(\[/s.test(entryOf("memoize"))) problems.push("memoize is not for Effect 4")
+if (!/Example.*store&lt;/s.test(entryOf("store").split("Type Parameters")[0] ?? ""))
+  problems.push("store has no example before its signature")
 
 const types: Readonly<Record<string, string>> = {
   ".html": "text/html",
@@ -89,6 +114,16 @@ try {
   }
 
   const [folder] = process.argv.slice(2)
+  const phone = await browser.newPage({ viewport: { width: 390, height: 844 } })
+  for (const page of pages.filter((page) => /^(index|guide\/|classes\/GhostDB\.GhostDB\.)/.test(page))) {
+    await phone.goto(`${home}${page}`)
+    await phone.locator(".col-content").waitFor()
+    const width = await phone.evaluate<number>("document.documentElement.scrollWidth")
+    if (width > 390) problems.push(`${page} is ${width} pixels wide on a phone of 390`)
+    if (folder !== undefined && /^(index|guide\/options)/.test(page))
+      await phone.screenshot({ path: join(folder, `${page.replace(/\W/g, "-")}-phone.png`), fullPage: true })
+  }
+
   if (folder !== undefined) {
     await tab.screenshot({ path: join(folder, "search.png") })
     for (const page of ["index", "guide/specification", "guide/with-postgresql", "modules/Redis"]) {

@@ -1,33 +1,46 @@
 /**
- * Builds the README, the guide and the reference into one site with search; `npm run docs`. TypeDoc reads its options
- * from package.json. A warning, as of a link without a target, fails the build.
+ * Builds the README, the guide and the reference into one site with search; `npm run docs`. The reference is made from
+ * the edition for Effect 4, for which the guide is written. TypeDoc reads its options from package.json. A warning, as
+ * of a link without a target, fails the build.
  */
-import { basename } from "node:path"
+import { rmSync } from "node:fs"
+import { basename, join } from "node:path"
 import { Application, Converter } from "typedoc"
+import { root } from "../effect4/paths.js"
+import { withTranslatedLibrary } from "../effect4/translated.js"
 import { keepCodeInAnchors } from "./anchors.js"
 import { SiteTheme } from "./navigation.js"
 import { addLinkedPages } from "./pages.js"
+import { nameEdition } from "./reference.js"
 import { SiteRouter } from "./router.js"
 import { tuneSearch } from "./search.js"
 
-const app = await Application.bootstrapWithPlugins({ markdownItLoader: keepCodeInAnchors })
-app.converter.on(
-  Converter.EVENT_RESOLVE_BEGIN,
-  ({ project }) => {
-    addLinkedPages(app.converter, project)
-    // A module is named as a program imports it, whatever its folder in `src`.
-    for (const module of project.children ?? [])
-      module.name = module.name === "index" ? project.name : basename(module.name)
-  },
-  -1000
-)
-app.renderer.defineRouter("site", SiteRouter)
-app.renderer.defineTheme("site", SiteTheme)
-tuneSearch(app.renderer)
+const buildSite = async (tsconfig: string): Promise<void> => {
+  const app = await Application.bootstrapWithPlugins({ tsconfig, markdownItLoader: keepCodeInAnchors })
+  app.converter.on(
+    Converter.EVENT_RESOLVE_BEGIN,
+    ({ project }) => {
+      addLinkedPages(app.converter, project)
+      // A module is named as a program imports it, whatever its folder in `src`.
+      for (const module of project.children ?? [])
+        module.name = module.name === "index" ? project.name : basename(module.name)
+    },
+    -1000
+  )
+  app.renderer.defineRouter("site", SiteRouter)
+  app.renderer.defineTheme("site", SiteTheme)
+  tuneSearch(app.renderer)
+  nameEdition(app.renderer)
 
-const project = await app.convert()
-if (project !== undefined) {
-  app.validate(project)
-  await app.generateOutputs(project)
+  const project = await app.convert()
+  if (project !== undefined) {
+    app.validate(project)
+    await app.generateOutputs(project)
+  }
+  process.exitCode = project === undefined || app.logger.hasErrors() || app.logger.hasWarnings() ? 1 : 0
 }
-process.exitCode = project === undefined || app.logger.hasErrors() || app.logger.hasWarnings() ? 1 : 0
+
+// The entry points in package.json are in this folder.
+const folder = join(root, "build", "reference")
+rmSync(folder, { recursive: true, force: true })
+await withTranslatedLibrary(folder, [], buildSite)

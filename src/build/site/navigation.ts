@@ -5,6 +5,7 @@
 import { readFileSync } from "node:fs"
 import { DefaultTheme, type NavigationElement, type ProjectReflection, ReflectionKind } from "typedoc"
 import { fileOf } from "./pages.js"
+import { DescriptionFirst } from "./reference.js"
 
 /**
  * The menu's entries other than the guide and the API, each with its file. All other pages are reached only by links.
@@ -16,6 +17,8 @@ const more = {
 }
 
 export class SiteTheme extends DefaultTheme {
+  override ContextClass = DescriptionFirst
+
   override buildNavigation(project: ProjectReflection): Array<NavigationElement> {
     const entry = (text: string, file: string): NavigationElement => {
       const page = project.documents?.find((page) => fileOf(page) === file)
@@ -29,7 +32,10 @@ export class SiteTheme extends DefaultTheme {
         text: group.slice(0, group.indexOf("\n")),
         children: [...group.matchAll(/^\| \[(.*?)\]\((.*?)\)/gm)].map(([, text = "", file = ""]) => entry(text, file))
       })),
-      { text: "API", children: super.buildNavigation(project).filter(({ kind }) => kind === ReflectionKind.Module) },
+      {
+        text: "API for Effect 4",
+        children: super.buildNavigation(project).filter(({ kind }) => kind === ReflectionKind.Module)
+      },
       ...Object.entries(more).map(([text, file]) => entry(text, file))
     ]
   }

@@ -28,13 +28,15 @@ const textOf = (result: DocumentReflection): string => {
 }
 
 /**
- * A script for the browser that removes punctuation and short words from a query when TypeDoc reads the search field.
- * The search takes some characters of a pasted error message for operators, and then finds nothing. It also looks for
- * each word inside other words, so that an "a" would match almost anything.
+ * A script for the browser that removes punctuation, short words and "cache" from a query when TypeDoc reads the search
+ * field. The search takes some characters of a pasted error message for operators, and then finds nothing. It also
+ * looks for each word inside other words, so that an "a" would match almost anything. Thanks to that, a word without
+ * its ending finds its other forms, as "invalidat" finds "invalidation".
  */
 const cleanQuery = `{
   const { get, set } = Object.getOwnPropertyDescriptor(HTMLInputElement.prototype, "value")
-  const clean = (query) => query.split(/[^\\w.@/]+/).filter((word) => word.length > 2).join(" ")
+  const stem = (word) => word.replace(/(?<=^[a-z]{6,})(e|ed|es|ing|ion)$/, "")
+  const clean = (query) => query.split(/[^\\w.@/]+/).filter((word) => word.length > 2 && word !== "cache").map(stem).join(" ")
   Object.defineProperty(document.getElementById("tsd-search-input"), "value", {
     get() { return clean(get.call(this)) || get.call(this).replace(/\\W/g, "") },
     set
@@ -43,6 +45,8 @@ const cleanQuery = `{
 
 export const tuneSearch = (renderer: Renderer): void => {
   renderer.on(IndexEvent.PREPARE_INDEX, (event) => {
+    // With TypeDoc's weight of 10, one word in a heading outweighs a text that has all the words of a query.
+    Object.assign(event.searchFieldWeights, { name: 3 })
     for (const [at, result] of [...event.searchResults.entries()].reverse()) {
       Object.assign(event.searchFields[at] ?? {}, {
         name: padded(result.name),

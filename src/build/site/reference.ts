@@ -1,0 +1,42 @@
+/** How the reference's pages differ from TypeDoc's: they name their edition, and explain before they show types. */
+import { type DeclarationReflection, DefaultThemeRenderContext, JSX, type Reflection, type Renderer } from "typedoc"
+
+const { createElement: element, Fragment } = JSX
+
+/** Begins each page of the reference with the version of Effect that it is for. */
+export const nameEdition = (renderer: Renderer): void =>
+  renderer.hooks.on("content.begin", ({ page: { model }, relativeURL }) =>
+    !("kind" in model) || model.isProject() || model.isDocument()
+      ? element(Fragment, null)
+      : element(
+          "p",
+          { class: "edition" },
+          "This reference is for Effect 4 and ",
+          element("code", null, "effect-ghostdb/v4"),
+          ". ",
+          element("a", { href: relativeURL("guide/effect4.html#read-the-guide-with-effect-3") }, "With Effect 3"),
+          ", your editor shows the doc comments for that edition."
+        )
+  )
+
+/** Shows a function's description and example before its signature, which can fill a screen with type parameters. */
+export class DescriptionFirst extends DefaultThemeRenderContext {
+  constructor(...args: ConstructorParameters<typeof DefaultThemeRenderContext>) {
+    super(...args)
+    const { commentSummary, commentTags, memberSignatures } = this
+    const described = new Set<Reflection>()
+    // TypeDoc asks for a signature's comment again below the signature.
+    const once = (partial: (reflection: Reflection) => JSX.Element | undefined) => (reflection: Reflection) =>
+      described.has(reflection) ? undefined : partial(reflection)
+    this.commentSummary = once(commentSummary)
+    this.commentTags = once(commentTags)
+    this.memberSignatures = (member: DeclarationReflection) => {
+      const [first] = member.signatures ?? []
+      // Overloads have a description each, which stays with its signature.
+      if (first === undefined || member.signatures?.length !== 1) return memberSignatures(member)
+      const description = [commentSummary(first), commentTags(first)]
+      described.add(first)
+      return element(Fragment, null, ...description, memberSignatures(member))
+    }
+  }
+}
