@@ -164,7 +164,7 @@ const withoutRedis = async () => {
 }
 
 const programs = async () => {
-  writeFileSync(join(folder, "first.js"), support.firstProgramInJavaScript(3))
+  writeFileSync(join(folder, "first.js"), support.firstProgram(3))
   writeFileSync(join(folder, "typed.ts"), support.firstProgram(3))
   await support.compile(folder, ["typed.ts"])
   for (const file of ["first.js", "typed.js"]) {

@@ -150,7 +150,7 @@ const managers = async (tarball: string, { edition, served }: Project) => {
       const path = makeFolder(`manager-${edition}-${name.replaceAll(/\W/g, "-")}`, { dependencies })
       await install(path)
       copyFileSync(join(served, "gdb.conf"), join(path, "gdb.conf"))
-      writeFileSync(join(path, "first.js"), adapters.join("") + support.firstProgramInJavaScript(edition))
+      writeFileSync(join(path, "first.js"), adapters.join("") + support.firstProgram(edition))
       const [runner = "", ...args] = command
       const printed = await support.succeed(runner, [...args, "first.js"], path, env)
       ok(support.firstOutput.test(printed), printed)

@@ -112,7 +112,7 @@ const unbuilt = (url: string) =>
     await support.succeed(bun, ["add", "effect@4", url], folder)
     for (const runtime of [bun, process.execPath]) {
       for (const edition of editions) {
-        writeFileSync(join(folder, "first.mjs"), support.firstProgramInJavaScript(edition))
+        writeFileSync(join(folder, "first.mjs"), support.firstProgram(edition))
         const { stderr } = await support.run(runtime, ["first.mjs"], folder)
         match(stderr, /package-is-not-built\/install-the-file-that-npm-pack-makes/)
       }

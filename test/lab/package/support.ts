@@ -103,16 +103,15 @@ export const nameOf = (edition: Edition): string => (edition === 3 ? "effect-gho
 /** How the compiler's advice to import an edition begins. */
 export const adviceFor = (edition: Edition): string => `With Effect ${edition === 3 ? 3 : "4.1 or later"}, import`
 
-/** README's first program, which has a store: unchanged for Effect 4, and with the import that its comment names for Effect 3. */
+/**
+ * README's first program, which has a store and is also JavaScript: unchanged for Effect 4, and with the import that
+ * its comment names for Effect 3.
+ */
 export const firstProgram = (edition: Edition): string => {
   const code = programsOf(readFileSync(join(root, "README.md"), "utf8"))[0]?.blocks[0] ?? ""
   ok(code.includes(`from "${nameOf(4)}" // Effect 3: "${nameOf(3)}"`))
   return edition === 3 ? importingRoot(code) : code
 }
-
-/** {@link firstProgram} in JavaScript: the same without types. */
-export const firstProgramInJavaScript = (edition: Edition): string =>
-  firstProgram(edition).replace(/: (string|number)\b/g, "")
 
 /** Checks that each entry point of the other edition fails in a project with one edition's Effect, naming the right one. */
 export const checkWrongImports = async (folder: string, edition: Edition, command: ReadonlyArray<string>) => {
