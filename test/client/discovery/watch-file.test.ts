@@ -197,10 +197,13 @@ describe.concurrent("watchFile", () => {
         const file = path.join(current, "gdb.conf")
         if (linked === "file") yield* fs.symlink(file, outside.file)
         const { seen } = yield* byEvents(linked === "file" ? outside.file : file)
-        yield* warmUp(seen, publish)
-        for (const node of ["a", "b", "c"]) {
-          yield* publish(node)
+        // Each change moves the watch, and nothing shows when it is in place again. So a change is repeated until it
+        // is seen. The start of the stream can account for only one of them.
+        for (const node of ["a", "b", "c", "d"]) {
+          const repeated = Effect.forever(Effect.delay(Effect.uninterruptible(publish(node)), "100 millis"))
+          const publishing = yield* Effect.fork(repeated)
           assert.deepStrictEqual(yield* Queue.take(seen), [node])
+          yield* Fiber.interrupt(publishing)
         }
       }).pipe(Effect.provide(NodeContext.layer))
     )
