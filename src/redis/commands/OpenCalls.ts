@@ -55,9 +55,10 @@ export class OpenCalls {
   private wake(deadline: number): void {
     if (deadline >= this.wakesAt) return
     this.cancel()
-    this.wakesAt = precision * Math.ceil(deadline / precision)
-    // Replies that have arrived while the process was busy are read first.
-    this.cancel = this.deadlines.add(this.wakesAt, () => setImmediate(() => this.pass(this.wakesAt)))
+    const at = precision * Math.ceil(deadline / precision)
+    this.wakesAt = at
+    // Replies that have arrived while the process was busy are read first. By then `wakesAt` may be another timer's.
+    this.cancel = this.deadlines.add(at, () => setImmediate(() => this.pass(at)))
   }
 
   private pass(now: number): void {
