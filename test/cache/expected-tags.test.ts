@@ -292,8 +292,10 @@ for (const [name, start, isSkipped] of servers) {
               Service.backendOf(db)
                 .locate?.(key)
                 .pipe(Effect.map(({ server }) => server)) ?? Effect.succeed(Ring.owner(ring, key))
+            // The ids differ in length. A Cluster's hash is linear, so under some prefixes all ids of one length would
+            // put an entry and its tag on the same server.
             const places = yield* Effect.forEach(
-              Array.from({ length: 100 }, (_, at) => 100 + at),
+              Array.from({ length: 100 }, (_, at) => 10 ** (2 + (at % 10)) + at),
               (id) => Effect.all([Effect.succeed(id), serverOf(`note:${id}`), serverOf(ReservedKeys.tag(`row:${id}`))])
             )
             const [id, , ofGuess] = places.find(([, ofEntry, ofGuess]) => ofEntry !== ofGuess)!
