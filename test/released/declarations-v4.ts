@@ -1,4 +1,4 @@
-/** What effect-ghostdb/v4 0.6.0 offers. Written by recordDeclarations.ts; README.md explains it. */
+/** What effect-ghostdb/v4 0.7.0 offers. Written by recordDeclarations.ts; README.md explains it. */
 import type * as Cause from "effect/Cause"
 import type * as Config from "effect/Config"
 import type * as Context from "effect/Context"
@@ -78,6 +78,7 @@ export interface Released {
   "Invalidations.inProcess": Gives<Effect.Effect<ghostdb.Invalidations.Invalidations>, typeof ghostdb.Invalidations.inProcess>
   "NearCache": Gives<Context.ServiceClass<ghostdb.NearCache, "effect-ghostdb/NearCache", ghostdb.NearCacheService>, typeof ghostdb.NearCache>
   "NearCache.layer": Calls<(options: ghostdb.NearCacheLayerOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.NearCache, never, ghostdb.GhostDB>, (typeof ghostdb.NearCache)["layer"], 1>
+  "NearCache.together": Calls<<A, E, R>(self: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>, (typeof ghostdb.NearCache)["together"], 1>
   "LoadTimeout, made by new": Takes<ConstructorParameters<typeof ghostdb.LoadTimeout>[0], Schema.Struct.MakeIn<{ readonly key: Schema.String; readonly waited: Schema.Number; }>>
   "LoadTimeout._tag": Gives<"LoadTimeout", ghostdb.LoadTimeout["_tag"]>
   "LoadTimeout.key": Gives<Schema.Struct.Type<{ readonly key: Schema.String; }>, Pick<ghostdb.LoadTimeout, "key">>
@@ -327,6 +328,7 @@ export interface Released {
   "NearCacheOptions.ttl": Takes<Pick<ghostdb.NearCacheOptions, "ttl">, { readonly ttl: ghostdb.Ttl | ghostdb.ShortText }>
   "NearCacheOptions.absenceTtl": Takes<Pick<ghostdb.NearCacheOptions, "absenceTtl">, { readonly absenceTtl?: ghostdb.Ttl | ghostdb.ShortText | undefined }>
   "NearCacheOptions.shareValues": Takes<Pick<ghostdb.NearCacheOptions, "shareValues">, { readonly shareValues?: boolean | undefined }>
+  "NearCacheOptions.consistent": Takes<Pick<ghostdb.NearCacheOptions, "consistent">, { readonly consistent?: boolean | undefined }>
   "NearCacheOptions.invalidations": Takes<Pick<ghostdb.NearCacheOptions, "invalidations">, { readonly invalidations?: ghostdb.Invalidations.Invalidations | undefined }>
   "NearCacheOptions needs no more": Takes<ghostdb.NearCacheOptions, Pick<ghostdb.NearCacheOptions, "capacity" | "ttl">>
   "NearCacheService.stats": Gives<Effect.Effect<ghostdb.NearCacheStats>, ghostdb.NearCacheService["stats"]>
@@ -861,6 +863,7 @@ export interface Released {
   "Outbox/OutboxOptions needs no more": Takes<ghostdbOutbox.OutboxOptions, Pick<ghostdbOutbox.OutboxOptions, never>>
   "Outbox/LayerOptions.pollInterval": Takes<Pick<ghostdbOutbox.LayerOptions, "pollInterval">, { readonly pollInterval?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
   "Outbox/LayerOptions.replicas": Takes<Pick<ghostdbOutbox.LayerOptions, "replicas">, { readonly replicas?: ReadonlyArray<SqlClient.SqlClient> | undefined }>
+  "Outbox/LayerOptions.trustRestarts": Takes<Pick<ghostdbOutbox.LayerOptions, "trustRestarts">, { readonly trustRestarts?: boolean | undefined }>
   "Outbox/LayerOptions needs no more": Takes<ghostdbOutbox.LayerOptions, Pick<ghostdbOutbox.LayerOptions, never> & ghostdbOutbox.OutboxOptions>
   "Outbox/DriverOptions.driver": Takes<Pick<ghostdbOutbox.DriverOptions, "driver">, { readonly driver: ghostdbOutbox.Driver }>
   "Outbox/DriverOptions.replicas": Takes<Pick<ghostdbOutbox.DriverOptions, "replicas">, { readonly replicas?: ReadonlyArray<ghostdbOutbox.Driver> | undefined }>

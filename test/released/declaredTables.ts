@@ -1,7 +1,7 @@
 /** The declared tables of each release's `tables.sql`, their readers, and processes that watch them. */
 import { Context, Effect, Layer, Option, Record, Schema } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import type { Rows, Rule } from "effect-ghostdb/Outbox"
+import type { LayerOptions, Rows, Rule } from "effect-ghostdb/Outbox"
 import { noPolls, session } from "../cache/outbox/support.js"
 import { host } from "../support/host.js"
 import { patient } from "./namedStores.js"
@@ -70,11 +70,14 @@ const readers = {
 export type ReaderName = keyof typeof readers
 
 /** Starts a release's own client, pool and outbox, and runs effects with them. The outbox does not poll. */
-export const startLayers = (release: Release, node: string, tables: ReadonlyArray<Rule>) =>
+export const startLayers = (release: Release, node: string, tables: ReadonlyArray<Rule>, options?: LayerOptions) =>
   Effect.gen(function* () {
     const { Client, GhostDB, Outbox, SocketTransport } = release
     const client = Client.layer({ nodes: [node], attemptTimeout: "1 minute", deadline: "2 minutes" })
-    const layer = Layer.provideMerge(Outbox.layer(tables, noPolls), Layer.provide(client, SocketTransport.layer))
+    const layer = Layer.provideMerge(
+      Outbox.layer(tables, { ...noPolls, ...options }),
+      Layer.provide(client, SocketTransport.layer)
+    )
     const onOwnPool = yield* session(undefined, {})
     const db = Context.get(yield* onOwnPool(Layer.build(layer)), GhostDB)
     return <A, E>(effect: Effect.Effect<A, E, GhostDB>) => Effect.provideService(effect, GhostDB, db)
@@ -85,7 +88,8 @@ export const startNode = sources.NodeServer.make({ host, port: 0 })
 /** The processes of a program that declares these tables, and has these readers. */
 export const processesOf = <Tables extends Record<string, Rule>, Name extends string>(
   declare: (release: Release) => Tables,
-  readers: Record<Name, Reader<Tables>>
+  readers: Record<Name, Reader<Tables>>,
+  options?: LayerOptions
 ) => {
   const readerNames = Record.keys(readers)
 
@@ -97,7 +101,7 @@ export const processesOf = <Tables extends Record<string, Rule>, Name extends st
     Effect.gen(function* () {
       const { GhostDB, Outbox } = release
       const tables = declare(release)
-      const inProcess = yield* startLayers(release, node, Object.values(tables))
+      const inProcess = yield* startLayers(release, node, Object.values(tables), options)
 
       const entryOf = (store: string, name: Name) => {
         const { isCommon, rows, tenant } = readers[name]
@@ -157,3 +161,6 @@ export const processesOf = <Tables extends Record<string, Rule>, Name extends st
 }
 
 export const { migration, readerNames, startProcess, storedMarks, storedTags } = processesOf(of, readers)
+
+/** The same program with `trustRestarts`, which has other marks. */
+export const trustingRestarts = processesOf(of, readers, { trustRestarts: true })

@@ -12,6 +12,7 @@ for (const [name, earlier] of [
   ["0.4.0-65f182a", "client"],
   ["0.5.0-1e3acdd", "client"],
   ["0.6.0-f53ebfb", "client"],
+  ["0.7.0-78c141e", "client"],
   [previous, "owner"],
   [previous, "stand-in"]
 ] as const) {

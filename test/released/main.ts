@@ -14,6 +14,7 @@ import * as fifth from "./0.3.0-7b125c3/program.js"
 import * as sixth from "./0.4.0-65f182a/program.js"
 import * as seventh from "./0.5.0-1e3acdd/program.js"
 import * as eighth from "./0.6.0-f53ebfb/program.js"
+import * as ninth from "./0.7.0-78c141e/program.js"
 import { missing } from "./check.js"
 import { accepted, refused } from "./commandLines.js"
 import type { ReleaseName } from "./releases.js"
@@ -33,7 +34,8 @@ const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.3.0-7b125c3": Effect.zipRight(fifth.program, withRedis(fifth.onRedis)),
   "0.4.0-65f182a": Effect.zipRight(sixth.program, withRedis(sixth.onRedis)),
   "0.5.0-1e3acdd": Effect.zipRight(seventh.program, withRedis(seventh.onRedis)),
-  "0.6.0-f53ebfb": Effect.zipRight(eighth.program, withRedis(eighth.onRedis))
+  "0.6.0-f53ebfb": Effect.zipRight(eighth.program, withRedis(eighth.onRedis)),
+  "0.7.0-78c141e": Effect.zipRight(ninth.program, withRedis(ninth.onRedis))
 }
 
 if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")

@@ -3,22 +3,26 @@
  * find, so with other keys or values, each start in a deploy would empty the cache.
  */
 import { readFileSync } from "node:fs"
-import { assert, describe, layer } from "@effect/vitest"
+import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Record } from "effect"
-import { isolated, notes, run, serverLayer } from "../cache/outbox/support.js"
+import { isolated, notes, run, Server, serverLayer } from "../cache/outbox/support.js"
 import * as Postgres from "../support/postgres.js"
 import * as DeclaredTables from "./declaredTables.js"
 import { isSince, load, previous, type Release, releases, sources } from "./releases.js"
 import * as SecretColumns from "./secretColumns.js"
 
-const programs = { tables: DeclaredTables, secrets: SecretColumns }
+const programs = {
+  tables: DeclaredTables,
+  secrets: SecretColumns,
+  "tables with trustRestarts": DeclaredTables.trustingRestarts
+}
 
 const recorded = await Promise.all(
   releases
     .filter((name) => isSince("0.6.0-f53ebfb", name))
     .map(async (name) => {
       const read = (file: string) => readFileSync(new URL(`./${name}/${file}`, import.meta.url), "utf8")
-      const keys: Record<keyof typeof programs, Array<string>> = JSON.parse(read("marks.json"))
+      const keys: Partial<Record<keyof typeof programs, Array<string>>> = JSON.parse(read("marks.json"))
       return { name, release: await load(name), sql: [read("tables.sql"), read("secrets.sql")], keys }
     })
 )
@@ -48,17 +52,18 @@ const missingFor = (program: (typeof programs)[keyof typeof programs], release: 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the marks", (it) => {
     describe.each(recorded)("of $name", ({ keys, name, release, sql }) => {
+      const known = Record.toEntries(programs).filter(([what]) => what in keys)
       // The notes of the migration are deleted, so that only marks can invalidate a table.
       const migrate = (shape: "plain" | "partitioned") =>
         run(...DeclaredTables.schemas[shape], ...SecretColumns.schemas[shape], ...sql, `delete from ${notes}`)
 
-      for (const [what, program] of Record.toEntries(programs)) {
+      for (const [what, program] of known) {
         it.effect(`have the keys that are on record, and the sources store the same values, for the ${what}`, () =>
           Effect.gen(function* () {
             yield* migrate("partitioned")
             const marks = yield* program.storedMarks(release)
-            assert.isNotEmpty(keys[what])
-            assert.sameMembers(Object.keys(marks), keys[what])
+            assert.isNotEmpty(marks)
+            assert.sameMembers(Object.keys(marks), keys[what] ?? [])
             assert.include(yield* program.storedMarks(sources), marks)
           }).pipe(isolated())
         )
@@ -71,7 +76,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         // Only a rollback to the previous release is promised.
         if (next === release && name !== previous) continue
 
-        for (const [what, program] of Record.toEntries(programs)) {
+        for (const [what, program] of known) {
           it.effect.each(["plain", "partitioned"] as const)(`keep the entries of %s ${what} if ${who}`, (shape) =>
             Effect.gen(function* () {
               yield* migrate(shape)
@@ -97,5 +102,21 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }
       }
     })
+  })
+)
+
+it.scopedLive.skipIf(!Postgres.isInstalled)("after a crash, the mark of the recovery is that of 0.7.0", () =>
+  Effect.gen(function* () {
+    const folder = yield* Postgres.initialized
+    yield* Effect.scoped(Postgres.serve(folder, {}, "SIGQUIT"))
+    const release = yield* Effect.promise(() => load("0.7.0-78c141e"))
+    const { migration, storedMarks } = DeclaredTables.trustingRestarts
+    const compare = Effect.gen(function* () {
+      yield* run(...DeclaredTables.schemas.plain, migration(release))
+      const marks = yield* storedMarks(release)
+      assert.property(marks, "\u0001outbox:todos@16fcc8c9/recovery")
+      assert.include(yield* storedMarks(sources), marks)
+    })
+    yield* Effect.provideService(isolated()(compare), Server, yield* Postgres.serve(folder, {}))
   })
 )

@@ -12,6 +12,7 @@ const third = await load("0.3.0-7b125c3")
 const fourth = await load("0.4.0-65f182a")
 const fifth = await load("0.5.0-1e3acdd")
 const sixth = await load("0.6.0-f53ebfb")
+const seventh = await load("0.7.0-78c141e")
 
 const limiterOf = (place: Place, release: Release) =>
   Effect.flatMap(place.join(release), (db) => inProcess(db)(built(release.RateLimiter.layer())))
@@ -32,7 +33,10 @@ for (const [name, before, make] of [
   ["0.5.0, on Redis", fifth, redis],
   ["0.6.0, on nodes of the sources", sixth, nodesOf(sources)],
   ["0.6.0, on its nodes", sixth, nodesOf(sixth)],
-  ["0.6.0, on Redis", sixth, redis]
+  ["0.6.0, on Redis", sixth, redis],
+  ["0.7.0, on nodes of the sources", seventh, nodesOf(sources)],
+  ["0.7.0, on its nodes", seventh, nodesOf(seventh)],
+  ["0.7.0, on Redis", seventh, redis]
 ] as const) {
   describe.skipIf(make === redis && !isInstalled)(name, () => {
     it.scoped("a limit holds however the two releases take turns", () =>

@@ -133,12 +133,16 @@ if (isSince("0.6.0-f53ebfb", name)) {
     })
   )
   // The values of marks depend on the database, so only their keys are on record.
-  const keysOf = ({ storedMarks }: typeof DeclaredTables | typeof SecretColumns) =>
+  const keysOf = ({ storedMarks }: Pick<typeof DeclaredTables, "storedMarks">) =>
     Effect.map(storedMarks(release), (marks) => Object.keys(marks).sort())
   await writeJson(
     "marks.json",
     [...DeclaredTables.schemas.plain, DeclaredTables.migration(release), ...SecretColumns.schemas.plain, sql],
-    Effect.all({ tables: keysOf(DeclaredTables), secrets: keysOf(SecretColumns) })
+    Effect.all({
+      tables: keysOf(DeclaredTables),
+      secrets: keysOf(SecretColumns),
+      ...(isSince("0.7.0-78c141e", name) && { "tables with trustRestarts": keysOf(DeclaredTables.trustingRestarts) })
+    })
   )
 }
 console.log(`${out}: ${["index", ...others.map(([as]) => as)].join(", ")}`)

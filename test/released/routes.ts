@@ -121,6 +121,13 @@ const standingIn = (dialect: OwnDialect): ReadonlyArray<Route> => {
   ]
 }
 
+/** The confirmation that a consistent near cache asks for, since 0.7.0. */
+const confirming: ReadonlyArray<Route> = ['"Next":"', '"More":false', '"Owed":[]', '"Keys":null'].map((part) => [
+  "ping",
+  { Writes: null, After: "" },
+  part
+])
+
 /** The routes of a node, in an order in which they can be asked. */
 export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
   v1: [
@@ -137,7 +144,8 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ...addedLater("v1"),
     ...fencedAdd("v1"),
     ...ringsAndRenewals,
-    ...namesakes
+    ...namesakes,
+    ...confirming
   ],
   v2: [
     ...gobj("v2", -1),
@@ -146,7 +154,8 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ...addedLater("v2"),
     ...fencedAdd("v2"),
     ...ringsAndRenewals,
-    ...namesakes
+    ...namesakes,
+    ...confirming
   ],
   raft: [
     ...gobj("raft", "-1"),
@@ -204,6 +213,7 @@ export const production: { readonly open: ReadonlyArray<Route>; readonly token: 
     ...fencedAdd("v2"),
     ...ringsAndRenewals,
     ...namesakes,
+    ...confirming,
     // Since 0.5.0.
     ...["bytes", "maxBytes", "maxEntries", "evictions"].map((name): Route => ["ping", { Memory: true }, `"${name}":`])
   ]

@@ -119,7 +119,8 @@ for (const release of [
   "0.3.0-7b125c3",
   "0.4.0-65f182a",
   "0.5.0-1e3acdd",
-  "0.6.0-f53ebfb"
+  "0.6.0-f53ebfb",
+  "0.7.0-78c141e"
 ]) {
   const program = readFileSync(join(root, "test/released", release, "program.ts"), "utf8")
   const { problems, text } = rewrite("program.ts", program, surface)
