@@ -32,7 +32,7 @@ const [shortestWait, longestWait] = [100, 1600]
 /**
  * Takes the advisory lock by which migrations run one at a time.
  *
- * COMPAT(0.6.0, neighbour): The migration of 0.6.0 takes the same lock.
+ * COMPAT(0.7.0, neighbour): The migration of 0.7.0 takes the same lock.
  */
 const takeTurn = "perform pg_advisory_xact_lock(hashtext('ghostdb_outbox'));"
 
