@@ -23,9 +23,14 @@ type Send = (text: string, values: Array<unknown>) => ReturnType<Client["query"]
 
 /**
  * Makes a `Lease` of a client, and listens to the client's errors. Without a listener, a connection that breaks between
- * two queries would end the process.
+ * two queries would end the process. `isHarmless` picks those of pg's own errors after which the connection is kept.
  */
-const leaseOf = (client: Client, send: Send, release: (isBroken: boolean) => void): Lease => {
+const leaseOf = (
+  client: Client,
+  send: Send,
+  release: (isBroken: boolean) => void,
+  isHarmless = (_: unknown) => false
+): Lease => {
   let isBroken = false
   const onError = () => {
     isBroken = true
@@ -38,7 +43,7 @@ const leaseOf = (client: Client, send: Send, release: (isBroken: boolean) => voi
       // Only the server's refusal of a statement leaves the connection fit for use. Errors of the class 57P end the
       // session.
       const { code, severity } = Object(error)
-      isBroken ||= severity === undefined || severity === "FATAL" || /^57P/.test(code)
+      isBroken ||= severity === undefined ? !isHarmless(error) : severity === "FATAL" || /^57P/.test(code)
       throw error
     }
   }
@@ -68,20 +73,24 @@ export const ofOwn = (client: Client & { readonly release: (isBroken: boolean) =
 }
 
 /**
- * The `query_timeout` of the outbox's queries on a borrowed client in pipeline mode, where pg closes the connection of
- * a query that times out. It is far above the server's timeout for these queries.
+ * The `query_timeout` of the outbox's queries on a borrowed client. It is far above the server's timeout for these
+ * queries, because in pipeline mode pg closes the connection of a query that times out, and otherwise the application's
+ * next statement would be queued behind that query.
  */
 const patience = 60_000
+
+/** Whether pg has stopped waiting for a query, which leaves the connection as it is. The error has no code. */
+const isTimeout = (error: unknown): boolean => Object(error).message === "Query read timeout"
 
 /**
  * Leases a client that the application holds. `onBroken` is called if the connection has proved to be gone. The outbox
  * may not close it, so each transaction is one text, which no lost `rollback` can leave open.
  */
 export const ofBorrowed = (client: Client, onBroken = ignore): Lease => {
-  // A `query` that the application has put on this client may not expect a list of results, so the class's is used.
-  const query: Client["query"] = Object.getPrototypeOf(client).query ?? client.query
-  const send: Send = (text, values) =>
-    query.call(client, client.pipeline === true ? { text, query_timeout: patience } : text, values)
-  const lease = leaseOf(client, send, (isBroken) => isBroken && onBroken())
+  // The class's `query` is used, since the client's may be the hook, or a patch that expects no list of results.
+  const query: Client["query"] = client.constructor.prototype.query ?? client.query
+  const send: Send = (text, values) => query.call(client, { text, query_timeout: patience }, values)
+  // Older versions ignore a query's own timeout.
+  const lease = leaseOf(client, send, (isBroken) => isBroken && onBroken(), isTimeout)
   return ifIdle({ ...lease, atOnce: (text, parameters) => lease.query(inline(text, parameters), []) })
 }

@@ -3,11 +3,10 @@
 import { Readable } from "node:stream"
 import { pipeline } from "node:stream/promises"
 import { mock } from "node:test"
-import { types } from "node:util"
 import { SqlClient } from "@effect/sql"
 import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Fiber, Layer } from "effect"
-import { GhostDB, TestCluster } from "effect-ghostdb"
+import { TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
@@ -40,69 +39,7 @@ import {
   startIdle,
   withCache
 } from "./support.js"
-
-const rename = (id: number) => `update items set name = 'new' where id = ${id}`
-
-const pools = { "a Pool of pg": pgPool, "postgres.js": postgresJs }
-
-/**
- * Starts a layer whose invalidations have no end, not even a deadline, until `answers` is opened.
- */
-const startGated = (driver) =>
-  Effect.gen(function* () {
-    const [client, answers] = [yield* GhostDB, yield* Effect.makeLatch(true)]
-    const gate = { answers, asked: 0 }
-    const put = (...parts) =>
-      Effect.suspend(() => {
-        gate.asked++
-        return Effect.ensuring(
-          Effect.zipRight(answers.await, client.put(...parts)),
-          Effect.sync(() => gate.asked--)
-        )
-      })
-    yield* Effect.provideService(startIdle({ driver }), GhostDB, { ...client, put })
-    yield* Effect.addFinalizer(() => answers.open)
-    yield* answers.close
-    return { answers, isAsked: until(Effect.sync(() => gate.asked > 0)) }
-  })
-
-/** Makes all nodes hang, and gives the effect that ends that. */
-const hang = Effect.flatMap(TestCluster, (cluster) =>
-  Effect.as(
-    Effect.forEach(cluster.nodes, (node) => cluster.inject(node, "hang")),
-    cluster.heal()
-  )
-)
-
-/** Asserts that the first writer who has left its notes did so to give way, and not because its time was up. */
-const gaveWay = (log: ReadonlyArray<string>) =>
-  Effect.gen(function* () {
-    const ofWriter = () => log.find((line) => /a writer has/.test(line))
-    yield* until(Effect.sync(() => ofWriter() !== undefined))
-    assert.match(ofWriter(), /stopped waiting/)
-  })
-
-/** Ends the sessions that meet a condition on `pg_stat_activity`, and waits until they are gone. */
-const terminate = (admin, where: string) =>
-  Effect.gen(function* () {
-    const all = `select pg_terminate_backend(pid) from pg_stat_activity where datname = current_database() and ${where}`
-    yield* until(promised(async () => (await admin.query(all)).rows.length > 0))
-    yield* until(promised(async () => (await admin.query(all)).rows.length === 0))
-  })
-
-/**
- * Makes the layer's next query wait for a lock. It gives the effects that wait until it does, and that end the lock.
- */
-const lockNotes = (url: string) =>
-  Effect.gen(function* () {
-    const [locker, admin] = [yield* pgClient(url), yield* pgClient(url)]
-    yield* promised(() => locker.query("begin; lock ghostdb.ghostdb_outbox"))
-    const blocked = "select from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()"
-    return {
-      isBlocked: until(promised(async () => (await admin.query(blocked)).rows.length > 0)),
-      unlock: promised(() => locker.query("rollback"))
-    }
-  })
+import { gaveWay, hang, lockNotes, pools, rename, startGated, terminate } from "./troubles.js"
 
 it("the layer refuses Bun's SQL client by name", () => {
   const sql = Object.assign(() => {}, { unsafe() {}, begin() {}, reserve() {}, options: { adapter: "postgres" } })
@@ -390,11 +327,12 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
         const { connect } = pool
         const spy = mock.method(pool, "connect")
         const client = yield* promised(() => pool.connect())
+        const isHooked = client.query !== pg.Client.prototype.query
         client.release()
         assert.include(Reflect.ownKeys(pool), "connect")
         spy.mock.restore()
         assert.notInclude(Reflect.ownKeys(pool), "connect")
-        assert.deepStrictEqual([types.isProxy(client), pool.connect === connect], [true, true])
+        assert.deepStrictEqual([isHooked, pool.connect === connect], [true, true])
       }).pipe(Effect.scoped)
     )
 
@@ -530,24 +468,28 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       )
     )
 
-    it.effect("a borrowed connection that does not answer in time keeps its session", () =>
-      withCache(() =>
-        Effect.gen(function* () {
-          const url = yield* database
-          const pool = Outbox.driver(yield* pgPool(url, { max: 1 }))
-          yield* migrate(pool)
-          yield* startIdle({ driver: pool })
-          const client = yield* Effect.acquireRelease(
-            promised(() => pool.connect()),
-            (client) => Effect.sync(() => client.release())
-          )
-          yield* promised(() => client.query("select pg_advisory_lock(7)"))
-          yield* lockNotes(url)
-          yield* promised(() => client.query("create table log (id int)"))
-          const { rows } = yield* promised(() => client.query("select pg_advisory_unlock(7) as was_held"))
-          assert.deepStrictEqual(rows, [{ was_held: true }])
-        })
-      )
+    it.effect.each([0, 4000])(
+      "a borrowed connection that does not answer in time keeps its session, with a query_timeout of %i",
+      (query_timeout) =>
+        withCache(() =>
+          Effect.gen(function* () {
+            const url = yield* database
+            const pool = Outbox.driver(yield* pgPool(url, { max: 1, query_timeout }))
+            yield* migrate(pool)
+            yield* startIdle({ driver: pool })
+            const client = yield* Effect.acquireRelease(
+              promised(() => pool.connect()),
+              (client) => Effect.sync(() => client.release())
+            )
+            yield* promised(() => client.query("select pg_advisory_lock(7)"))
+            const { unlock } = yield* lockNotes(url)
+            yield* promised(() => client.query("create table log (id int)"))
+            // The application's own timeout would otherwise count the rest of the layer's query.
+            if (query_timeout > 0) yield* unlock
+            const { rows } = yield* promised(() => client.query("select pg_advisory_unlock(7) as was_held"))
+            assert.deepStrictEqual(rows, [{ was_held: true }])
+          })
+        )
     )
 
     for (const isBroken of [false, true])

@@ -14,6 +14,17 @@ it.each([false, true])("a client of pg is discarded only if it broke between two
   expect([discarded, client.listenerCount("error")]).toEqual([isBroken ? ["own", "borrowed"] : [], 0])
 })
 
+it("a borrowed client of pg outlasts a query_timeout, which older versions do not let a query override", async () => {
+  const client = Object.assign(new EventEmitter(), { query: () => Promise.reject(new Error("Query read timeout")) })
+  let isDiscarded = false
+  const lease = PgLeases.ofBorrowed(client, () => {
+    isDiscarded = true
+  })
+  await expect(lease.query("select", [])).rejects.toThrow("timeout")
+  lease.release()
+  expect(isDiscarded).toBe(false)
+})
+
 /** A client of postgres.js whose queries all fail with this error, and the list of its calls. */
 const failingWith = (error) => {
   const calls = []

@@ -224,7 +224,8 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
             if (isFirst) held = request.run("request", () => driver.query("select 1"))
             return query.call(raw, text, ...rest)
           }
-          Object.setPrototypeOf(raw, Object.create(pg.Client.prototype, { query: { value: spied } }))
+          class Spied extends pg.Client {}
+          Object.setPrototypeOf(raw, Object.assign(Spied.prototype, { query: spied }))
           yield* Outbox.awaitApplied
           yield* promised(() => held)
           request.disable()
