@@ -17,8 +17,11 @@ const program = [...onPath, ...onPath.map((folder) => join(folder, "../sbin"))]
 /** Whether the machine has PgBouncer. */
 export const isInstalled = program !== undefined
 
-/** Starts a PgBouncer in transaction mode for all databases of a server, which ends with the scope. */
-export const before = (server: Postgres.Server): Effect.Effect<Postgres.Server, never, Scope.Scope> =>
+/** Starts a PgBouncer for all databases of a server, with three connections to each. It ends with the scope. */
+export const before = (
+  server: Postgres.Server,
+  mode: "transaction" | "session" = "transaction"
+): Effect.Effect<Postgres.Server, never, Scope.Scope> =>
   Effect.gen(function* () {
     const cwd = yield* Postgres.temporaryFolder
     const port = yield* freePort
@@ -30,7 +33,7 @@ export const before = (server: Postgres.Server): Effect.Effect<Postgres.Server, 
       `listen_port = ${port}`,
       "unix_socket_dir =",
       "auth_type = any",
-      "pool_mode = transaction",
+      `pool_mode = ${mode}`,
       "default_pool_size = 3",
       "max_client_conn = 300"
     ]

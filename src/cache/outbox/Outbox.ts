@@ -29,6 +29,7 @@ import * as Notes from "./apply/Notes.js"
 import * as OwnNotes from "./apply/OwnNotes.js"
 import * as Replicas from "./apply/Replicas.js"
 import * as Silence from "./apply/Silence.js"
+import * as Stalls from "./apply/Stalls.js"
 import * as Waking from "./apply/Waking.js"
 import * as Audits from "./audit/Audits.js"
 import * as Guard from "./check/Guard.js"
@@ -223,8 +224,8 @@ export const reads = (...rows: ReadonlyArray<Rows>): Effect.Effect<void> =>
  * Wraps a `Pool` or `Client` of node-postgres, a client of postgres.js, or a PGlite. Give the result to Drizzle, Kysely
  * or Prisma's adapter, or use it yourself. A statement or transaction that has written then returns only when this
  * process's {@link layer} has invalidated its readers, also outside Effect, and audits see the queries of loads. While
- * no layer runs, nothing waits. If the cache hangs, a writer stops waiting when another caller needs its connection.
- * Give the layer a second pool, and not this one. Throws if the argument is no such driver.
+ * no layer runs, nothing waits. If the cache or the layer hangs, a writer stops waiting when another caller needs its
+ * connection. Give the layer a second pool, and not this one. Throws if the argument is no such driver.
  *
  * @example
  * import { drizzle } from "drizzle-orm/node-postgres"
@@ -408,7 +409,8 @@ export const layer: {
       const waits = yield* CatchUp.make({ lanes, health, watch, leave, deleteApplied })
       const givingWay = yield* Silence.make(
         targets.map(({ backend }) => backend),
-        health
+        health,
+        yield* Stalls.make(query)
       )
       yield* Outboxes.add({
         ...waits,

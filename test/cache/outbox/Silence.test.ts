@@ -13,7 +13,10 @@ it.live("a writer in a caller's way goes on waiting while Redis confirms one pro
       getMany: () => Effect.succeed([]),
       delete: () => Effect.sync(() => removals++)
     }
-    const givingWay = yield* Silence.make([redis as never], yield* Health.make([], 1000))
+    const givingWay = yield* Silence.make([redis as never], yield* Health.make([], 1000), {
+      watch: Effect.void,
+      isStalled: () => false
+    })
     const wait = Effect.as(until(Effect.sync(() => removals > 1)), "applied")
     assert.strictEqual(yield* givingWay(wait, () => true), "applied")
   }).pipe(Effect.scoped)

@@ -1,9 +1,9 @@
 /**
- * Notices that the cache is silent, and then lets waiting writers give way. A library keeps its connection until its
- * commit has returned, so writers who wait for a cache that hangs would leave the application's other callers without a
- * connection.
+ * Lets waiting writers give way if the cache is silent, or the layer's queries are stalled. A library keeps its
+ * connection until its commit has returned, so these writers would leave the application's other callers without a
+ * connection. A transaction that awaits such a writer could also reach `idle_in_transaction_session_timeout`.
  *
- * The outbox's own commands cannot tell: they may be queued behind large replies of a healthy server, or another
+ * The outbox's own commands cannot tell that the cache is silent: they may be queued behind large replies of a healthy server, or another
  * process may have leased the writer's notes. So a writer's long wait starts probes, which are reads with a
  * `readTimeout`. On Redis they also remove their keys, because a server that prepares a failover answers only reads.
  */
@@ -14,9 +14,10 @@ import type { Backend } from "../../../core/backend/Backend.js"
 import * as Outage from "../../../core/backend/Outage.js"
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
-import type { Wait } from "../../transactions/Outboxes.js"
+import type { GivingWay, Wait } from "../../transactions/Outboxes.js"
 import type { Health } from "../check/Health.js"
 import * as RealTime from "../connection/RealTime.js"
+import type { Stalls } from "./Stalls.js"
 
 /** The milliseconds that a writer waits before probes begin, and the pause between two probes. */
 const pause = 50
@@ -30,17 +31,25 @@ const keysOfProbe = 16
 /** How often a waiting writer looks whether it is in the way, in milliseconds. No pool announces a queued caller. */
 const lookInterval = 10
 
-const reason = "the cache is silent, and another caller needs its connection"
-
-/** Ends a wait early if the cache is silent and `isWanted` holds. The work that it waits for goes on. */
-export type GivingWay = (wait: Wait, isWanted: () => boolean) => Wait
+const reasons = {
+  queue: "the cache is silent, and another caller needs its connection",
+  transaction: "the cache is silent, and a transaction on another connection may be waiting for this write",
+  stall:
+    "the layer's queries get no answer, and another caller needs its connection. A pooler in session mode needs two slots for the layer of each process"
+}
 
 /** `backends` are the strict back ends that the outbox invalidates. The probes end with the scope. */
-export const make = (backends: ReadonlyArray<Backend>, health: Health): Effect.Effect<GivingWay, never, Scope.Scope> =>
+export const make = (
+  backends: ReadonlyArray<Backend>,
+  health: Health,
+  stalls: Stalls
+): Effect.Effect<GivingWay, never, Scope.Scope> =>
   Effect.gen(function* () {
     const distinct = [...new Map(backends.map((backend) => [backend.context, backend])).values()]
     const isAwaited = yield* Effect.makeLatch(false)
-    let [isSilent, hasGivenWay, firstKey] = [false, false, 0]
+    let [isSilent, firstKey] = [false, 0]
+    /** Why the last writer has given way, until that is logged. */
+    let unlogged: string | undefined
 
     const onRedis = distinct.filter((backend) => backend.takesClaims !== undefined)
     const scope = yield* Effect.scope
@@ -76,22 +85,30 @@ export const make = (backends: ReadonlyArray<Backend>, health: Health): Effect.E
       yield* Effect.zipRight(Effect.exit(probe), isAwaited.close)
       yield* RealTime.sleep(pause)
       // A writer's fiber lacks the layer's logger, so the warning is logged here.
-      if (hasGivenWay) yield* health.warn("a writer has stopped waiting for its notes", reason)
-      hasGivenWay = false
+      const reason = unlogged
+      unlogged = undefined
+      if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its notes", reason)
     }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
-    const untilInTheWay = (isWanted: () => boolean): Wait =>
+    const untilInTheWay = (reasonNow: () => string | undefined): Wait =>
       Effect.gen(function* () {
-        for (let waited = 0; !(isSilent && isWanted()); waited += lookInterval) {
-          if (waited >= pause) yield* isAwaited.open
+        for (let waited = 0; ; waited += lookInterval) {
+          const reason = reasonNow()
+          unlogged = reason ?? unlogged
+          if (waited >= pause || reason !== undefined) yield* Effect.zipRight(isAwaited.open, stalls.watch)
+          if (reason !== undefined) return reason
           yield* RealTime.sleep(lookInterval)
         }
-        hasGivenWay = true
-        return reason
       })
 
-    return (wait, isWanted) =>
-      Effect.flatMap(Effect.forkDaemon(wait), (waiting) =>
-        Effect.raceFirst(Fiber.join(waiting), untilInTheWay(isWanted))
+    return (wait, hasQueue, hasTransaction) => {
+      const reasonNow = () => {
+        if (isSilent && hasQueue()) return reasons.queue
+        if (isSilent && hasTransaction?.() === true) return reasons.transaction
+        return stalls.isStalled() && hasQueue() ? reasons.stall : undefined
+      }
+      return Effect.flatMap(Effect.forkDaemon(wait), (waiting) =>
+        Effect.raceFirst(Fiber.join(waiting), untilInTheWay(reasonNow))
       )
+    }
   })

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
+import { Holds } from "./Holds.js"
 import type { Connection, Failure, Pool } from "./Pool.js"
 import * as RealTime from "./RealTime.js"
 import { inline } from "./Tokens.js"
@@ -35,6 +36,8 @@ export interface Session extends Run {
    * changed since its snapshot.
    */
   readonly isRepeatableRead: () => boolean
+  /** Makes the test of whether a query from before this call is still pending, and none has been answered since. */
+  readonly unanswered: () => () => boolean
 }
 
 /**
@@ -176,6 +179,8 @@ export const make = (pool: Pool): Session => {
    * locked.
    */
   let isStalled = false
+  const pending = new Holds()
+  let answers = 0
 
   const send = <Row>(mayBeBare: boolean, text: string, parameters: ReadonlyArray<string>) =>
     Effect.gen(function* () {
@@ -214,7 +219,9 @@ export const make = (pool: Pool): Session => {
           Effect.mapError(unwrap)
         )
       )
-      const rows = yield* RealTime.timeoutOption(Fiber.join(fiber), timeout)
+      const end = pending.begin()
+      const rows = yield* Effect.ensuring(RealTime.timeoutOption(Fiber.join(fiber), timeout), Effect.sync(end))
+      if (Option.isSome(rows)) answers++
       isStalled = Option.isNone(rows) || (isStalled && !mayBeBare)
       if (Option.isSome(rows)) return rows.value
       isOverdue = true
@@ -227,5 +234,9 @@ export const make = (pool: Pool): Session => {
     (mayBeBare: boolean): Run =>
     (text, ...parameters) =>
       send(mayBeBare, text, parameters)
-  return Object.assign(runner(false), { bare: runner(true), isRepeatableRead: () => isRepeatableRead })
+  const unanswered = () => {
+    const [before, isPending] = [answers, pending.fromBefore()]
+    return () => answers === before && isPending()
+  }
+  return Object.assign(runner(false), { bare: runner(true), isRepeatableRead: () => isRepeatableRead, unanswered })
 }

@@ -4,37 +4,43 @@
  */
 import * as AsyncContext from "../../../core/runtime/AsyncContext.js"
 import type { Writer } from "../../transactions/Outboxes.js"
+import type { Holds } from "../connection/Holds.js"
 import { signature } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
-import type { Holds } from "./Holds.js"
 import type { Lease, Lendable, Lender } from "./Lender.js"
 import { Order } from "./Order.js"
 import { type Ending, type Sender, type Statement, unlent, whenFree } from "./Sender.js"
 import * as Steps from "./Steps.js"
-import { mayWrite, Writes } from "./Writes.js"
+import { type HeldUp, mayWrite, Writes } from "./Writes.js"
 
 /** What the hook knows of a connection that a caller holds while it waits. */
 export interface Holding {
   readonly lender: Lender
   /** Takes the connection for the outbox, and checks that it is in no transaction. */
   readonly lease: () => Promise<Lease>
-  /** Whether another caller is queued for a connection of the pool. It is absent for a connection outside a pool. */
-  readonly hasQueue?: () => boolean
+  /** The callers of its pool. It is absent for a connection outside a pool. */
+  readonly demand?: Demand
   /** Is told of each wait for notes. */
   readonly onWait?: (wait: Promise<void>) => void
 }
 
 /** What the hook knows of the callers of a pool. */
 export interface Demand {
+  /** The checkouts of connections. */
   readonly holds: Holds
+  /** The open transactions. */
+  readonly transactions: Holds
   /** Whether a caller is queued for a connection. */
   readonly hasQueue: () => boolean
 }
 
-/** Makes the test of whether a write through the pool blocks another caller. Its own caller may hold a connection. */
-const mayBlock = ({ hasQueue, holds }: Demand): (() => boolean) => {
+/**
+ * Whom a write through the pool holds up. It keeps no connection while it waits, but its caller may hold one, as in the
+ * midst of a transaction. No driver tells whose a checkout or a transaction is, so each from before the write counts.
+ */
+const heldUpBy = ({ hasQueue, holds, transactions }: Demand): HeldUp => {
   const mayHold = holds.fromBefore()
-  return () => mayHold() && hasQueue()
+  return { hasQueue: () => mayHold() && hasQueue(), hasTransaction: transactions.fromBefore() }
 }
 
 /** The steps of a statement, which an audit learns too. Gives undefined if they only read. */
@@ -49,6 +55,8 @@ export class Connection implements Sender, Lendable {
   readonly #writer: Writer
   readonly #holding: Holding | undefined
   #transaction: Writes | undefined
+  /** Takes the transaction out of the pool's count. */
+  #uncount: (() => void) | undefined
   #order = new Order()
   /** Set while the outbox has borrowed the connection. It queues the user's statements meanwhile. */
   #held: Array<() => void> | undefined
@@ -76,31 +84,34 @@ export class Connection implements Sender, Lendable {
   see(statement: Statement): Ending | undefined {
     const steps = stepsOf(this.#writer, statement)
     const order = this.#order
-    return order.keep(steps && this.follow(steps, () => order.hasQueue))
+    return order.keep(steps && this.follow(steps, { hasQueue: () => order.hasQueue }))
   }
 
   /**
-   * Tracks steps that write or control a transaction, and gives their ending. `isWanted` says whether their wait holds
-   * somebody up, apart from the callers that a `Holding` knows of.
+   * Tracks steps that write or control a transaction, and gives their ending. `heldUp` says whom their wait holds up,
+   * apart from the callers that a `Holding` knows of.
    */
-  follow(steps: ReadonlyArray<Steps.Step>, isWanted: () => boolean): Ending | undefined {
+  follow(steps: ReadonlyArray<Steps.Step>, heldUp: HeldUp): Ending | undefined {
     const [before, holder, lender] = [this.#transaction, this.#holder, this.#holding?.lender]
     const committed = this.#commitsOf(steps)
     const begun = this.#transaction === before ? undefined : this.#transaction
     // The microtask lets the statement that ends the transaction reach the driver before the outbox's query.
     if (lender !== undefined && before !== undefined && !this.isInTransaction) queueMicrotask(() => lender.serve())
     if (begun === undefined && committed === undefined) return undefined
+    const hasTransaction = this.#holding?.demand?.transactions.fromBefore()
     return (hasFailed) => {
       // If the query that begins a transaction fails, the transaction counts as not open. Should it be open after all,
       // its writes only wait for their notes needlessly.
       if (hasFailed && begun !== undefined && this.#transaction === begun) {
-        this.#transaction = undefined
+        this.#setTransaction(undefined)
         lender?.serve()
       }
       // A commit that reports an error may still have succeeded, so it waits too.
       return (
         committed &&
-        (this.#holding ? this.#await(this.#holding, committed, isWanted, holder) : committed.applied(isWanted))
+        (this.#holding
+          ? this.#await(this.#holding, committed, { ...heldUp, hasTransaction }, holder)
+          : committed.applied(heldUp))
       )
     }
   }
@@ -123,7 +134,7 @@ export class Connection implements Sender, Lendable {
     this.#holder = undefined
     this.#holding?.lender.withdraw(this)
     return whenFree(this, () => {
-      this.#transaction = undefined
+      this.#setTransaction(undefined)
       this.#order = new Order()
       return run()
     })
@@ -164,6 +175,13 @@ export class Connection implements Sender, Lendable {
     })
   }
 
+  #setTransaction(writes: Writes | undefined): void {
+    if (writes === this.#transaction) return
+    this.#transaction = writes
+    this.#uncount?.()
+    this.#uncount = writes && this.#holding?.demand?.transactions.begin()
+  }
+
   /**
    * Updates `#transaction` for the steps of one query, and returns the writes that they commit, if any. If they commit
    * several times, it returns the first `Writes`, whose wait also covers the later commits.
@@ -180,12 +198,12 @@ export class Connection implements Sender, Lendable {
       if (step.control === undefined || step.control === "begin") {
         const writes = open ?? committed ?? Writes.fromNow(this.#writer)
         if (step.control === undefined) writes.see(step.text)
-        else this.#transaction = writes
+        else this.#setTransaction(writes)
         implicit = this.isInTransaction ? undefined : writes
       } else {
         const known = implicit?.hasWritten === true ? implicit : this.#transaction
         if (step.control === "commit") commit(known ?? Writes.unknown(this.#writer))
-        this.#transaction = undefined
+        this.#setTransaction(undefined)
         implicit = undefined
       }
     }
@@ -193,15 +211,11 @@ export class Connection implements Sender, Lendable {
     return committed
   }
 
-  #await(
-    holding: Holding,
-    writes: Writes,
-    isWanted: () => boolean,
-    holder?: { waiting: number }
-  ): Promise<void> | undefined {
-    const { hasQueue, lender, onWait } = holding
+  #await(holding: Holding, writes: Writes, heldUp: HeldUp, holder?: { waiting: number }): Promise<void> | undefined {
+    const { demand, lender, onWait } = holding
     const isHeld = () => holder !== undefined && holder === this.#holder
-    const applied = writes.applied(() => isWanted() || (isHeld() && hasQueue?.() === true))
+    const hasQueue = () => heldUp.hasQueue() || (isHeld() && demand?.hasQueue() === true)
+    const applied = writes.applied({ ...heldUp, hasQueue })
     if (applied === undefined || holder === undefined || !isHeld()) return applied
     holder.waiting++
     const wait = applied.then(() => {
@@ -219,15 +233,15 @@ export class Connection implements Sender, Lendable {
 export const ofPool = (writer: Writer, demand: Demand): Sender =>
   unlent((statement) => {
     const steps = stepsOf(writer, statement)
-    return steps && new Connection(writer).follow(steps, mayBlock(demand))
+    return steps && new Connection(writer).follow(steps, heldUpBy(demand))
   })
 
 /** Runs a transaction that the driver itself begins and ends. `begin` gets the sender for the statements in it. */
 export const inCallback = <A>(writer: Writer, begin: (sender: Sender) => Promise<A>, demand?: Demand): Promise<A> => {
-  const [writes, isWanted] = [Writes.fromNow(writer), demand && mayBlock(demand)]
+  const [writes, heldUp] = [Writes.fromNow(writer), demand && heldUpBy(demand)]
   const sender = unlent((statement) => {
     for (const step of stepsOf(writer, statement) ?? []) if (step.control === undefined) writes.see(step.text)
     return undefined
   })
-  return begin(sender).finally(() => writes.applied(isWanted))
+  return begin(sender).finally(() => writes.applied(heldUp))
 }

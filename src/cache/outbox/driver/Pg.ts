@@ -1,9 +1,9 @@
 /** The hook for a `Pool` or a `Client` of node-postgres. */
 import type { Writer } from "../../transactions/Outboxes.js"
+import { Holds } from "../connection/Holds.js"
 import * as Callers from "./Callers.js"
 import { Connection, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
-import { Holds } from "./Holds.js"
 import { addressOf, type Hooked, type Place, type Usage } from "./Hooked.js"
 import { Lender } from "./Lender.js"
 import * as Leases from "./PgLeases.js"
@@ -114,6 +114,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   let leasing = 0
   const hasQueue = () => pool.waitingCount - leasing > pool.idleCount
   const holds = new Holds()
+  const demand = { holds, transactions: new Holds(), hasQueue }
   const lender = new Lender({
     isFull: () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0),
     lease: () =>
@@ -132,7 +133,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   const hook = (client: PoolClient): (() => PoolClient) => {
     let discard = ignore
     const lease = async () => Leases.ofBorrowed(client, () => discard())
-    const connection = new Connection(writer, { lender, lease, hasQueue, onWait: listeningTo(client) })
+    const connection = new Connection(writer, { lender, lease, demand, onWait: listeningTo(client) })
     const own: Facade.Members = { query: Query.hook(client, connection, false) }
     const wrapped = Facade.make(client, own)
     wrappedClients.add(wrapped)
@@ -172,7 +173,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       bound(error, wrapped, wrapped?.release ?? done)
     })
   }
-  const sender = ofPool(writer, { holds, hasQueue })
+  const sender = ofPool(writer, demand)
   const direct = Query.hook(pool, sender, true)
   /**
    * Runs the pool's `query` with a `connect` that the application has put on the proxy, as to set a tenant. That may

@@ -158,7 +158,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
       (sender) => {
         const transaction = client.begin(...withHookedBody(parts, sender))
         original = transaction
-        return transaction.finally(hold())
+        return transaction.finally(hold()).finally(traffic.transactions.begin())
       },
       traffic
     )
@@ -169,7 +169,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   const hookReserved = (sql: Reserved, letGo: () => void) => {
     const { guard = <A>(query: A) => query, isClosed } = watch?.() ?? {}
     const lease = async () => ifIdle(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
-    const connection = new Connection(writer, { lender, lease, hasQueue: traffic.hasQueue }).hold()
+    const connection = new Connection(writer, { lender, lease, demand: traffic }).hold()
     const release = () =>
       connection.release(() => {
         letGo()

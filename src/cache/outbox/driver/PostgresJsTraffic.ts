@@ -1,6 +1,7 @@
 /** Counts what the application asks of a pool of postgres.js, since version 3 does not tell. */
+
+import { Holds } from "../connection/Holds.js"
 import type { Demand } from "./Connection.js"
-import { Holds } from "./Holds.js"
 
 /** Calls `onEnd` when a query has ended, without sending it, as its own `then` would. */
 const after = (query: Promise<unknown>, onEnd: (outcome: unknown) => void): void =>
@@ -9,6 +10,7 @@ const after = (query: Promise<unknown>, onEnd: (outcome: unknown) => void): void
 export class Traffic implements Demand {
   /** The calls of `begin` and `reserve` that hold a connection or are waiting for one. */
   readonly holds = new Holds()
+  readonly transactions = new Holds()
   readonly #max: number
   /** How many queries of the pool itself run or are queued. */
   #running = 0

@@ -19,6 +19,12 @@ export const mayWrite = (writer: Outboxes.Writer, text: string): boolean => {
     : outboxes.some(({ forStatements }) => forStatements?.([text]) !== undefined)
 }
 
+/** Whom a writer's wait holds up. `Outboxes.GivingWay` explains the members. */
+export interface HeldUp {
+  readonly hasQueue: () => boolean
+  readonly hasTransaction?: (() => boolean) | undefined
+}
+
 export class Writes {
   readonly #writer: Outboxes.Writer
   /** For each outbox that was running when the transaction began, the effect that waits for the transaction's notes. */
@@ -55,16 +61,15 @@ export class Writes {
 
   /**
    * Waits until each running outbox has applied the notes, or gives undefined if there is nothing to wait for. It never
-   * fails: an outbox that gives up logs the reason. `isWanted` says whether the wait holds somebody up, as a caller who
-   * is queued for the writer's connection.
+   * fails: an outbox that gives up logs the reason.
    */
-  applied(isWanted?: () => boolean): Promise<void> | undefined {
+  applied(heldUp?: HeldUp): Promise<void> | undefined {
     const sample = this.#sample
     if (sample === undefined) return undefined
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
       const forNotes = this.#waits.get(outbox) ?? outbox.all
       const wait = outbox.forStatements?.([sample], forNotes) ?? forNotes
-      return (isWanted && outbox.givingWay?.(wait, isWanted)) ?? wait
+      return (heldUp && outbox.givingWay?.(wait, heldUp.hasQueue, heldUp.hasTransaction)) ?? wait
     })
     if (waits.length === 0) return undefined
     return Effect.runPromiseExit(Effect.all(waits, { concurrency: "unbounded" })).then(() => {})

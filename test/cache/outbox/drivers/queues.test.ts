@@ -6,7 +6,7 @@ import { once } from "node:events"
 import { PassThrough } from "node:stream"
 import { setImmediate } from "node:timers/promises"
 import { expect, it } from "@effect/vitest"
-import { Holds } from "../../../../src/cache/outbox/driver/Holds.js"
+import { Holds } from "../../../../src/cache/outbox/connection/Holds.js"
 import { Order } from "../../../../src/cache/outbox/driver/Order.js"
 import { Traffic } from "../../../../src/cache/outbox/driver/PostgresJsTraffic.js"
 

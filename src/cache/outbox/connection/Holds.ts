@@ -1,4 +1,4 @@
-/** Counts the callers who hold a connection of a pool, as for a transaction. */
+/** Counts the uses of a pool's connections that have not ended, such as checkouts, transactions or queries. */
 export class Holds {
   /** The holds that have not ended, the oldest first, each by its number. */
   readonly #open = new Set<number>()
@@ -15,11 +15,7 @@ export class Holds {
     return () => void this.#open.delete(own)
   }
 
-  /**
-   * Call this when a write is sent that keeps no connection while it waits. Its caller may still hold one, as when it
-   * writes through the pool in the midst of a transaction. The result says whether a hold from before the write is
-   * still open, since no driver tells whose it is.
-   */
+  /** Makes the test of whether a hold from before this call is still open. */
   fromBefore(): () => boolean {
     const next = this.#next
     return () => {
