@@ -2,11 +2,12 @@
 import type { Writer } from "../../transactions/Outboxes.js"
 import { Holds } from "../connection/Holds.js"
 import * as Callers from "./Callers.js"
-import { Connection, ofPool } from "./Connection.js"
+import { Connection, type Demand, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
 import { addressOf, type Hooked, type Place, type Usage } from "./Hooked.js"
 import { Lender } from "./Lender.js"
 import * as Leases from "./PgLeases.js"
+import * as PoolClients from "./PgPoolClient.js"
 import * as Query from "./PgQuery.js"
 import { unlent, whenFree } from "./Sender.js"
 
@@ -14,9 +15,7 @@ export interface Client extends Leases.Client, Place {
   readonly connect: (...parts: Array<unknown>) => Promise<unknown> | undefined
 }
 
-interface PoolClient extends Client {
-  readonly release: (...parts: Array<unknown>) => unknown
-}
+type PoolClient = Client & PoolClients.Client
 
 type OnClient = (error: unknown, client: PoolClient | undefined, done: unknown) => void
 
@@ -26,6 +25,7 @@ export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off">
     (callback: OnClient): Promise<PoolClient | undefined> | undefined
   }
   readonly once?: (event: "acquire", listener: (client: PoolClient) => void) => unknown
+  readonly prependListener?: (event: "connect", listener: (client: PoolClient) => void) => unknown
   readonly options?: { readonly max?: number; readonly stream?: unknown }
   readonly totalCount: number
   readonly idleCount: number
@@ -113,8 +113,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   /** How many of the pool's queued callers are queries of a layer that shares it. */
   let leasing = 0
   const hasQueue = () => pool.waitingCount - leasing > pool.idleCount
-  const holds = new Holds()
-  const demand = { holds, transactions: new Holds(), hasQueue }
+  const demand: Demand = { holds: new Holds(), transactions: new Holds(), hasQueue }
   const lender = new Lender({
     isFull: () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0),
     lease: () =>
@@ -128,49 +127,52 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       })
   })
 
-  const wrappedClients = new WeakSet<Client>()
-  /** Wraps a client once, and gives the function to call at each checkout. */
-  const hook = (client: PoolClient): (() => PoolClient) => {
+  /** Hooks a client, and gives the function to call at each of its checkouts. */
+  const hook = (client: PoolClient) => {
     let discard = ignore
     const lease = async () => Leases.ofBorrowed(client, () => discard())
     const connection = new Connection(writer, { lender, lease, demand, onWait: listeningTo(client) })
-    const own: Facade.Members = { query: Query.hook(client, connection, false) }
-    const wrapped = Facade.make(client, own)
-    wrappedClients.add(wrapped)
-    return () => {
+    const { begin, end, isOn } = PoolClients.install(client, connection)
+    let [release, own]: [PoolClient["release"], unknown] = [client.release, undefined]
+    const handOut = () => {
       // The pool gives a client a new `release` each time, which throws if it is called twice. A subclass may replace
       // it with one that commits, and gives a promise of that.
-      const [{ release }, letGo] = [client, holds.begin()]
+      if (client.release !== own) release = client.release
+      const [current, letGo] = [release, demand.holds.begin()]
       let releasedBy: "user" | "outbox" | undefined
       const releaseBy = (who: "user" | "outbox", parts: ReadonlyArray<unknown>) => {
         releasedBy = who
         letGo()
-        return connection.release(() => Reflect.apply(release, client, parts))
+        return connection.release(() => end(() => Reflect.apply(current, client, parts)))
       }
       connection.hold()
-      own.release = (...parts: Array<unknown>) => {
+      begin()
+      own = client.release = (...parts: Array<unknown>) => {
         if (releasedBy === undefined) return releaseBy("user", parts)
-        return releasedBy === "user" && !connection.isLent ? Reflect.apply(release, client, parts) : undefined
+        return releasedBy === "user" && !connection.isLent ? Reflect.apply(current, client, parts) : undefined
       }
       // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
       discard = () => void (releasedBy === undefined && releaseBy("outbox", [true]))
-      return wrapped
     }
+    return { handOut, isOn }
   }
-  // A client gets the same proxy at each checkout, since libraries recognize a connection that they have set up by its
-  // identity. The pool's events keep the unwrapped client, because listeners replace its `query` for `pool.query` too.
-  const hooks = new WeakMap<Client, () => PoolClient>()
+  const hooks = new WeakMap<Client, ReturnType<typeof hook>>()
+  const hookOf = (client: PoolClient) => {
+    const found = hooks.get(client) ?? hook(client)
+    hooks.set(client, found)
+    return found
+  }
+  // The hook precedes the application's listeners, so that it is the `query` which they save and later restore.
+  pool.prependListener?.("connect", (client) => void (usage.isWrapped && hookOf(client)))
   const checkOut = (client: PoolClient): PoolClient => {
-    const handOut = hooks.get(client) ?? hook(client)
-    hooks.set(client, handOut)
-    return handOut()
+    hookOf(client).handOut()
+    return client
   }
   const connect = (callback?: Query.Callback) => {
     if (!Query.isCallback(callback)) return pool.connect().then(checkOut)
     const bound = Callers.bound(callback)
     return withClient(pool, (error, client, done) => {
-      const wrapped = client && checkOut(client)
-      bound(error, wrapped, wrapped?.release ?? done)
+      bound(error, client, client ? checkOut(client).release : done)
     })
   }
   const sender = ofPool(writer, demand)
@@ -183,7 +185,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     let hasWaited = false
     const connectForQuery = (use: OnClient) =>
       withClient(proxy, (error, client, done) => {
-        hasWaited = client !== undefined && wrappedClients.has(client)
+        hasWaited = client !== undefined && hooks.get(client)?.isOn() === true
         use(error, client && forQuery(client), done)
       })
     const query = pool.query.bind(Object.create(proxy, { connect: { value: connectForQuery } }))

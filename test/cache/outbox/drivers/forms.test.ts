@@ -97,13 +97,10 @@ const ofPg: Forms = {
   "statements that are not awaited one by one": withClient((client, id) =>
     Promise.all(["begin", rename(id), "commit"].map((text) => client.query(text)))
   ),
-  "a transaction that has begun without the hook": async (pool, id) => {
-    const acquired = once(pool, "acquire")
-    await withClient(async (client) => {
-      await (await acquired)[0].query(`begin; ${rename(id)}`)
-      await client.query("commit")
-    })(pool, id)
-  },
+  "a transaction that has begun without the hook": withClient(async (client, id) => {
+    await pg.Client.prototype.query.call(client, `begin; ${rename(id)}`)
+    await client.query("commit")
+  }),
   "a commit after a nested comment": inOrder(
     () => "begin",
     rename,
