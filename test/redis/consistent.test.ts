@@ -1,4 +1,5 @@
 /** A consistent near cache on Redis. The test clock stands still, so no timeout ends a wait, and no probe is sent. */
+import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
@@ -7,6 +8,7 @@ import { nearCacheOn } from "../cache/near/processes.js"
 import { start as fork, within } from "../cache/tables/scenes.js"
 import { inProcess } from "../support/clusters.js"
 import * as Link from "../support/Link.js"
+import { listening } from "../support/listening.js"
 import { recorder } from "../support/recorder.js"
 import { isInstalled } from "./programs.js"
 import {
@@ -51,6 +53,44 @@ const callsOf = (server: Server, command: string) =>
     Number(new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(String(stats))?.[1] ?? 0)
   )
 
+/**
+ * A proxy for the channel that plays one turn of Redis's event loop, in which a writer is answered at once. From `begin`
+ * on it holds everything back. `end` answers the `PING`s that have arrived meanwhile, and the reports follow in a later
+ * packet, when the next command arrives.
+ */
+const oneTurn = Effect.fnUntraced(function* (server: Server) {
+  const sockets: Array<Net.Socket> = []
+  let [phase, pings, held]: [string, number, Array<Buffer>] = ["open", 0, []]
+  let channel: Net.Socket | undefined
+  const report = () => {
+    phase = "open"
+    for (const bytes of held.splice(0)) channel?.write(bytes)
+  }
+  const proxy = Net.createServer({ noDelay: true }, (near) => {
+    const far = Net.connect(server.port, "127.0.0.1")
+    channel = near
+    for (const socket of [near, far]) sockets.push(socket.on("error", () => {}))
+    far.on("data", (bytes) => (phase === "open" ? near.write(bytes) : held.push(bytes)))
+    near.on("data", (bytes) => {
+      if (phase === "in the turn") pings += String(bytes).split("PING").length - 1
+      else far.write(bytes, report)
+    })
+  })
+  const port = yield* listening(proxy, "127.0.0.1", () => sockets.forEach((socket) => void socket.destroy()))
+  const begin = Effect.sync(() => {
+    phase = "in the turn"
+  })
+  const end = Effect.sync(() => {
+    phase = "answered"
+    channel?.write("+PONG\r\n".repeat(pings))
+  })
+  const hasPing = poll(
+    Effect.sync(() => pings),
+    Boolean
+  )
+  return { url: `redis://127.0.0.1:${port}`, begin, end, hasPing }
+})
+
 describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
   it.scoped.each([
     ["one PING", [], 1],
@@ -63,6 +103,46 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       const [pings, before] = [yield* callsOf(server, "ping"), yield* hits]
       expect(yield* NearCache.together(Effect.all([read, read, read, read, read]))).toEqual([1, 1, 1, 1, 1])
       expect([(yield* callsOf(server, "ping")) - pings, (yield* hits) - before]).toEqual([expected, 5])
+    })
+  )
+
+  it.scoped("gives no old value if Redis reads a PING in the turn of an earlier write", () =>
+    Effect.gen(function* () {
+      const server = yield* oneServer
+      const turn = yield* oneTurn(server)
+      const { raise, read } = yield* twoProcesses({ url: urlOf(server) }, { url: turn.url })
+      yield* turn.begin
+      const earlier = yield* fork(read)
+      yield* Effect.zipRight(turn.hasPing, raise)
+      const later = yield* fork(read)
+      // A round trip lets a `PING` of the later read reach the proxy.
+      yield* Effect.all([call(server, "ping"), turn.end, Fiber.join(earlier)])
+      expect(yield* Fiber.join(later)).toBe(2)
+    })
+  )
+
+  it.scoped("lets the reads that begin during a confirmation share the next one", () =>
+    Effect.gen(function* () {
+      const server = yield* oneServer
+      const link = yield* Link.make(server.port)
+      const { read } = yield* twoProcesses({ url: urlOf(server) }, { url: `redis://${link.address}` })
+      const before = yield* Effect.zipLeft(callsOf(server, "ping"), link.freeze)
+      const reads = yield* Effect.replicateEffect(fork(read), 5)
+      expect(yield* Effect.zipRight(link.thaw, Effect.forEach(reads, Fiber.join))).toEqual([1, 1, 1, 1, 1])
+      expect((yield* callsOf(server, "ping")) - before).toBe(2)
+    })
+  )
+
+  it.scoped("takes no published message for a reply", () =>
+    Effect.gen(function* () {
+      const server = yield* oneServer
+      const link = yield* Link.make(server.port)
+      const { hits, read } = yield* twoProcesses({ url: urlOf(server) }, { url: `redis://${link.address}` })
+      yield* link.freeze
+      yield* poll(call(server, "publish", "__redis__:invalidate", "news"), (listeners) => listeners === 1)
+      const [before, waiting] = [yield* hits, yield* fork(read)]
+      expect(yield* Effect.zipRight(link.thaw, Fiber.join(waiting))).toBe(1)
+      expect(yield* hits).toBe(before + 1)
     })
   )
 

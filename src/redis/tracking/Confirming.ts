@@ -1,10 +1,8 @@
 /** Asks a server, on its tracking connection, to confirm that it has reported every write that has returned. */
 import { faultOf, isPassing } from "../connection/Faults.js"
 import { fieldOf } from "../connection/Fields.js"
+import type { Conversation } from "./Conversation.js"
 import { type Reply, ReplyError } from "./Resp3.js"
-
-/** Sends a command, and passes its reply on. */
-export type Send = (args: ReadonlyArray<string>, onReply: (reply: Reply) => void) => void
 
 /** Calls `confirmed` or `refused` at most once. It calls neither if the connection is lost. */
 export type ConfirmOne = (confirmed: () => void, refused: (lastingReason?: string) => void) => void
@@ -18,11 +16,13 @@ const lastingReasonOf = (reply: Reply): string | undefined => {
 }
 
 /**
- * A server reports writes once in each turn of its event loop. With one thread, it does so before it answers their
- * writers, so one `PONG` confirms. An I/O thread may answer a writer earlier, and a `PONG` can then overtake the report.
- * A second `PING` that follows this `PONG` is read in a later turn, so it is sent unless one thread is certain.
+ * A server reports writes at the end of each turn of its event loop, but it may answer their writers earlier: by an I/O
+ * thread, or while it still owes them a large reply. So a `PONG` confirms only if its `PING` was read in a later turn.
+ *
+ * With one thread, a turn reads only the connections that had input when it began. A `PING` therefore waits until all
+ * earlier commands are answered. Unless one thread is certain, a second `PING` follows the first one's `PONG` instead.
  */
-export const make = (send: Send, isCluster: boolean, now: () => number): ConfirmOne => {
+export const make = ({ isIdle, send, whenIdle }: Conversation, isCluster: boolean, now: () => number): ConfirmOne => {
   let [isMaster, hasOneThread, showsThreads] = [false, false, true]
   let askAt = -Infinity
   const askRole = () =>
@@ -36,20 +36,33 @@ export const make = (send: Send, isCluster: boolean, now: () => number): Confirm
       showsThreads = lastingReasonOf(reply) === undefined
     })
 
-  return (confirmed, refused) => {
+  /** The confirmations that are not sent yet. They share one `PING`. */
+  let due: Array<Parameters<ConfirmOne>> = []
+  const confirmAll = () => {
+    const [all, isAlone] = [due, isIdle()]
+    if (all.length === 0) return
+    due = []
+    const confirmed = () => all.forEach(([one]) => void one())
+    const refused = (reason?: string) => all.forEach(([, one]) => void one(reason))
     // No other reply confirms anything: during a long script, Redis answers `BUSY` and holds its reports back.
     const ping = (then: () => void) =>
       send(["PING"], (reply) => (reply === "PONG" ? then() : refused(lastingReasonOf(reply))))
-    const isDue = now() >= askAt
-    if (isDue) askAt = now() + keptFor
-    if (isDue && showsThreads) askThreads()
+    const isOutdated = now() >= askAt
+    if (isOutdated) askAt = now() + keptFor
+    if (isOutdated && showsThreads) askThreads()
     // A replica answers `PING` before it has a write. A Cluster's former master redirects reads at once, so there the
     // role is asked for each time.
-    if (isDue || isCluster || !isMaster) askRole()
+    if (isOutdated || isCluster || !isMaster) askRole()
     ping(() => {
       if (!isMaster) refused("the channel listens to a replica")
-      else if (hasOneThread) confirmed()
+      else if (hasOneThread && isAlone) confirmed()
       else ping(confirmed)
     })
+  }
+
+  return (...callbacks) => {
+    due.push(callbacks)
+    if (hasOneThread) whenIdle(confirmAll)
+    else confirmAll()
   }
 }
