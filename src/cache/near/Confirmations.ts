@@ -109,27 +109,38 @@ export const make = Effect.fnUntraced(function* (
     (breaker) => breaker
   )
 
+  /** Runs a read that counts as begun at the tick `since`. */
+  const readSince = <A, E>(
+    since: number,
+    isInGroup: boolean,
+    keys: ReadonlyArray<string>,
+    options: ReadManyOptions | undefined,
+    read: (options: ReadManyOptions | undefined) => Effect.Effect<A, E>
+  ): Effect.Effect<A, E> => {
+    if (since < confirmed) return read(options)
+    const fromServers = () => read({ ...options, fresh: true })
+    const breaker = breakerOf(options?.readTimeout ?? defaultTimeout)
+    if (breaker.isSilent(confirm)) return fromServers()
+    if (keys.every((key) => has(key) || options?.isGuess?.(key) === true)) {
+      return Effect.flatMap(wait(since, breaker), () => {
+        if (since < confirmed) return read(options)
+        if (breaker.isSilent(confirm)) return Effect.flatMap(warnOnce(context, isSilent), fromServers)
+        if (lastingReason === undefined) return fromServers()
+        return Effect.flatMap(warnOnce(context, `${cannotConfirm}: ${lastingReason}`), fromServers)
+      })
+    }
+    // A read that needs a server anyway gets all its keys there. A confirmation beside it serves the rest of its group.
+    if (isInGroup) ask(since)
+    return fromServers()
+  }
+
   return {
     covers: (caller) => ((caller && ReadGroups.sinceOf(caller)) ?? Infinity) < confirmed,
     around: (caller, keys, options, read) => {
       if (options?.fresh === true || keys.length === 0) return read(options)
       const ofGroup = ReadGroups.sinceOf(caller)
-      const since = ofGroup ?? ReadGroups.tick()
-      if (since < confirmed) return read(options)
-      const fromServers = () => read({ ...options, fresh: true })
-      const breaker = breakerOf(options?.readTimeout ?? defaultTimeout)
-      if (breaker.isSilent(confirm)) return fromServers()
-      if (keys.every((key) => has(key) || options?.isGuess?.(key) === true)) {
-        return Effect.flatMap(wait(since, breaker), () => {
-          if (since < confirmed) return read(options)
-          if (breaker.isSilent(confirm)) return Effect.flatMap(warnOnce(context, isSilent), fromServers)
-          if (lastingReason === undefined) return fromServers()
-          return Effect.flatMap(warnOnce(context, `${cannotConfirm}: ${lastingReason}`), fromServers)
-        })
-      }
-      // A read that needs a server anyway gets all its keys there. A confirmation beside it serves the rest of its group.
-      if (ofGroup !== undefined) ask(since)
-      return fromServers()
+      if (ofGroup === undefined) return readSince(ReadGroups.tick(), false, keys, options, read)
+      return ReadGroups.reading(caller, readSince(ofGroup, true, keys, options, read))
     },
     receive: ({ _tag, confirms }) => {
       isListening = true

@@ -157,7 +157,8 @@ export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache
 
   /**
    * Lets the reads of one request share a confirmation of a `consistent` near cache, so that they take one round trip.
-   * They see every write that had returned when the effect began, and the effect's own writes. Its forks, such as
+   * They see every write that had returned when the effect began, and the effect's own writes. After the effect has
+   * waited for anything else, such as a query or another service, its next read asks again. Its forks, such as
    * concurrent steps and whatever has a timeout, ask for themselves. As middleware of an HTTP server, it ends when the
    * response begins.
    *

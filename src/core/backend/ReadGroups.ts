@@ -1,6 +1,7 @@
 /**
  * A read group is the effect inside `NearCache.together`. Its reads count as begun when the group began, so that one
- * confirmation of a consistent near cache serves them all. The group begins afresh after each of its own writes.
+ * confirmation of a consistent near cache serves them all. The group begins afresh after each of its own writes, and
+ * whenever its fiber has waited for anything but the near cache, since that may have included a write.
  *
  * Times here are ticks of a counter, since only their order matters, and a clock may stand still.
  */
@@ -22,8 +23,27 @@ const ticks = /* @__PURE__ */ perProcess("ReadGroups/1/ticks", () => ({ last: 0,
 /** Gives a number that is greater than all earlier ones. */
 export const tick = (): number => ++ticks.last
 
+let turn: object | undefined
+const endTurn = () => {
+  turn = undefined
+}
+
+/**
+ * A token for the present turn, which lasts until the next microtask. A fiber that waits goes on in a later turn,
+ * unless something that has already arrived in this process ends its wait at once.
+ */
+const thisTurn = (): object => {
+  if (turn === undefined) {
+    turn = {}
+    void Promise.resolve().then(endTurn)
+  }
+  return turn
+}
+
 class Group {
   since = 0
+  /** The turn in which the group began or last read, or in which its near cache has last answered it. */
+  turn = thisTurn()
   /** The time of the monotonic clock at which the group last began. */
   beganAt = 0
   readonly clock: Clock.Clock
@@ -66,17 +86,37 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, 
     })
     return Effect.onExit(grouped, () => {
       entered.set(fiber, before)
+      // The fiber takes its later confirmation with it, since the outer group does not know what it has waited for.
+      if (before !== undefined && before.since < group.since)
+        Object.assign(before, { since: group.since, beganAt: group.beganAt, turn: group.turn })
       return Effect.void
     })
   })
 
-/** The tick at which a fiber's reads count as begun, or undefined if it is in no group of its own. */
-export const sinceOf = (fiber: AnyFiber): number | undefined => {
+const groupOf = (fiber: AnyFiber): Group | undefined => {
   const group = entered.get(fiber)
-  if (group === undefined || group.hasResponded?.() === true) return undefined
-  if (Fibers.now(group.clock) - group.beganAt > maxAge) group.restart()
+  return group?.hasResponded?.() === true ? undefined : group
+}
+
+/** Whether a fiber is in a group of its own. */
+export const has = (fiber: AnyFiber): boolean => groupOf(fiber) !== undefined
+
+/** The tick at which the running fiber's reads count as begun, or undefined if it is in no group of its own. */
+export const sinceOf = (fiber: AnyFiber): number | undefined => {
+  const group = groupOf(fiber)
+  if (group === undefined) return undefined
+  if (group.turn !== thisTurn() || Fibers.now(group.clock) - group.beganAt > maxAge) group.restart()
+  group.turn = thisTurn()
   return Math.max(group.since, ticks.ofRestart)
 }
+
+/** Runs the read that follows a call of {@link sinceOf}. Its waits do not make the fiber's group begin afresh. */
+export const reading = <A, E>(fiber: AnyFiber, read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.map(read, (value) => {
+    const group = entered.get(fiber)
+    if (group !== undefined) group.turn = thisTurn()
+    return value
+  })
 
 /** Runs a fiber's write. Its groups then begin afresh, since the write may have gone around their near cache. */
 export const writing = <A, E, R>(fiber: AnyFiber, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {

@@ -154,10 +154,12 @@ describe("round trips", () => {
     ["five reads", five, 5],
     ["five reads together", together(five), 1],
     ["concurrent reads", two, 1],
-    ["a concurrent step in a request", together(Effect.all([price, two, price])), 2],
+    ["a concurrent step in a request", together(Effect.all([price, two, price])), 3],
     ["a timeout around a request", Effect.timeout(together(five), "1 second"), 1],
     ["a timeout inside a request", together(Effect.timeout(five, "1 second")), 5],
     ["a request that writes", together(Effect.all([five, GhostDB.put("other", 1), five])), 2],
+    ["a request that waits", together(Effect.all([five, settle, five])), 2],
+    ["a request in a request", together(Effect.all([together(five), five])), 1],
     ["a write", prices.put("coffee", 1), 0]
   ] as const)("%s", ([name, effect, confirmations]) =>
     Effect.gen(function* () {
@@ -179,36 +181,61 @@ describe("round trips", () => {
     Effect.gen(function* () {
       const { network, reader, requestsOf } = yield* withPrice()
       expect(yield* requestsOf(GhostDB.get("new"))).toEqual({ confirmations: 0, gets: 1 })
-      const rest = Effect.zipRight(
-        settle,
-        network.during(
-          onConfirmations(() => Effect.never),
-          five
-        )
+      const rest = network.during(
+        onConfirmations(() => Effect.never),
+        five
       )
-      expect(yield* reader(together(Effect.zipRight(GhostDB.get("newer"), rest)))).toEqual([1, 1, 1, 1, 1])
+      const request = yield* network.inFlight(reader(together(Effect.zipRight(GhostDB.get("newer"), rest))), "newer")
+      expect(yield* Effect.zipRight(settle, request.finish)).toEqual([1, 1, 1, 1, 1])
     })
   )
 })
 
 describe("a confirmation of a request", () => {
-  /** Confirms a request, lets another process write, and gives what `then` reads in that request. */
-  const afterWrite = <A>(then: Call<A>) =>
-    Effect.flatMap(withPrice(), ({ raise, reader }) =>
-      // The other process must not run as a part of the request.
-      Effect.gen(function* () {
-        const [isConfirmed, isWritten] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-        yield* Effect.fork(Effect.all([isConfirmed.await, raise, isWritten.open]))
-        return yield* reader(together(Effect.zipRight(Effect.all([price, isConfirmed.open, isWritten.await]), then)))
-      })
-    )
+  /**
+   * Confirms a request, lets another process write while the request waits for its near cache, and gives what `then`
+   * reads in that request. `meanwhile` runs after the write.
+   */
+  const afterWrite = <A>(then: Call<A>, meanwhile: Effect.Effect<void> = Effect.void) =>
+    Effect.gen(function* () {
+      const { network, raise, reader } = yield* withPrice()
+      const request = together(Effect.zipRight(Effect.all([price, GhostDB.get("absent")]), then))
+      const slow = yield* network.inFlight(reader(request), "absent")
+      return yield* Effect.zipRight(Effect.zipRight(raise, meanwhile), slow.finish)
+    })
+  const readAfter = (wait: Effect.Effect<unknown>) => Effect.zipRight(wait, price)
+  const turn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
   it.scoped.each([
     ["serves its later reads", price, 1],
+    ["outlasts a step that does not wait", readAfter(Effect.sync(() => {})), 1],
+    ["ends with a wait for a callback", readAfter(turn), 2],
+    ["ends with a wait for a promise", readAfter(Effect.promise(async () => {})), 2],
+    ["ends with a wait for another fiber", readAfter(Effect.flatMap(Effect.fork(Effect.void), Fiber.join)), 2],
+    ["ends with a load that waits", Effect.zipRight(prices.getOrElse("new", Effect.as(turn, 0)), price), 2],
+    ["ends with a wait in a nested request", Effect.zipRight(together(turn), price), 2],
+    [
+      "does not come back with a read from the node",
+      Effect.zipRight(turn, Effect.zipRight(GhostDB.get("other"), price)),
+      2
+    ],
     ["does not serve its forks", Effect.flatMap(Effect.forkDaemon(price), Fiber.join), 2],
-    ["does not serve a nested request", together(price), 2],
-    ["ends after a second", Effect.zipRight(TestClock.adjust(1001), price), 2]
+    ["does not serve a nested request", together(price), 2]
   ] as const)("%s", ([, then, expected]) => Effect.map(afterWrite(then), (read) => expect(read).toBe(expected)))
+
+  it.scoped("ends after a second", () =>
+    Effect.map(afterWrite(price, TestClock.adjust(1001)), (read) => expect(read).toBe(2))
+  )
+
+  it.scoped("ends when a handler behind the middleware has called another service", () =>
+    Effect.gen(function* () {
+      const { raise, reader } = yield* withPrice()
+      const service = yield* serve(Effect.as(Effect.orDie(raise), HttpServerResponse.empty()))
+      const handler = Effect.orDie(reader(Effect.all([price, textOf(service), price])))
+      const url = yield* serve(Effect.map(handler, (read) => HttpServerResponse.text(read.join(""))))
+      expect(yield* textOf(url)).toBe("12")
+    })
+  )
 
   it.scoped("ends with the request, even if its context is used again", () =>
     Effect.gen(function* () {
@@ -267,14 +294,13 @@ describe("a confirmation of a request", () => {
 
   it.scoped("does not serve a later caller of the same key", () =>
     Effect.gen(function* () {
-      const { raise, reader } = yield* withPrice()
-      const gate = yield* Effect.makeLatch()
+      const { network, raise, reader } = yield* withPrice()
       // The absent key keeps the request's lookup in flight, so that the later caller could join it.
       const both = prices.getOrElseMany(["tea", "absent"], () => Effect.succeed(new Map<string, number>()))
-      const request = yield* start(reader(together(Effect.all([price, gate.await, both]))))
+      const request = yield* network.inFlight(reader(together(Effect.all([price, both]))), "price:absent")
       yield* raise
-      const later = yield* start(reader(Effect.zipRight(gate.await, price)))
-      yield* Effect.zipRight(gate.open, Fiber.join(request))
+      const later = yield* start(reader(price))
+      yield* request.finish
       expect(yield* Fiber.join(later)).toBe(2)
     })
   )

@@ -85,7 +85,7 @@ export interface Read {
   readonly hasOwnNamespace: boolean
   readonly isInTransaction: boolean
   readonly began: number
-  /** When its `NearCache.together` began, or else the read itself. */
+  /** When its `NearCache.together` began or last paused, or else the read itself. */
   readonly countsFrom: number
   ended: number
   /** An absence has no name, so a read that gets one lists all that it may have got. */

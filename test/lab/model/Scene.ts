@@ -19,7 +19,7 @@ export interface Scene {
   readonly namespace?: Namespace | undefined
   /** The changes of this fiber so far. */
   readonly changes: Array<H.Change>
-  /** When this fiber has entered `NearCache.together`. */
+  /** When this fiber has entered `NearCache.together`, or has last paused in it. */
   readonly togetherSince?: number | undefined
   /** The changes that wait for the end of the transaction. */
   readonly postponed?: Array<H.Change>

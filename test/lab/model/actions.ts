@@ -593,7 +593,10 @@ const run = (scene: Scene, actions: ReadonlyArray<Action>): Act =>
   Effect.suspend(() => {
     const [action, ...rest] = actions
     if (action === undefined) return Effect.void
-    if (action.do !== "fork") return Effect.zipRight(act(scene, action), run(scene, rest))
+    // R1: in `together`, a read counts as begun when its fiber has last waited for anything but the near cache.
+    const hasWaited = action.do === "pause" && action.takes > 0 && scene.togetherSince !== undefined
+    const next = () => run(hasWaited ? { ...scene, togetherSince: scene.moment() } : scene, rest)
+    if (action.do !== "fork") return Effect.flatMap(act(scene, action), next)
     const forked = Effect.fork(runFiber({ ...scene, changes: [...scene.changes] }, action))
     return Effect.flatMap(forked, (fiber) => Effect.zipRight(run(scene, rest), Fiber.join(fiber)))
   })

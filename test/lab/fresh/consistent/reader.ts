@@ -1,6 +1,7 @@
 /**
  * A process that reads a key as soon as a writer has told it of a write. A read is old if it gets an earlier version than
- * the process had been told of when the read began, or its `NearCache.together`. Its argument is a {@link Work}.
+ * the process had been told of when the read began. In `NearCache.together`, that is when the first of the reads in a
+ * row began. Its argument is a {@link Work}.
  */
 import { createSocket } from "node:dgram"
 import { Effect, Fiber, Layer, Logger, LogLevel, Option, Runtime } from "effect"
@@ -82,7 +83,7 @@ const request = (key: number) =>
       yield* Effect.sleep(random.between(0, 40))
       const [latest] = known.reduce((one, other) => (one[2] > other[2] ? one : other))
       const fork = yield* Effect.fork(read("in a fork", latest))
-      yield* inside(latest)
+      yield* read("together, after a wait", latest)
       yield* Fiber.join(fork)
     })
     return NearCache.together(reads)

@@ -254,7 +254,11 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
         [1, [{ do: "pause", takes: pick([20, 1100]) }, readAgain()]]
       ])
     })
-    add(at + 200, a, [readAgain(), { do: "pause", takes: 100 }, ...rest.flat()], { isTogether: true })
+    // The request keeps its confirmation only if it waits for its near cache, as for a slow read of the other key.
+    const isSlowRead = chance(0.5)
+    if (isSlowRead) troubles.push({ at: at + 199, is: "lag", client: a, lasts: 60, delay: 45 })
+    const wait: Action = isSlowRead ? { do: "get", store: 0, key: 1 } : { do: "pause", takes: 100 }
+    add(at + 200, a, [readAgain(), wait, ...rest.flat()], { isTogether: true })
     if (chance(0.85)) troubles.push(stallOf(random, setting, at + 249, a))
     intrude(at + 250, pick([a, b, b, b, b]))
     for (const after of [between(298, 306), 320])
