@@ -38,6 +38,16 @@ export const locks = (schema: string): string => `
   where member is not null and to_regclass(${literal(Names.newNotes(schema))}) is null`
 
 /**
+ * Warns if a publication has the table of notes, as one `FOR ALL TABLES` does. A subscriber halts at the first change of
+ * a table or a column that it lacks.
+ */
+const warnIfPublished = (schema: string) => `
+    for step in select pubname from pg_publication_tables where schemaname = ${literal(schema)} and tablename = 'ghostdb_outbox' loop
+      raise warning 'GhostDB outbox: the publication % includes ghostdb_outbox, so a subscriber that lacks this table stops replicating', step.pubname
+        using hint = 'Run the SQL of Outbox.migration([]) on each subscriber, with this outbox''s schema.';
+    end loop;`
+
+/**
  * Adds the columns, indexes and sequence that are missing. A table that is up to date is not locked. Truncation by
  * vacuums is off because it would lock the table, and compression because it would cost a large statement more than it
  * saves.
@@ -58,7 +68,7 @@ export const upgrade = (schema: string): string => {
     drop index if exists ${["due", "noted", "postponed", "rejected"].map((name) => qualified(schema, `ghostdb_outbox_${name}`)).join(", ")};
     create index ghostdb_outbox_new on ${notes} (rule, xid, id) where error is null and postponed is null;
     create index ghostdb_outbox_postponed on ${notes} (rule, postponed, id) where error is null and postponed is not null;
-    create index ghostdb_outbox_rejected on ${notes} (rule) where error is not null;
+    create index ghostdb_outbox_rejected on ${notes} (rule) where error is not null;${warnIfPublished(schema)}
   end if;
   if to_regclass(${literal(Names.lastLoss(schema))}) is null then
     create sequence ${Names.lastLoss(schema)};

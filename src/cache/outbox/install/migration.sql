@@ -95,6 +95,10 @@ begin
     create index ghostdb_outbox_new on "ghostdb"."ghostdb_outbox" (rule, xid, id) where error is null and postponed is null;
     create index ghostdb_outbox_postponed on "ghostdb"."ghostdb_outbox" (rule, postponed, id) where error is null and postponed is not null;
     create index ghostdb_outbox_rejected on "ghostdb"."ghostdb_outbox" (rule) where error is not null;
+    for step in select pubname from pg_publication_tables where schemaname = 'ghostdb' and tablename = 'ghostdb_outbox' loop
+      raise warning 'GhostDB outbox: the publication % includes ghostdb_outbox, so a subscriber that lacks this table stops replicating', step.pubname
+        using hint = 'Run the SQL of Outbox.migration([]) on each subscriber, with this outbox''s schema.';
+    end loop;
   end if;
   if to_regclass('"ghostdb"."ghostdb_outbox_last_loss"') is null then
     create sequence "ghostdb"."ghostdb_outbox_last_loss";
