@@ -48,6 +48,12 @@ export interface Database {
    * COMPAT(0.6.0, programs): This is absent if a copy of that release runs the outbox.
    */
   readonly rows?: { readonly tables: ReadonlyArray<string>; readonly ask: UndeclaredRows.Ask }
+  /**
+   * The word by which a statement reads the clock, if it has one.
+   *
+   * COMPAT(0.7.0, programs): This is absent if a copy of that release runs the outbox.
+   */
+  readonly clockIn?: (text: string) => string | undefined
   /** Whether the outbox has declared tables. */
   readonly hasTables: boolean
   /** The names of the stores whose keys the outbox's rules remove. */
@@ -103,6 +109,7 @@ export const check = <A, E, R, B>(
   const [store, hasTables] = [call.entries.name.text, databases.some(({ hasTables }) => hasTables)]
   const judge = (exit: Exit.Exit<B, E>) =>
     Effect.gen(function* () {
+      yield* warnOfClock(call, statements, databases)
       const declared = [...(load.tables ?? [])]
       // A load that declares no table is excused if the program writes or deletes the store's keys itself, since the
       // store is then invalidated by hand.
@@ -203,4 +210,19 @@ const warnOfUnknown = <A, E, R>({ backend, entries }: LoadCall<A, E, R>, answers
   if (text === undefined) return Effect.void
   const message = `GhostDB: the audit cannot tell which tables a query of the store ${shown(entries.name.text)} reads`
   return warnOnce(backend.context, message, reason)
+}
+
+/** Warns of a query whose result changes with time, unless a function gives each value its own TTL. */
+const warnOfClock = <A, E, R>(
+  { backend, entries, settings }: LoadCall<A, E, R>,
+  statements: Statements,
+  databases: ReadonlyArray<Database>
+) => {
+  if (settings.isTtlByValue) return Effect.void
+  const [word] = [...statements.keys()].flatMap((text) => databases.flatMap(({ clockIn }) => clockIn?.(text) ?? []))
+  if (word === undefined) return Effect.void
+  const message =
+    `GhostDB audit: a query of the store ${shown(entries.name.text)} reads the clock, and no write invalidates its value as time passes. ` +
+    "A row that has expired is then served until the TTL ends. Select the row's end and compare it after the read, or make the store's ttl a function that gives the time left"
+  return warnOnce(backend.context, message, word)
 }

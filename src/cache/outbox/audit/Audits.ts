@@ -10,6 +10,7 @@ import type { Pool } from "../connection/Pool.js"
 import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
 import * as Callers from "../driver/Callers.js"
+import * as ClockWords from "./ClockWords.js"
 import * as RowsRead from "./RowsRead.js"
 import * as TablesRead from "./TablesRead.js"
 import * as Transformer from "./Transformer.js"
@@ -35,6 +36,7 @@ export const layer = <R>(
           Callers.observe(Transformer.observe(load, onStatement), warnOnce(context, blind)),
         ask: TablesRead.make(pool, tables.map(Names.table)),
         rows: { tables: tables.map(Names.table), ask: RowsRead.make(pool, tables) },
+        clockIn: ClockWords.firstOf,
         hasTables: tables.length > 0,
         stores: rules.flatMap(({ store }) => store ?? [])
       })

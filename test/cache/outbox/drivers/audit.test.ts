@@ -55,6 +55,48 @@ const later = () => new Promise((resolve) => setTimeout(resolve, 1))
 
 describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
+    it.effect("warns once of a store whose query reads the clock, unless its TTL is a function", () =>
+      audited((log) =>
+        Effect.gen(function* () {
+          const db = Outbox.driver(yield* start(drivers["a Pool of pg"]))
+          const read = (name, filter, options = {}, key = "key") =>
+            GhostDB.store(name, Schema.Number, { ttl: "1 hour", ...options }).getOrElse(
+              key,
+              Effect.zipRight(
+                Outbox.reads(items.all),
+                promised(async () => (await db.query(`select id from items where ${filter}`)).rowCount)
+              )
+            )
+          const clocks = [
+            "now()",
+            "pg_catalog.NOW ( )",
+            "current_timestamp",
+            "CURRENT_DATE",
+            "localtimestamp(0)",
+            "statement_timestamp()",
+            "'today'::date",
+            "timestamp 'now'",
+            "age('2000-01-01'::date)"
+          ]
+          const others = [
+            "'now()'",
+            "1 /* now() */",
+            "'today'",
+            "(select 1 as now)",
+            "age('2000-01-01'::date, '1990-01-01'::date)"
+          ]
+          const all = [...clocks, ...others].map((sql) => read(sql.replace(/\W/g, "_"), `${sql} is not null`))
+          const byValue = read("by value", "now() is not null", { ttl: () => 60 })
+          const again = read("now__", "current_date is not null", {}, "another key")
+          assert.isEmpty(yield* findings(Effect.all([...all, byValue, again])))
+          assert.deepStrictEqual(
+            log.map((line) => /store "(.*?)" reads the clock.*ttl a function/.exec(line)?.[1]),
+            clocks.map((sql) => sql.replace(/\W/g, "_"))
+          )
+        })
+      )
+    )
+
     for (const { connect, name, use } of pairs) {
       it.effect(`${name}: it gives each query to its own load, among other loads and fibers of none`, () =>
         audited((log) =>
