@@ -24,7 +24,7 @@ const shortestPause = 20
 
 /**
  * A sweep is a poll from the start of the queues. It finds notes that no cursor expects, such as those of a restored
- * dump. These are the pauses after a sweep and after a failed sweep, in milliseconds.
+ * dump. These are the pause after a sweep, and the longest one after another poll has failed, in milliseconds.
  */
 const [sweepInterval, sweepRetry] = [60_000, 5000]
 
@@ -52,6 +52,8 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
     let isTakingAll = false
     let hasMore = false
     let nextSweep = -Infinity
+    /** How many sweeps in a row have failed while the other polls have worked. */
+    let failedSweeps = 0
 
     /**
      * Waits until the workers of earlier rules have finished their batches, but at most `retryDelay`, in case one
@@ -100,22 +102,25 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
       })
     )
 
-    const poll = Effect.gen(function* () {
-      const { found, needsWork } = yield* lanes.look()
-      if (found.length > 1 && !needsWork && !isTakingAll && busy.size === 0) {
-        isTakingAll = true
-        yield* Fibers.forkScoped(takeAll)
-      } else {
-        for (const one of found.filter(({ lane }) => !busy.has(lane))) {
-          busy.add(one.lane)
-          workers.set(one.lane, yield* Fibers.forkScoped(work(one)))
+    const poll = (isSweep: boolean) =>
+      Effect.gen(function* () {
+        const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.look()
+        if (isSweep) failedSweeps = 0
+        if (found.length > 1 && !needsWork && !isTakingAll && busy.size === 0) {
+          isTakingAll = true
+          yield* Fibers.forkScoped(takeAll)
+        } else {
+          for (const one of found.filter(({ lane }) => !busy.has(lane))) {
+            busy.add(one.lane)
+            workers.set(one.lane, yield* Fibers.forkScoped(work(one)))
+          }
         }
-      }
-      const ages = new Map<string, number>()
-      for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
-      yield* health.polled(ages)
-      if (found.length > 0) yield* isWaiting.open
-    })
+        const ages = new Map<string, number>()
+        for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
+        // Older notes may be waiting, so a partial poll does not make the layer healthy.
+        if (!isPartial) yield* health.polled(ages)
+        if (found.length > 0 || isPartial) yield* isWaiting.open
+      })
 
     const pause =
       pollInterval > retryDelay
@@ -128,14 +133,14 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
         hasMore = false
         const began = Fibers.now(clock)
         const isSweep = began >= nextSweep
-        if (isSweep) {
-          nextSweep = began + sweepInterval
-          lanes.rewind()
-        }
-        yield* Effect.catchAllCause(poll, (cause) => {
-          // A failure brings the next poll from the start of the queues forward, since the next answer may come from
-          // another server, whose transactions have other ids.
-          nextSweep = isSweep ? Fibers.now(clock) + sweepRetry : Math.min(nextSweep, Fibers.now(clock) + sweepRetry)
+        if (isSweep) nextSweep = began + sweepInterval
+        yield* Effect.catchAllCause(poll(isSweep), (cause) => {
+          const now = Fibers.now(clock)
+          // A sweep that is too slow must leave time for the other polls, and more with each attempt. Any other failure
+          // brings the sweep forward, since the next answer may come from a server whose transactions have other ids.
+          const wait = isSweep ? 2 * retryDelay + (now - began) * 2 ** failedSweeps : sweepRetry
+          nextSweep = Math.min(nextSweep, now + wait)
+          failedSweeps = isSweep ? Math.min(failedSweeps + 1, 16) : 0
           return Effect.all([health.failed("notes cannot be drained", cause), Effect.sleep(retryDelay), isWaiting.open])
         })
         yield* Effect.timeoutOption(pause, pollInterval)

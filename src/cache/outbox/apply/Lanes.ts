@@ -58,6 +58,8 @@ export interface Sight {
    * postponed, since a `look` with a window then takes them by itself, unless another process has leased them.
    */
   readonly needsWork: boolean
+  /** Whether the look has left out older notes, because no look from the start of the queues has succeeded yet. */
+  readonly isPartial: boolean
 }
 
 export interface Worked extends Settled {
@@ -75,10 +77,8 @@ export interface Lanes {
   readonly look: (window?: Search.Window) => Query<Sight>
   /** Takes and applies one batch of a lane's notes. With `before`, it takes only those of lower transaction ids. */
   readonly work: (found: Found, before?: number) => Query<Worked>
-  /**
-   * Resets the cursors, so that the next `look` reads the queues from their start and finds notes behind the cursors.
-   */
-  readonly rewind: () => void
+  /** A `look` from the start of the queues, which finds notes behind the cursors. If it fails, the cursors stay. */
+  readonly sweep: Query<Sight>
   /** A lower bound for the ids of all transactions that begin after this call. */
   readonly horizon: () => number
 }
@@ -91,21 +91,25 @@ const busyTime = 1000
 
 const idle: Settled = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
 
+interface State {
+  /** Identifies the installation and the set of lanes for which the cursors are valid. Each reset makes a new object. */
+  readonly subject: { readonly text: string }
+  readonly cursors: Search.Cursors
+  /** Whether the cursors begin at the notes of a certain time, and not at the start. They then serve only polls. */
+  readonly isPartial: boolean
+}
+
+const startOf = (text: string): State => ({ subject: { text }, cursors: Search.start, isPartial: false })
+
 export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes => {
   const all = targets.flatMap((target, at) => {
     const earlier = targets.slice(0, at).map(({ rule }) => rule.name)
     return [false, true].map((isPostponed): Lane => ({ target, rule: target.rule.name, isPostponed, earlier }))
   })
-  /**
-   * The cursors, and a text (`subject`) that identifies the installation and the set of lanes for which they are valid.
-   */
-  let state = { subject: "", cursors: Search.start }
+  let state = startOf("")
   let { horizon } = watch.current()
   let history: CommitTimes.History = []
   let busyUntil = -Infinity
-  const rewind = () => {
-    state = { ...state, cursors: Search.start }
-  }
 
   const settleTaken = (taken: Search.Result["taken"]) => {
     const shares = targets
@@ -114,7 +118,7 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
     return shares.length === 0 ? Effect.succeed(idle) : settle({ notes: notes(), ask, health }, shares, true)
   }
 
-  const look = (window?: Search.Window): Query<Sight> =>
+  const look = (window: Search.Window | undefined, isSweep = false): Query<Sight> =>
     Effect.gen(function* () {
       yield* watch.used
       const { broken, layout, roughStamp, shared, stamp } = watch.current()
@@ -123,15 +127,17 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
       const foreign = broken.filter((name) => shared.has(name) && Names.queue(name) !== name).map(Names.queue)
       const lanes = all.filter(({ rule }) => !foreign.includes(rule))
       const subject = [stamp, ...foreign].join()
-      if (state.subject !== subject) state = { subject, cursors: Search.start }
+      if (state.subject.text !== subject) state = startOf(subject)
       const [before, least] = [state, horizon]
+      const isPartial = before.isPartial && !isSweep && window === undefined
+      const from = isSweep || (before.isPartial && !isPartial) ? Search.start : before.cursors
       const clock = yield* Effect.clock
       const askedAt = Fibers.now(clock)
       const search = layout.hasTransactions ? Search.search : Search.survey
       // A window with `before` belongs to a writer's second look, or to a poll that takes all notes at once. Both lease
       // the notes that they take.
       const isLeased = askedAt < busyUntil || window?.before !== undefined
-      const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: before.cursors, window, isLeased }))
+      const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: from, window, isLeased }))
 
       // A changed stamp or a failed query may mean that a migration has moved or replaced the outbox.
       if (Either.isRight(result) ? result.right.roughStamp !== roughStamp : result.left._tag !== "NoAnswer") {
@@ -139,25 +145,30 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
         if (watch.current().stamp !== stamp) {
           // The taken notes are settled first, since the next look would otherwise wait for their leases.
           if (Either.isRight(result)) yield* settleTaken(result.right.taken)
-          return yield* look(window)
+          return yield* look(window, isSweep)
         }
       }
-      if (Either.isLeft(result)) return yield* Effect.fail(result.left)
+      if (Either.isLeft(result)) {
+        // A poll from the start may be too slow to end at all. The next ones then find at least the new notes.
+        if (window === undefined && state.cursors === Search.start)
+          state = { ...state, cursors: Search.startingAt(least), isPartial: true }
+        return yield* Effect.fail(result.left)
+      }
       const { cursors, headsOf, isBusy, needsWork, snapshot, taken } = result.right
       // Transaction ids have gone backwards, as after a failover, so the cursors and the snapshots are reset.
       if (snapshot.next < least) {
         yield* watch.check
-        rewind()
+        state = startOf(subject)
         horizon = snapshot.next
         history = []
-        return yield* look(window)
+        return yield* look(window, isSweep)
       }
 
       if (isBusy && window !== undefined) busyUntil = askedAt + busyTime
       horizon = Math.max(horizon, snapshot.next)
-      // The new cursors are kept only if `state` is unchanged since this call began, so that they cannot undo a
-      // `rewind`.
-      if (state === before && cursors !== before.cursors) state = { subject, cursors }
+      // The new cursors must undo neither a reset nor what a sweep has found meanwhile.
+      const isCurrent = isSweep ? state.subject === before.subject : state === before
+      if (isCurrent && cursors !== from) state = { ...state, cursors, isPartial }
       const ageOf = ({ age, xid }: Notes.Head) =>
         Math.min(age, (Fibers.now(clock) - CommitTimes.notBefore(history, snapshot, xid)) / 1000)
       const found = lanes.flatMap((lane) => {
@@ -167,7 +178,15 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
       })
       history = CommitTimes.add(history, snapshot, askedAt)
       const settled = yield* settleTaken(taken)
-      return { found, next: snapshot.next, stamp, hasPlaces: layout.hasTransactions, settled, needsWork }
+      return {
+        found,
+        next: snapshot.next,
+        stamp,
+        hasPlaces: layout.hasTransactions,
+        settled,
+        needsWork: needsWork || isPartial,
+        isPartial
+      }
     })
 
   return {
@@ -184,7 +203,7 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
           isHeld: isHeld || (lane.isPostponed && taken.some(({ isEarly }) => isEarly))
         }
       }),
-    rewind,
+    sweep: look(undefined, true),
     horizon: () => horizon
   }
 }

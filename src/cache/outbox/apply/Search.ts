@@ -38,6 +38,12 @@ export interface Cursors {
 
 export const start: Cursors = { ofAll: Cursor.start, ofLane: () => Cursor.start, isBehind: true }
 
+/** The cursors of the transactions from this id on. */
+export const startingAt = (place: number): Cursors => {
+  const cursor = Cursor.since(Cursor.start, place)
+  return { ofAll: cursor, ofLane: () => cursor, isBehind: true }
+}
+
 export interface Settings {
   readonly notes: Notes.Notes
   readonly lanes: ReadonlyArray<Notes.Queue>
