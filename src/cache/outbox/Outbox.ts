@@ -37,6 +37,7 @@ import * as Health from "./check/Health.js"
 import * as Installation from "./check/Installation.js"
 import * as LostCommits from "./check/LostCommits.js"
 import * as Watch from "./check/Watch.js"
+import * as WrappedPools from "./check/WrappedPools.js"
 import { clientTag } from "./connection/ClientTag.js"
 import * as Pool from "./connection/Pool.js"
 import * as RealTime from "./connection/RealTime.js"
@@ -412,13 +413,16 @@ export const layer: {
         health,
         yield* Stalls.make(query)
       )
+      const identity = () => LostCommits.identityOf(watch.current().signs)
+      const onWrite = yield* WrappedPools.make({ query, health, own: primary.backends, identity })
       yield* Outboxes.add({
         ...waits,
         clients: [cache, ...targets.map(({ backend }) => backend.context)],
         database: id,
         address,
-        identity: () => LostCommits.identityOf(watch.current().signs),
+        identity,
         givingWay,
+        onWrite,
         tables,
         cache
       })

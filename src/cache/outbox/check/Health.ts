@@ -33,6 +33,8 @@ export interface Health {
   readonly count: (rule: string, outcome: "applied" | "postponed" | "rejected", rows: number) => Effect.Effect<void>
   readonly failed: (message: string, cause: Cause.Cause<unknown>) => Effect.Effect<void>
   readonly warn: (message: string, detail: unknown) => Effect.Effect<void>
+  /** Makes all rules unhealthy for as long as a condition holds, in place of an earlier condition. */
+  readonly unhealthyWhile: (condition: () => boolean) => void
   /** Keeps the gauges up to date until it is interrupted. */
   readonly watch: Effect.Effect<never>
 }
@@ -62,6 +64,7 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
     let poll = { at: now(), ages: new Map() as ReadonlyMap<string, number> }
     let check = { at: now(), broken: [] as ReadonlyArray<string> }
     let hasChecked = false
+    let isUnhealthy = () => false
     let reportedLoss: number | undefined
 
     const nextLog = new Map<string, number>()
@@ -80,11 +83,12 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
      */
     const publish = (at: number) =>
       Effect.gen(function* () {
+        const mayBeWell = !isUnhealthy()
         for (const [rule, { healthy, lag }] of metrics) {
           const age = poll.ages.get(rule)
           const millis = Math.max(0, at - poll.at + (age === undefined ? -pollInterval : age * 1000))
           const isInstalled = !check.broken.includes(rule) && at - check.at < pollInterval + 6 * checkInterval
-          const isWell = millis <= longestLag && isInstalled && at >= (alarmEnds.get(rule) ?? -Infinity)
+          const isWell = mayBeWell && millis <= longestLag && isInstalled && at >= (alarmEnds.get(rule) ?? -Infinity)
           yield* Metric.update(lag, millis / 1000)
           yield* Metric.update(healthy, isWell ? 1 : 0)
           if (millis > longestLag)
@@ -94,6 +98,9 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
 
     return {
       warn,
+      unhealthyWhile: (condition) => {
+        isUnhealthy = condition
+      },
       polled: (ages) =>
         Effect.suspend(() => {
           poll = { at: now(), ages }

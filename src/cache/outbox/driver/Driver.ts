@@ -5,6 +5,8 @@ import type * as Scope from "effect/Scope"
 import { perProcess } from "../../../core/model/perProcess.js"
 import { illegal, kindOf } from "../../../core/model/shown.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
+import type { Writer } from "../../transactions/Outboxes.js"
+import * as Writers from "../../transactions/Writers.js"
 import { DriverError, type Pool } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
 import { type Hooked, Usage } from "./Hooked.js"
@@ -70,6 +72,7 @@ export const hook = <D extends Driver>(driver: D): D => {
     const warning = `GhostDB outbox: Bun's SQL client is not supported, and its transactions do not wait for their notes. Use ${insteadOfBun}`
     Effect.runSync(Effect.logWarning(warning))
   }
+  if (found.usage?.isWrapped === false && found.writer !== undefined) Writers.add(found.writer)
   found.usage?.wrap()
   Callers.enable()
   // The proxy has all the members of its driver.
@@ -81,6 +84,7 @@ export interface Database {
   /** The unwrapped driver, by which the writers who share it find the outbox. */
   readonly id: object
   readonly address: (() => string | undefined) | undefined
+  readonly backends?: Writer["backends"]
   readonly pool: Pool
   /** Tells the driver's hook that a layer starts on it. */
   readonly onLayer: () => void
@@ -126,5 +130,5 @@ export const databaseOf = (given: Driver): Database => {
       return "leave"
     }
   }))
-  return { id: driver, address, pool, onLayer, warnIfShared: warnIfShared(found) }
+  return { id: driver, address, backends: found.writer?.backends, pool, onLayer, warnIfShared: warnIfShared(found) }
 }

@@ -1,4 +1,5 @@
 /** What the hook of each driver gives to `Driver.ts`. */
+import type { Writer } from "../../transactions/Outboxes.js"
 import type { Lender } from "./Lender.js"
 
 /** A wrapped driver. The user gets the `proxy`, and a layer on this driver gets its connections from the `lender`. */
@@ -12,6 +13,8 @@ export interface Hooked {
   readonly atRisk?: string
   /** A layer calls this when it starts on the driver. On pg, it then listens to the errors of idle connections. */
   readonly onLayer?: () => void
+  /** COMPAT(0.7.0, programs): This is absent if a copy of that release has made the hook. */
+  readonly writer?: Writer
 }
 
 /** Whether the application has asked for a driver's proxy, which shows that it uses the driver too. */

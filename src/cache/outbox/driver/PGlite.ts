@@ -58,5 +58,5 @@ export const ofPGlite = (pglite: PGlite): Hooked => {
   lender.offer(connection)
   const transaction: PGlite["transaction"] = (body) =>
     inCallback(writer, (sender) => whenFree(connection, () => pglite.transaction((tx) => body(hook(tx, sender)))))
-  return { proxy: hook(pglite, connection, { transaction }), lender }
+  return { proxy: hook(pglite, connection, { transaction }), lender, writer }
 }

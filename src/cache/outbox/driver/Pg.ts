@@ -27,6 +27,7 @@ export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off">
   readonly once?: (event: "acquire", listener: (client: PoolClient) => void) => unknown
   readonly prependListener?: (event: "connect", listener: (client: PoolClient) => void) => unknown
   readonly options?: { readonly max?: number; readonly stream?: unknown }
+  readonly ending?: boolean
   readonly totalCount: number
   readonly idleCount: number
   readonly waitingCount: number
@@ -79,6 +80,16 @@ const listeningTo = (client: Client) => {
 const forQuery = (client: PoolClient): PoolClient =>
   Facade.make(client, { once: () => client.on("error", ignore), removeListener: () => client.off("error", ignore) })
 
+/**
+ * The process ids of a pool's working connections. They come from private members, since the pool's events tell too
+ * late of a connection that it closes. Without those members the list is empty.
+ */
+const backendsOf = (pool: Pool): ReadonlyArray<number> | undefined => {
+  const { _clients = [] }: { _clients?: Array<{ processID?: unknown; _queryable?: boolean }> } = Object(pool)
+  if (pool.ending === true) return undefined
+  return _clients.flatMap(({ _queryable, processID }) => (_queryable && typeof processID === "number" ? processID : []))
+}
+
 export const ofClient = (client: Client, usage: Usage): Hooked => {
   const lender = new Lender()
   const writer: Writer = { driver: client, address: () => addressOf(client) }
@@ -97,7 +108,13 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
   })
   // The errors of a shared client are the application's, which may rely on them to end the process.
   void usage.wrapped.then(() => client.off("error", ignore))
-  return { proxy, lender, address: writer.address, onLayer: () => void (usage.isWrapped || ignoreErrors(client)) }
+  return {
+    proxy,
+    lender,
+    writer,
+    address: writer.address,
+    onLayer: () => void (usage.isWrapped || ignoreErrors(client))
+  }
 }
 
 export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
@@ -108,7 +125,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       address = addressOf(client)
     })
   }
-  const writer: Writer = { driver: pool, address: () => address }
+  const writer: Writer = { driver: pool, address: () => address, backends: () => backendsOf(pool) }
 
   /** How many of the pool's queued callers are queries of a layer that shares it. */
   let leasing = 0
@@ -203,6 +220,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   return {
     proxy,
     lender,
+    writer,
     address: writer.address,
     atRisk: "a transaction that is sent by pool.query",
     // The layer's polls keep connections open that the pool would have closed, so their errors are its business too.

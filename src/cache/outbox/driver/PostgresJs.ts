@@ -202,6 +202,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   return {
     proxy: hook(client, { sender: only ?? ofPool(writer, traffic), traffic }, members),
     lender,
+    writer,
     address: writer.address,
     atRisk: "a COPY, or of a transaction that sql.file begins"
   }

@@ -67,6 +67,7 @@ export class Writes {
     const sample = this.#sample
     if (sample === undefined) return undefined
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
+      outbox.onWrite?.(this.#writer)
       const forNotes = this.#waits.get(outbox) ?? outbox.all
       const wait = outbox.forStatements?.([sample], forNotes) ?? forNotes
       return (heldUp && outbox.givingWay?.(wait, heldUp.hasQueue, heldUp.hasTransaction)) ?? wait

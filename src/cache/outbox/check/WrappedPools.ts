@@ -1,0 +1,109 @@
+/**
+ * Notices that a wrapped pool writes to another database than the layer's, such as a copy, or the old server after a
+ * failover. It looks for the pool's backends among those of the layer's database, and so sends nothing on the
+ * application's connections. It is blind behind a pooler, which makes up the ids of backends.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Fibers from "../../../core/runtime/Fibers.js"
+import type { Writer } from "../../transactions/Outboxes.js"
+import * as Writers from "../../transactions/Writers.js"
+import { hasCode } from "../connection/Pool.js"
+import type { Session } from "../connection/Session.js"
+import { checkInterval, type Health } from "./Health.js"
+
+export interface Settings {
+  readonly query: Session
+  readonly health: Health
+  /** The backends of the layer's own pool, if its driver tells them. */
+  readonly own: Writer["backends"]
+  /** A text that changes when the layer has moved to another database. */
+  readonly identity: () => string
+}
+
+/** What a layer knows of a pool. */
+interface Finding {
+  /** The backends that the last search has found, and the database that it has searched. */
+  readonly found: ReadonlyArray<number>
+  readonly identity: string
+  /** How many searches in a row have found none. */
+  readonly misses: number
+}
+
+const backendsOfDatabase = "select pid::text as pid from pg_stat_activity where datname = current_database()"
+
+/** The findings of each running layer. */
+const layers = /* @__PURE__ */ new Set<WeakMap<Writer, Finding>>()
+
+/** The pools that have had an id which no process can have. Only about one in a thousand of a pooler's ids can be. */
+const pooled = /* @__PURE__ */ new WeakSet<object>()
+
+const isPooled = (backends: Writer["backends"]): boolean => {
+  if (backends?.()?.some((pid) => pid <= 0 || pid > 2 ** 22)) pooled.add(backends)
+  return backends !== undefined && pooled.has(backends)
+}
+
+/** Gives the function that a wrapped driver calls at each write. Only writes lead to a search. */
+export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const { health, identity, own, query } = settings
+    const [findings, written] = [new WeakMap<Writer, Finding>(), new WeakSet<Writer>()]
+    const isDue = yield* Effect.makeLatch(false)
+    let isForbidden = false
+    layers.add(findings)
+    yield* Effect.addFinalizer(() => Effect.sync(() => layers.delete(findings)))
+
+    const isMissing = (writer: Writer) => (findings.get(writer)?.misses ?? 0) >= 2 && !isPooled(writer.backends)
+    const isAstray = (writer: Writer) =>
+      written.has(writer) && isMissing(writer) && ![...layers].some((all) => all.get(writer)?.misses === 0)
+    const open = () => Writers.list().filter(({ backends }) => backends === undefined || backends() !== undefined)
+    const isAlone = () => open().some(isAstray) && open().every(isMissing)
+
+    /** The backends to look for. A pool needs no search while it has one that was found in this database. */
+    const wantedOf = (writer: Writer) => {
+      const [ids, last] = [isPooled(writer.backends) ? [] : (writer.backends?.() ?? []), findings.get(writer)]
+      return last?.identity === identity() && ids.some((pid) => last.found.includes(pid)) ? [] : ids
+    }
+
+    const search = Effect.gen(function* () {
+      const wanted = open().map((writer) => ({ writer, ids: wantedOf(writer) }))
+      if (isForbidden || isPooled(own) || !wanted.some(({ ids, writer }) => ids.length > 0 && written.has(writer)))
+        return
+      const searched = identity()
+      const running = new Set((yield* query<{ pid: string }>(backendsOfDatabase)).map(({ pid }) => Number(pid)))
+      const ofLayer = own?.() ?? []
+      // The layer's own connections are missing only if a pooler has made up their ids.
+      if (ofLayer.length > 0 && !ofLayer.some((pid) => running.has(pid))) return
+      for (const { ids, writer } of wanted) {
+        const found = ids.filter((pid) => running.has(pid))
+        // A connection that the pool has closed meanwhile proves nothing.
+        if (found.length === 0 && !writer.backends?.()?.some((pid) => ids.includes(pid))) continue
+        const misses = found.length > 0 ? 0 : (findings.get(writer)?.misses ?? 0) + 1
+        findings.set(writer, { found, identity: searched, misses })
+        if (misses === 1) isDue.unsafeOpen()
+      }
+      if (!open().some(isAstray)) return
+      health.unhealthyWhile(isAlone)
+      yield* health.warn(
+        "a pool in Outbox.driver is connected to another database or server than the layer, so its writes invalidate nothing",
+        "give both pools one address, end an old server's connections, and flush the cache. If that pool's database has no layer, do not wrap it"
+      )
+    })
+
+    yield* Effect.all([isDue.await, Effect.sleep(checkInterval / 2), isDue.close, search]).pipe(
+      // The polls report a database that does not answer.
+      Effect.catchAll((error) =>
+        Effect.sync(() => {
+          isForbidden = hasCode(error, /^42/)
+        })
+      ),
+      Effect.forever,
+      Effect.withTracerEnabled(false),
+      Fibers.forkScoped
+    )
+    return (writer) => {
+      if (writer.backends === undefined) return
+      written.add(writer)
+      isDue.unsafeOpen()
+    }
+  })
