@@ -33,6 +33,17 @@ export const network = async (
     }
   }
 
+  // postgres.js crashes if a connection drops before its second answer, which has the database's types.
+  const answers = setting.driver === "postgres.js" ? 2 : 1
+
+  /** Ends the layer's connections and leaves its new ones waiting, as a full pooler does. Gives the way back. */
+  const withoutLayer = async () => {
+    state.troubles++
+    layer.stall()
+    await layer.drop(answers)
+    return () => layer.resume()
+  }
+
   /** Begins a trouble at once, and resolves when it is over. */
   const strike = async ({ does, millis, of }: Trouble): Promise<void> => {
     if (of === "cache") return sleep(millis, await withoutCache(does !== "stall")).then((restore) => restore())
@@ -42,8 +53,6 @@ export const network = async (
     if (does === "stall") await sleep(millis)
     else {
       state.hasDropped ||= wires.includes(application)
-      // postgres.js crashes if a connection drops before its second answer, which has the database's types.
-      const answers = setting.driver === "postgres.js" ? 2 : 1
       state.drop = (async () => {
         for (const wire of wires) await wire.drop(answers, does === "terminate" ? terminate : undefined)
       })()
@@ -73,5 +82,5 @@ export const network = async (
     return { sprung, remove }
   }
 
-  return { application, layer, cache, state, withoutCache, strike, set }
+  return { application, layer, cache, state, withoutCache, withoutLayer, strike, set }
 }

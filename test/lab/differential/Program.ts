@@ -67,12 +67,13 @@ export interface Trap {
 }
 
 /**
- * The cache is away until the `readers` have been served. They start when the database has confirmed each writer's
- * write, and the `trouble` has happened. So both meet writes that wait for their invalidation.
+ * The cache is away, or the layer gets no connection, until the `readers` have been served. They start when the database
+ * has confirmed each writer's write, and the `trouble` has happened. So both meet writes that wait for their
+ * invalidation.
  */
 export interface Outage {
   readonly kind: "outage"
-  readonly cache: "hangs" | "dies"
+  readonly cause: "the cache hangs" | "the cache dies" | "the layer gets no connection"
   readonly writers: ReadonlyArray<{ readonly job: Job; readonly write: number }>
   readonly trouble: Trouble | undefined
   readonly readers: ReadonlyArray<Job>
@@ -93,6 +94,8 @@ export interface Setting {
   readonly size: number
   /** Whether a Client of pg is in pipeline mode. */
   readonly pipelines: boolean
+  /** Whether a library follows the clients of a Pool of pg by its events, and refuses one that it does not know. */
+  readonly tracksClients: boolean
   /** pg's `query_timeout` and `connectionTimeoutMillis`. 0 means none. */
   readonly queryTimeout: number
   readonly connectTimeout: number

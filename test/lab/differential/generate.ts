@@ -32,7 +32,8 @@ const settingOf = (seed: number): Setting => {
     latency: random.pick([0, 0, 3]),
     pollMillis: random.pick([10, 30, 200]),
     // A write that has timed out waits for the cache like any other, and an outage would never learn that it is over.
-    isPatient: random.chance(0.9) && queryTimeout + connectTimeout === 0
+    isPatient: random.chance(0.9) && queryTimeout + connectTimeout === 0,
+    tracksClients: driver === "pool" && random.chance(0.4)
   }
 }
 
@@ -125,7 +126,7 @@ export const generate = (seed: number): Program => {
     isAwaited: true
   })
 
-  const outage = (trouble: Trouble | undefined): Outage => {
+  const outage = (trouble: Trouble | undefined, writers = size): Outage => {
     const writer = () => {
       const isPlain = random.chance(0.4)
       const write = unit((sql) =>
@@ -148,8 +149,8 @@ export const generate = (seed: number): Program => {
     }
     return {
       kind: "outage",
-      cache: random.chance(0.75) ? "hangs" : "dies",
-      writers: driver === "client" ? [alone()] : times(size, size + 1, writer),
+      cause: random.chance(0.75) ? "the cache hangs" : "the cache dies",
+      writers: driver === "client" ? [alone()] : times(writers, writers + 1, writer),
       trouble,
       readers: times(1, 3, () => onPool(unit((sql) => sql.read())))
     }
@@ -185,7 +186,13 @@ export const generate = (seed: number): Program => {
 
   // Nothing replaces the connection of a Client.
   const phases = [...times(3, 4, () => phase(driver !== "client")), { callers: callers() }]
-  return { seed, setting, phases: [...phases, driver !== "effect" && random.chance(0.5) ? ending() : phase(true)] }
+  const last = driver !== "effect" && random.chance(0.5) ? ending() : phase(true)
+  if (setUp === "own" && driver !== "client" && random.chance(0.4)) {
+    // A writer waits five seconds for such a layer, so it takes this many to starve the callers for over a minute.
+    const fault: Outage = { ...outage(undefined, 30 * size), cause: "the layer gets no connection" }
+    phases.splice(-1, 0, { fault, callers: [] })
+  }
+  return { seed, setting, phases: [...phases, last] }
 }
 
 /** Whether any call of the program may time out, as it can on a busy machine without a fault. */

@@ -41,7 +41,7 @@ const ofFault = (fault: Phase["fault"]): ReadonlyArray<string> => {
     return [`${ofTrouble(trouble)} ${arrives ? "after" : "before"} ${request}${isAwaited ? ", then the callers" : ""}`]
   }
   return [
-    `the cache ${fault.cache}`,
+    fault.cause,
     ...fault.writers.flatMap(({ job }) => ["writer", ...indented(ofJob(job))]),
     ...(fault.trouble === undefined ? [] : [`when these have written: ${ofTrouble(fault.trouble)}`]),
     "then the readers",

@@ -19,7 +19,7 @@ import type * as Subject from "./subject.js"
 export interface Place {
   readonly database: string
   readonly ports: { readonly postgres: number; readonly pgBouncer: number; readonly redis: number }
-  /** After so many seconds, callers that wait during an outage of the cache count as starved. */
+  /** After so many seconds, callers that wait during an outage count as starved. */
   readonly patience: number
 }
 
@@ -109,8 +109,10 @@ export const run = async (
       })
     )
 
-  const runOutage = async ({ cache, readers, trouble, writers }: Outage, callers: Phase["callers"], name: string) => {
-    const restore = hasFaults ? await net.withoutCache(cache === "dies") : () => {}
+  const runOutage = async ({ cause, readers, trouble, writers }: Outage, callers: Phase["callers"], name: string) => {
+    const begin = () =>
+      cause === "the layer gets no connection" ? net.withoutLayer() : net.withoutCache(cause === "the cache dies")
+    const restore = hasFaults ? await begin() : () => {}
     const writes = writers.map(({ job, write }) => {
       const confirmation = net.application.confirms(receipt(write)).then(() => confirmed.add(write))
       const ended = runJob(job)

@@ -53,11 +53,21 @@ const equipped = <D extends pg.Pool | pg.Client>(bare: D, { layerUrl, setting, s
   }
 }
 
+/** Follows a pool's clients by its events, as Prisma does. The result throws for a client that is not checked out. */
+const tracker = (pool: pg.Pool) => {
+  const taken = new WeakSet<pg.PoolClient>()
+  pool.on("acquire", (client) => taken.add(client)).on("release", (_, client) => taken.delete(client))
+  return (client: pg.PoolClient) => {
+    if (!taken.has(client)) throw new Error("the pool's events have not named this client")
+  }
+}
+
 export const pool: Open = async (surroundings) => {
-  const { connectTimeout, queryTimeout, size } = surroundings.setting
+  const { connectTimeout, queryTimeout, size, tracksClients } = surroundings.setting
   const options = { max: size, query_timeout: queryTimeout, connectionTimeoutMillis: connectTimeout }
   const bare = new pg.Pool({ connectionString: surroundings.url, ...options }).on("error", ignore)
   const { driver, end, ...rest } = equipped(bare, surroundings)
+  const recognize = tracksClients ? tracker(driver) : ignore
   return {
     ...rest,
     hold: async (body, listens) => {
@@ -65,6 +75,7 @@ export const pool: Open = async (surroundings) => {
       let isBroken = true
       if (listens) client.on("error", ignore)
       try {
+        recognize(client)
         await body(sqlOf(client))
         isBroken = false
       } finally {
