@@ -16,8 +16,8 @@ const scheduled = [...script.matchAll(/^(?:default|release|nightly)=\((.*)\)$/gm
   .flatMap(([, words = ""]) => words.split(" "))
   .filter((word) => !word.includes("$"))
 
-it("every test file belongs to one of the stages servers, long and valkey, unless it is written for Effect 4", () => {
-  const run = ["servers", "long", "valkey"].flatMap(filesOf)
+it("every test file belongs to one of the stages servers, long, valkey and drivers, unless it is written for Effect 4", () => {
+  const run = ["servers", "long", "valkey", "drivers"].flatMap(filesOf)
   expect(files.filter((file) => !run.includes(file) && !file.startsWith("test/effect4/"))).toEqual([])
 })
 
