@@ -35,7 +35,7 @@ const prepare = Effect.gen(function* () {
       },
       catch: String
     })
-  return { text, call }
+  return { text, call, client }
 })
 
 describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("the page With PostgreSQL", () => {
@@ -48,6 +48,21 @@ describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("the page With Post
         const forgetful = drizzle!.replace(/\.js$/, "-forgetful.js")
         writeFileSync(forgetful, readFileSync(drizzle!, "utf8").replace(/yield\* .*reads\(userRows.*/, ""))
         assert.match(yield* Effect.flip(call(forgetful, "test")), /reads the table users without declaring/)
+      }).pipe(Effect.scoped)
+    )
+
+    it.effect("ends a cached login on time", () =>
+      Effect.gen(function* () {
+        const { call, client } = yield* prepare
+        yield* promised(() => exec(client, "insert into users values (1, 'Ann', now() + '30 minutes')"))
+        const file = drizzle!.replace(/\.js$/, "-login.js")
+        const later = "Effect.sync(() => { const { now } = Date; Date.now = () => now() + 2_700_000 })"
+        const reads = `Effect.all([isLoggedIn(1), Effect.andThen(${later}, isLoggedIn(1)), isLoggedIn(2)])`
+        const login = `export const login = () => Effect.runPromise(Effect.provide(${reads}, Test)).then(console.log)`
+        const code = readFileSync(drizzle!, "utf8")
+        // The bundler has renamed the import.
+        writeFileSync(file, `${code}\nconst Effect = ${/([\w.]+)\.runPromise/.exec(code)![1]}\n${login}`)
+        assert.strictEqual(yield* call(file, "login"), "[ true, false, false ]\n")
       }).pipe(Effect.scoped)
     )
 
