@@ -61,7 +61,11 @@ export const make = Effect.fnUntraced(function* (
   const release = (ticket: number) => {
     const all = waiting
     waiting = all.filter(({ since }) => since > ticket)
-    for (const { resume, since } of all) if (since < ticket) resume()
+    for (const { resume, since } of all) {
+      if (since >= ticket) continue
+      resume()
+      ReadGroups.endTurn()
+    }
   }
   const giveUp = (ticket: number) => {
     asked = confirmed

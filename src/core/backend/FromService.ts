@@ -36,6 +36,7 @@ import * as Interception from "./Interception.js"
 import { announce, announcingWrites } from "./Middleware.js"
 import { isElsewhere, originOf, withOrigin } from "./Origins.js"
 import { isOutage } from "./Outage.js"
+import * as ReadGroups from "./ReadGroups.js"
 
 /** A place is a back end and a key in it, which a wrapper's read has reached. */
 type Place = Origin["places"][number]
@@ -79,7 +80,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
     locate: spreads?.locate,
     connect: spreads?.connect,
     get,
-    getMany: (keys, options) => each(keys, (key) => get(key, options)),
+    getMany: (keys, options) => ReadGroups.readingInForks(each(keys, (key) => get(key, options))),
     put: (entries, options) => each(entries, (entry) => store(service, context, "put", entry, options)),
     add: (entries, options) => each(entries, (entry) => store(service, context, "add", entry, options)),
     delete: (keys, options) =>

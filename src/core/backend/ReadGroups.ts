@@ -9,6 +9,7 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import { perProcess } from "../model/perProcess.js"
+import * as EffectInternals from "../runtime/EffectInternals.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as HttpInternals from "../runtime/HttpInternals.js"
 
@@ -24,7 +25,9 @@ const ticks = /* @__PURE__ */ perProcess("ReadGroups/1/ticks", () => ({ last: 0,
 export const tick = (): number => ++ticks.last
 
 let turn: object | undefined
-const endTurn = () => {
+
+/** Ends the turn early. That follows the resumption of a reader, since the next one may wake it at once. */
+export const endTurn = (): void => {
   turn = undefined
 }
 
@@ -44,6 +47,8 @@ class Group {
   since = 0
   /** The turn in which the group began or last read, or in which its near cache has last answered it. */
   turn = thisTurn()
+  /** The fiber's running forks at its last read. Joining one that has ended meanwhile takes no wait, but brings news. */
+  forks: ReadonlyArray<object> | undefined
   /** The time of the monotonic clock at which the group last began. */
   beganAt = 0
   readonly clock: Clock.Clock
@@ -87,8 +92,8 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, 
     return Effect.onExit(grouped, () => {
       entered.set(fiber, before)
       // The fiber takes its later confirmation with it, since the outer group does not know what it has waited for.
-      if (before !== undefined && before.since < group.since)
-        Object.assign(before, { since: group.since, beganAt: group.beganAt, turn: group.turn })
+      const { beganAt, forks, since, turn } = group
+      if (before !== undefined && before.since < since) Object.assign(before, { beganAt, forks, since, turn })
       return Effect.void
     })
   })
@@ -105,8 +110,11 @@ export const has = (fiber: AnyFiber): boolean => groupOf(fiber) !== undefined
 export const sinceOf = (fiber: AnyFiber): number | undefined => {
   const group = groupOf(fiber)
   if (group === undefined) return undefined
-  if (group.turn !== thisTurn() || Fibers.now(group.clock) - group.beganAt > maxAge) group.restart()
+  const forks = EffectInternals.childrenOf(fiber)
+  const hasWaited = group.turn !== thisTurn() || group.forks?.some((fork) => forks?.has(fork) !== true) === true
+  if (hasWaited || Fibers.now(group.clock) - group.beganAt > maxAge) group.restart()
   group.turn = thisTurn()
+  group.forks = forks && [...forks]
   return Math.max(group.since, ticks.ofRestart)
 }
 
@@ -117,6 +125,10 @@ export const reading = <A, E>(fiber: AnyFiber, read: Effect.Effect<A, E>): Effec
     if (group !== undefined) group.turn = thisTurn()
     return value
   })
+
+/** Runs a read that the package spreads over forks. They confirm for themselves, and the caller's group goes on. */
+export const readingInForks = <A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Fibers.withCaller((fiber) => (sinceOf(fiber) === undefined ? read : reading(fiber, read)))
 
 /** Runs a fiber's write. Its groups then begin afresh, since the write may have gone around their near cache. */
 export const writing = <A, E, R>(fiber: AnyFiber, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {

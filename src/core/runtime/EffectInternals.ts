@@ -82,6 +82,12 @@ const copiesRequests = /* @__PURE__ */ Probes.once(() => {
 /** Whether {@link partsOf} works, and Effect makes a new request object each time that a request's effect runs. */
 export const canTakeRequests = (): boolean => showsParts() && copiesRequests()
 
+// Forks
+
+/** The running children of a fiber, which only a private member tells at once. Without that, it gives undefined. */
+export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
+  "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
+
 // Batches
 
 /**

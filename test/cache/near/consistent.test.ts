@@ -3,8 +3,8 @@ import { createServer, get, type IncomingMessage } from "node:http"
 import { HttpLayerRouter, HttpServer, HttpServerRequest, HttpServerResponse } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Option, Queue, Stream, TestClock } from "effect"
-import { GhostDB, GhostDBTest, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
+import { Deferred, Effect, Fiber, Layer, Option, Queue, Stream, TestClock } from "effect"
+import { GhostDB, type GhostDBService, GhostDBTest, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
 import { all as concurrently, settle } from "../../support/cache.js"
 import { recorder } from "../../support/recorder.js"
 import { start, within } from "../tables/scenes.js"
@@ -160,11 +160,23 @@ describe("round trips", () => {
     ["a request that writes", together(Effect.all([five, GhostDB.put("other", 1), five])), 2],
     ["a request that waits", together(Effect.all([five, settle, five])), 2],
     ["a request in a request", together(Effect.all([together(five), five])), 1],
+    ["a request with a fork that goes on", together(Effect.zipRight(Effect.fork(Effect.never), five)), 1],
     ["a write", prices.put("coffee", 1), 0]
   ] as const)("%s", ([name, effect, confirmations]) =>
     Effect.gen(function* () {
       const sent = yield* (yield* withPrice()).requestsOf(effect)
       expect(sent).toEqual({ confirmations, gets: name === "a write" ? sent.gets : 0 })
+    })
+  )
+
+  it.scoped("a wrapper reads a batch in forks, but the request around it keeps its confirmation", () =>
+    Effect.gen(function* () {
+      const { near, requestsOf } = yield* withPrice()
+      const wrapper: GhostDBService = { ...near.db, get: (key) => near.db.get(key) }
+      const batch = Effect.provideService(GhostDB.getMany(["a", "b"]), GhostDB, wrapper)
+      yield* near.run(Effect.all([GhostDB.put("a", 1), GhostDB.put("b", 1), batch, batch, batch]))
+      const request = together(Effect.all([price, batch, price, batch, price]))
+      expect(yield* requestsOf(request)).toEqual({ confirmations: 3, gets: 0 })
     })
   )
 
@@ -222,6 +234,34 @@ describe("a confirmation of a request", () => {
     ["does not serve its forks", Effect.flatMap(Effect.forkDaemon(price), Fiber.join), 2],
     ["does not serve a nested request", together(price), 2]
   ] as const)("%s", ([, then, expected]) => Effect.map(afterWrite(then), (read) => expect(read).toBe(expected)))
+
+  it.scoped("ends with a fork that has ended while the request waited for its near cache", () =>
+    Effect.gen(function* () {
+      const { network, raise, reader } = yield* withPrice()
+      const hasReplied = yield* Effect.makeLatch()
+      const request = Effect.gen(function* () {
+        const call = yield* Effect.fork(hasReplied.await)
+        yield* Effect.all([price, GhostDB.get("absent"), Fiber.join(call)])
+        return yield* price
+      })
+      const slow = yield* network.inFlight(reader(together(request)), "absent")
+      yield* Effect.all([raise, hasReplied.open, settle])
+      expect(yield* slow.finish).toBe(2)
+    })
+  )
+
+  it.scoped("ends with a wait for another request that the same confirmation has answered", () =>
+    Effect.gen(function* () {
+      const { reader, requestsOf } = yield* withPrice()
+      const done = yield* Deferred.make<void>()
+      const waiting = together(Effect.all([price, Deferred.await(done), price]))
+      const other = together(Effect.zipRight(price, Deferred.succeed(done, undefined)))
+      expect(yield* requestsOf(reader(Effect.all([waiting, other], concurrently)))).toEqual({
+        confirmations: 2,
+        gets: 0
+      })
+    })
+  )
 
   it.scoped("ends after a second", () =>
     Effect.map(afterWrite(price, TestClock.adjust(1001)), (read) => expect(read).toBe(2))

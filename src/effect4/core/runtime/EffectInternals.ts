@@ -68,6 +68,10 @@ export const mayBeResolver = (context: Context.Context<never>): boolean => !mark
 
 // Forks
 
+/** The running children of a fiber, which only a private member tells at once. Without that, it gives undefined. */
+export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
+  "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
+
 /** The id of the fiber that is starting. Effect does not report it, but numbers its fibers in order. */
 const newestId = (): number => Effect.runFork(Effect.void).id - 1
 

@@ -79,8 +79,10 @@ const patienceOf = (time: Timeline, read: Read): number => {
   // R16: so has the channel of a consistent near cache, which a trouble of any server may silence.
   const asks = by.nearCaches.some(({ consistent }) => consistent)
   const stalls = asks ? [...time.stalls(by, began, ended), ...time.troubles(by, {}, began, ended)] : []
+  // On Redis, a confirmation begins only when the one before it has ended.
+  const replies = program.server.kind === "redis" ? 2 * confirmations : confirmations
   const forChannel = stalls.reduce(
-    (sum, one) => sum + ("delay" in one && one.delay ? confirmations * one.delay : (readTimeout ?? channelTimeout)),
+    (sum, one) => sum + ("delay" in one && one.delay ? replies * one.delay : (readTimeout ?? channelTimeout)),
     0
   )
   if (silences === 0) return stalls.length === 0 ? Infinity : roundTrips + forChannel
