@@ -7,6 +7,7 @@ import * as Either from "effect/Either"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import type { Health } from "../check/Health.js"
 import type { Watch } from "../check/Watch.js"
+import { hasCode } from "../connection/Pool.js"
 import type { Query } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
 import type { Target } from "./Apply.js"
@@ -89,6 +90,9 @@ export interface Lanes {
  */
 const busyTime = 1000
 
+/** Matches the code of an error that PostgreSQL itself has given. */
+const sqlState = /^(?:\d\w|P0|XX)\w{3}$/
+
 const idle: Settled = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
 
 interface State {
@@ -139,8 +143,9 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
       const isLeased = askedAt < busyUntil || window?.before !== undefined
       const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: from, window, isLeased }))
 
-      // A changed stamp or a failed query may mean that a migration has moved or replaced the outbox.
-      if (Either.isRight(result) ? result.right.roughStamp !== roughStamp : result.left._tag !== "NoAnswer") {
+      // A changed stamp or a refused query may mean that a migration has moved or replaced the outbox. After any other
+      // failure, a further query would only make writers wait as long again.
+      if (Either.isRight(result) ? result.right.roughStamp !== roughStamp : hasCode(result.left, sqlState)) {
         yield* watch.follow
         if (watch.current().stamp !== stamp) {
           // The taken notes are settled first, since the next look would otherwise wait for their leases.

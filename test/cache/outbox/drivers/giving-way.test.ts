@@ -122,6 +122,21 @@ describe.skipIf(!Postgres.isInstalled)("a waiting writer", () => {
       )
     }
 
+    it.effect("waits for only one query of a layer whose pool times out", () =>
+      withCache(() =>
+        Effect.gen(function* () {
+          const url = yield* database
+          const [pool, own] = [yield* pgPool(url), yield* pgPool(url)]
+          yield* Effect.all([migrate(pool), startIdle({ driver: own })])
+          let attempts = 0
+          own.connect = (callback) => void callback(new Error("timeout exceeded", { cause: attempts++ }))
+          yield* promised(() => Outbox.driver(pool).query(rename(1)))
+          // A query that fails is sent once more.
+          assert.strictEqual(attempts, 2)
+        })
+      )
+    )
+
     it.effect.skipIf(!PgBouncer.isInstalled)("gives way behind a PgBouncer whose sessions the application has", () =>
       withCache((log) =>
         Effect.gen(function* () {
