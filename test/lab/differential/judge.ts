@@ -49,8 +49,9 @@ const ofUnit = ({ id, step }: Unit, bare: History, tried: History): ReadonlyArra
   return findings
 }
 
-/** The differences in the order of the units, and then what has ended the run. */
+/** The differences in the order of the units, false warnings, and then what has ended the run. */
 export const judge = ({ phases }: Program, bare: History, tried: History): ReadonlyArray<Finding> => [
   ...phases.flatMap(unitsOf).flatMap((unit) => ofUnit(unit, bare, tried)),
+  ...tried.log.filter((line) => /another database/.test(line)).map((detail): Finding => ({ rule: "layer", detail })),
   ...(tried.failure === undefined ? [] : [tried.failure])
 ]

@@ -1,7 +1,7 @@
 /**
  * Notices that a wrapped pool writes to another database than the layer's, such as a copy, or the old server after a
  * failover. It looks for the pool's backends among those of the layer's database, and so sends nothing on the
- * application's connections. It is blind behind a pooler, which makes up the ids of backends.
+ * application's connections. A pooler makes up the ids of backends, so a pool that seems to be behind one is left alone.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -66,6 +66,8 @@ export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void
     }
 
     const search = Effect.gen(function* () {
+      // The searches go on without writes until the pool is found, so that the alarm ends by itself.
+      if (open().some(isAstray)) isDue.unsafeOpen()
       const wanted = open().map((writer) => ({ writer, ids: wantedOf(writer) }))
       if (isForbidden || isPooled(own) || !wanted.some(({ ids, writer }) => ids.length > 0 && written.has(writer)))
         return
@@ -83,10 +85,11 @@ export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void
         if (misses === 1) isDue.unsafeOpen()
       }
       if (!open().some(isAstray)) return
+      isDue.unsafeOpen()
       health.unhealthyWhile(isAlone)
       yield* health.warn(
         "a pool in Outbox.driver is connected to another database or server than the layer, so its writes invalidate nothing",
-        "give both pools one address, end an old server's connections, and flush the cache. If that pool's database has no layer, do not wrap it"
+        "give both pools one address, end an old server's connections, and flush the cache. If that pool's database has no layer, do not wrap it. If only that pool is behind a pooler, this can be a false alarm: put the layer's behind it too"
       )
     })
 

@@ -6,6 +6,7 @@ import { Connection, type Demand, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
 import { addressOf, type Hooked, type Place, type Usage } from "./Hooked.js"
 import { Lender } from "./Lender.js"
+import { backendsOf } from "./PgInternals.js"
 import * as Leases from "./PgLeases.js"
 import * as PoolClients from "./PgPoolClient.js"
 import * as Query from "./PgQuery.js"
@@ -27,7 +28,6 @@ export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off">
   readonly once?: (event: "acquire", listener: (client: PoolClient) => void) => unknown
   readonly prependListener?: (event: "connect", listener: (client: PoolClient) => void) => unknown
   readonly options?: { readonly max?: number; readonly stream?: unknown }
-  readonly ending?: boolean
   readonly totalCount: number
   readonly idleCount: number
   readonly waitingCount: number
@@ -79,16 +79,6 @@ const listeningTo = (client: Client) => {
  */
 const forQuery = (client: PoolClient): PoolClient =>
   Facade.make(client, { once: () => client.on("error", ignore), removeListener: () => client.off("error", ignore) })
-
-/**
- * The process ids of a pool's working connections. They come from private members, since the pool's events tell too
- * late of a connection that it closes. Without those members the list is empty.
- */
-const backendsOf = (pool: Pool): ReadonlyArray<number> | undefined => {
-  const { _clients = [] }: { _clients?: Array<{ processID?: unknown; _queryable?: boolean }> } = Object(pool)
-  if (pool.ending === true) return undefined
-  return _clients.flatMap(({ _queryable, processID }) => (_queryable && typeof processID === "number" ? processID : []))
-}
 
 export const ofClient = (client: Client, usage: Usage): Hooked => {
   const lender = new Lender()

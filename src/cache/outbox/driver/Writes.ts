@@ -66,8 +66,10 @@ export class Writes {
   applied(heldUp?: HeldUp): Promise<void> | undefined {
     const sample = this.#sample
     if (sample === undefined) return undefined
+    // A function that may write is also called on replicas, whose pools are rightly on another server.
+    const isCertain = WriteDetection.mayWrite(sample, noFunctions)
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
-      outbox.onWrite?.(this.#writer)
+      if (isCertain) outbox.onWrite?.(this.#writer)
       const forNotes = this.#waits.get(outbox) ?? outbox.all
       const wait = outbox.forStatements?.([sample], forNotes) ?? forNotes
       return (heldUp && outbox.givingWay?.(wait, heldUp.hasQueue, heldUp.hasTransaction)) ?? wait

@@ -74,7 +74,7 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool on another database than 
             client.query = (...parts) => sent.push(parts[0]) && query.apply(client, parts)
           })
           const pool = Outbox.driver(raw)
-          const { keepWriting } = yield* start(right)
+          yield* start(right)
           yield* promised(() => pool.query(rename(1)))
           yield* until(Effect.sync(() => warningsIn(log).length > 0))
           yield* becomesHealthy("elsewhere", false)
@@ -82,7 +82,10 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool on another database than 
 
           raw.options.connectionString = right
           yield* promised(() => pool.connect().then((client) => client.release(true)))
-          yield* Effect.zipRight(keepWriting(pool), becomesHealthy("elsewhere"))
+          yield* Effect.zipRight(
+            promised(() => pool.query("select")),
+            becomesHealthy("elsewhere")
+          )
         })
       )
     )
@@ -121,12 +124,22 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool on another database than 
       )
     }
 
-    it.effect("gives none if it only reads, as from a replica", () =>
+    it.effect("gives none if it only reads, as from a replica, even by a function that may write", () =>
       alone((log) =>
         Effect.gen(function* () {
           const right = yield* migrated
-          yield* Effect.flatMap(pgPool(yield* migrated), (pool) => promised(() => Outbox.driver(pool).query("select")))
-          yield* (yield* start(right)).keepWriting(Outbox.driver(yield* pgPool(right)))
+          const [primary, replica] = [
+            Outbox.driver(yield* pgPool(right)),
+            Outbox.driver(yield* pgPool(yield* migrated))
+          ]
+          const create = "create function one() returns int language sql as 'select 1'"
+          for (const url of [right, replica.options.connectionString])
+            yield* Effect.flatMap(pgPool(url), (pool) => promised(() => pool.query(create)))
+          const { keepWriting } = yield* start(right)
+          yield* Effect.zipRight(
+            promised(() => replica.query("select one()")),
+            keepWriting(primary)
+          )
           assert.isEmpty(log)
         })
       )
@@ -151,6 +164,21 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool on another database than 
           const { keepWriting } = yield* start(right)
           yield* keepWriting(Outbox.driver(yield* pgPool(right, { maxUses: 1 })))
           yield* keepWriting(Outbox.driver(yield* postgresJs(yield* migrated)))
+          assert.isEmpty(log)
+        })
+      )
+    )
+
+    it.effect("gives none if its user names a pooler's tenant, as for Supavisor, which counts its ids up", () =>
+      alone((log) =>
+        Effect.gen(function* () {
+          const right = yield* migrated
+          yield* Effect.flatMap(pgPool(right), (pool) =>
+            promised(() => pool.query('create user "app.tenant" superuser'))
+          )
+          const raw = yield* pgPool(right.replace("postgres@", "app.tenant@"))
+          const pool = Outbox.driver(raw.on("connect", (client) => Object.assign(client, { processID: 1 })))
+          yield* (yield* start(right)).keepWriting(pool)
           assert.isEmpty(log)
         })
       )

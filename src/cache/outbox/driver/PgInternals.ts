@@ -1,0 +1,20 @@
+/** The private members of node-postgres that the hook uses. */
+
+interface Client {
+  readonly user?: string
+  readonly processID?: unknown
+  readonly _queryable?: boolean
+}
+
+/**
+ * The process ids of a pool's working connections, or undefined once it has ended. The pool's events would tell too
+ * late of a connection that it closes. Without the private members, the list is empty. So it is if the user's name has a
+ * dot, as Supavisor needs, because the ids that this pooler makes up look real.
+ */
+export const backendsOf = (pool: object): ReadonlyArray<number> | undefined => {
+  const { _clients = [], ending }: { _clients?: ReadonlyArray<Client>; ending?: boolean } = pool
+  if (ending === true) return undefined
+  return _clients.flatMap(({ _queryable, processID, user }) =>
+    _queryable && !user?.includes(".") && typeof processID === "number" ? processID : []
+  )
+}
