@@ -29,7 +29,8 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
         yield* run(`create publication feed ${tables}`)
         const warnings = [...(yield* run(Outbox.migration([items]))), ...(yield* run(Outbox.migration([items])))]
         assert.lengthOf(warnings, expected)
-        for (const warning of warnings) assert.match(warning, /feed.*Outbox\.migration\(\[\]\)/)
+        for (const warning of warnings)
+          assert.match(warning, /feed.*Outbox\.migration\(\[\], \{ schema: "ghostdb" \}\)/)
       }).pipe(Effect.scoped)
     )
 
@@ -47,7 +48,11 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
             publisher.run(`insert into items values (${id})`),
             until(Effect.map(subscriber.count("items"), (rows) => rows === id))
           )
-        yield* Effect.all([arrives(1), subscriber.run(Outbox.migration([])), publisher.run(Outbox.migration([items]))])
+        yield* Effect.all([
+          arrives(1),
+          subscriber.run(Outbox.migration([], { schema: "ghostdb" })),
+          publisher.run(Outbox.migration([items]))
+        ])
         yield* arrives(2)
         assert.strictEqual(yield* subscriber.count("ghostdb.ghostdb_outbox"), 0)
       }).pipe(Effect.scoped)

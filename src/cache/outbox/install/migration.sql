@@ -97,7 +97,7 @@ begin
     create index ghostdb_outbox_rejected on "ghostdb"."ghostdb_outbox" (rule) where error is not null;
     for step in select pubname from pg_publication_tables where schemaname = 'ghostdb' and tablename = 'ghostdb_outbox' loop
       raise warning 'GhostDB outbox: the publication % includes ghostdb_outbox, so a subscriber that lacks this table stops replicating', step.pubname
-        using hint = 'Run the SQL of Outbox.migration([]) on each subscriber, with this outbox''s schema.';
+        using hint = 'Run the SQL of Outbox.migration([], { schema: "ghostdb" }) on each subscriber.';
     end loop;
   end if;
   if to_regclass('"ghostdb"."ghostdb_outbox_last_loss"') is null then

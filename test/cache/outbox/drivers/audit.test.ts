@@ -76,12 +76,14 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
             "statement_timestamp()",
             "'today'::date",
             "timestamp 'now'",
+            "('2000-01-01'::date < 'now')",
             "age('2000-01-01'::date)"
           ]
           const others = [
             "'now()'",
             "1 /* now() */",
             "'today'",
+            `(select a.current_date from (select 1) as a ("current_date"))`,
             "(select 1 as now)",
             "age('2000-01-01'::date, '1990-01-01'::date)"
           ]
