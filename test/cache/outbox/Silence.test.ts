@@ -21,3 +21,14 @@ it.live("a writer in a caller's way goes on waiting while Redis confirms one pro
     assert.strictEqual(yield* givingWay(wait, () => true), "applied")
   }).pipe(Effect.scoped)
 )
+
+it.live("a writer first tries a layer whose other query is stalled, and later writers trust its failure", () =>
+  Effect.gen(function* () {
+    const stalls = { watch: Effect.void, isStalled: () => true }
+    const givingWay = yield* Silence.make([], yield* Health.make([], 1000), stalls)
+    const answered = Effect.as(Effect.sleep(1), "applied")
+    assert.strictEqual(yield* givingWay(answered, () => true), "applied")
+    assert.match((yield* givingWay(Effect.as(Effect.sleep(5000), "late"), () => true)) ?? "", /get no answer/)
+    assert.match((yield* givingWay(answered, () => true)) ?? "", /get no answer/)
+  }).pipe(Effect.scoped)
+)

@@ -154,8 +154,8 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
         }
       }
       if (Either.isLeft(result)) {
-        // A poll from the start may be too slow to end at all. The next ones then find at least the new notes.
-        if (window === undefined && state.cursors === Search.start)
+        // A sweep may be too slow to end at all. Polls that have no cursors yet then find at least the new notes.
+        if (isSweep && state.cursors === Search.start)
           state = { ...state, cursors: Search.startingAt(least), isPartial: true }
         return yield* Effect.fail(result.left)
       }

@@ -90,10 +90,10 @@ export const make = (
       if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its notes", reason)
     }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
-    const untilInTheWay = (reasonNow: () => string | undefined): Wait =>
+    const untilInTheWay = (reasonAfter: (waited: number) => string | undefined): Wait =>
       Effect.gen(function* () {
         for (let waited = 0; ; waited += lookInterval) {
-          const reason = reasonNow()
+          const reason = reasonAfter(waited)
           unlogged = reason ?? unlogged
           if (waited >= pause || reason !== undefined) yield* Effect.zipRight(isAwaited.open, stalls.watch)
           if (reason !== undefined) return reason
@@ -101,14 +101,18 @@ export const make = (
         }
       })
 
+    /** Whether a writer has waited in vain during this stall. Until then, only one slow query may be stalled. */
+    let hasStalledWriter = false
+
     return (wait, hasQueue, hasTransaction) => {
-      const reasonNow = () => {
+      const reasonAfter = (waited: number) => {
+        hasStalledWriter = stalls.isStalled() && (hasStalledWriter || waited >= pause)
         if (isSilent && hasQueue()) return reasons.queue
         if (isSilent && hasTransaction?.() === true) return reasons.transaction
-        return stalls.isStalled() && hasQueue() ? reasons.stall : undefined
+        return hasStalledWriter && hasQueue() ? reasons.stall : undefined
       }
       return Effect.flatMap(Effect.forkDaemon(wait), (waiting) =>
-        Effect.raceFirst(Fiber.join(waiting), untilInTheWay(reasonNow))
+        Effect.raceFirst(Fiber.join(waiting), untilInTheWay(reasonAfter))
       )
     }
   })

@@ -178,7 +178,7 @@ export const make = (pool: Pool): Session => {
    * which sets a timeout on the server. Without that timeout, backends would pile up while the table of notes is
    * locked.
    */
-  let isStalled = false
+  let hasTimedOut = false
   const pending = new Holds()
   let answers = 0
 
@@ -198,7 +198,7 @@ export const make = (pool: Pool): Session => {
             connection = own
           })
         })
-      const isBare = mayBeBare && !isUnfit && !isStalled
+      const isBare = mayBeBare && !isUnfit && !hasTimedOut
       const first = isBare
         ? Effect.flatMap(attempt(), (rows) => {
             const found: unknown = Reflect.get(Object(rows[0]), "level")
@@ -222,7 +222,7 @@ export const make = (pool: Pool): Session => {
       const end = pending.begin()
       const rows = yield* Effect.ensuring(RealTime.timeoutOption(Fiber.join(fiber), timeout), Effect.sync(end))
       if (Option.isSome(rows)) answers++
-      isStalled = Option.isNone(rows) || (isStalled && !mayBeBare)
+      hasTimedOut = Option.isNone(rows) || (hasTimedOut && !mayBeBare)
       if (Option.isSome(rows)) return rows.value
       isOverdue = true
       if (connection === undefined || connection.abandon() === "interrupt")
