@@ -414,7 +414,7 @@ export const layer: {
         yield* Stalls.make(query)
       )
       const identity = () => LostCommits.identityOf(watch.current().signs)
-      const onWrite = yield* WrappedPools.make({ query, health, own: primary.backends, identity })
+      const onWrite = yield* WrappedPools.make({ query, health, own: primary.backendPids, identity })
       yield* Outboxes.add({
         ...waits,
         clients: [cache, ...targets.map(({ backend }) => backend.context)],

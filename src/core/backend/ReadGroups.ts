@@ -26,7 +26,7 @@ export const tick = (): number => ++ticks.last
 
 let turn: object | undefined
 
-/** Ends the turn early. That follows the resumption of a reader, since the next one may wake it at once. */
+/** Ends the turn after a reader was resumed, so that it counts as having waited if the next reader wakes it. */
 export const endTurn = (): void => {
   turn = undefined
 }
@@ -91,7 +91,7 @@ export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, 
     })
     return Effect.onExit(grouped, () => {
       entered.set(fiber, before)
-      // The fiber takes its later confirmation with it, since the outer group does not know what it has waited for.
+      // The outer group adopts this group's later start, since it has not seen the waits in between.
       const { beganAt, forks, since, turn } = group
       if (before !== undefined && before.since < since) Object.assign(before, { beganAt, forks, since, turn })
       return Effect.void

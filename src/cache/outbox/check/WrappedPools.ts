@@ -16,7 +16,7 @@ export interface Settings {
   readonly query: Session
   readonly health: Health
   /** The backends of the layer's own pool, if its driver tells them. */
-  readonly own: Writer["backends"]
+  readonly own: Writer["backendPids"]
   /** A text that changes when the layer has moved to another database. */
   readonly identity: () => string
 }
@@ -35,15 +35,15 @@ const backendsOfDatabase = "select pid::text as pid from pg_stat_activity where 
 /** The findings of each running layer. */
 const layers = /* @__PURE__ */ new Set<WeakMap<Writer, Finding>>()
 
-/** The pools that have had an id which no process can have. Only about one in a thousand of a pooler's ids can be. */
-const pooled = /* @__PURE__ */ new WeakSet<object>()
+/** The pools that have shown an impossible process id, as nearly all of PgBouncer's ids are. */
+const behindPooler = /* @__PURE__ */ new WeakSet<object>()
 
-const isPooled = (backends: Writer["backends"]): boolean => {
-  if (backends?.()?.some((pid) => pid <= 0 || pid > 2 ** 22)) pooled.add(backends)
-  return backends !== undefined && pooled.has(backends)
+const isBehindPooler = (backendPids: Writer["backendPids"]): boolean => {
+  if (backendPids?.()?.some((pid) => pid <= 0 || pid > 2 ** 22)) behindPooler.add(backendPids)
+  return backendPids !== undefined && behindPooler.has(backendPids)
 }
 
-/** Gives the function that a wrapped driver calls at each write. Only writes lead to a search. */
+/** Gives the function that a wrapped driver calls at each write. Searches begin only after a write. */
 export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void, never, Scope.Scope> =>
   Effect.gen(function* () {
     const { health, identity, own, query } = settings
@@ -53,23 +53,32 @@ export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void
     layers.add(findings)
     yield* Effect.addFinalizer(() => Effect.sync(() => layers.delete(findings)))
 
-    const isMissing = (writer: Writer) => (findings.get(writer)?.misses ?? 0) >= 2 && !isPooled(writer.backends)
-    const isAstray = (writer: Writer) =>
-      written.has(writer) && isMissing(writer) && ![...layers].some((all) => all.get(writer)?.misses === 0)
-    const open = () => Writers.list().filter(({ backends }) => backends === undefined || backends() !== undefined)
-    const isAlone = () => open().some(isAstray) && open().every(isMissing)
+    const isNotFound = (writer: Writer) =>
+      (findings.get(writer)?.misses ?? 0) >= 2 && !isBehindPooler(writer.backendPids)
+    /** Whether a pool writes to a database that no layer of this process has. */
+    const writesElsewhere = (writer: Writer) =>
+      written.has(writer) && isNotFound(writer) && ![...layers].some((all) => all.get(writer)?.misses === 0)
+    /** The wrapped drivers, without the pools that have ended. */
+    const open = () =>
+      Writers.list().filter(({ backendPids }) => backendPids === undefined || backendPids() !== undefined)
+    const areAllElsewhere = () => open().some(writesElsewhere) && open().every(isNotFound)
 
     /** The backends to look for. A pool needs no search while it has one that was found in this database. */
     const wantedOf = (writer: Writer) => {
-      const [ids, last] = [isPooled(writer.backends) ? [] : (writer.backends?.() ?? []), findings.get(writer)]
+      const [ids, last] = [
+        isBehindPooler(writer.backendPids) ? [] : (writer.backendPids?.() ?? []),
+        findings.get(writer)
+      ]
       return last?.identity === identity() && ids.some((pid) => last.found.includes(pid)) ? [] : ids
     }
 
     const search = Effect.gen(function* () {
-      // The searches go on without writes until the pool is found, so that the alarm ends by itself.
-      if (open().some(isAstray)) isDue.unsafeOpen()
       const wanted = open().map((writer) => ({ writer, ids: wantedOf(writer) }))
-      if (isForbidden || isPooled(own) || !wanted.some(({ ids, writer }) => ids.length > 0 && written.has(writer)))
+      if (
+        isForbidden ||
+        isBehindPooler(own) ||
+        !wanted.some(({ ids, writer }) => ids.length > 0 && written.has(writer))
+      )
         return
       const searched = identity()
       const running = new Set((yield* query<{ pid: string }>(backendsOfDatabase)).map(({ pid }) => Number(pid)))
@@ -77,16 +86,22 @@ export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void
       // The layer's own connections are missing only if a pooler has made up their ids.
       if (ofLayer.length > 0 && !ofLayer.some((pid) => running.has(pid))) return
       for (const { ids, writer } of wanted) {
-        const found = ids.filter((pid) => running.has(pid))
+        // Two servers can have similar ids, so one of the layer's own backends is no match for another pool.
+        const found = ids.filter((pid) => running.has(pid) && (writer.backendPids === own || !ofLayer.includes(pid)))
         // A connection that the pool has closed meanwhile proves nothing.
-        if (found.length === 0 && !writer.backends?.()?.some((pid) => ids.includes(pid))) continue
+        if (found.length === 0 && !writer.backendPids?.()?.some((pid) => ids.includes(pid))) continue
         const misses = found.length > 0 ? 0 : (findings.get(writer)?.misses ?? 0) + 1
         findings.set(writer, { found, identity: searched, misses })
         if (misses === 1) isDue.unsafeOpen()
       }
-      if (!open().some(isAstray)) return
+    })
+
+    /** Warns, and has the searches go on without writes, so that the alarm ends by itself. */
+    const report = Effect.gen(function* () {
+      if (!open().some(writesElsewhere)) return
       isDue.unsafeOpen()
-      health.unhealthyWhile(isAlone)
+      // The condition is set only now, because each poll tests it.
+      health.unhealthyWhile(areAllElsewhere)
       yield* health.warn(
         "a pool in Outbox.driver is connected to another database or server than the layer, so its writes invalidate nothing",
         "give both pools one address, end an old server's connections, and flush the cache. If that pool's database has no layer, do not wrap it. If only that pool is behind a pooler, this can be a false alarm: put the layer's behind it too"
@@ -100,12 +115,13 @@ export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void
           isForbidden = hasCode(error, /^42/)
         })
       ),
+      Effect.zipRight(report),
       Effect.forever,
       Effect.withTracerEnabled(false),
       Fibers.forkScoped
     )
     return (writer) => {
-      if (writer.backends === undefined) return
+      if (writer.backendPids === undefined) return
       written.add(writer)
       isDue.unsafeOpen()
     }

@@ -84,7 +84,7 @@ export interface Database {
   /** The unwrapped driver, by which the writers who share it find the outbox. */
   readonly id: object
   readonly address: (() => string | undefined) | undefined
-  readonly backends?: Writer["backends"]
+  readonly backendPids?: Writer["backendPids"]
   readonly pool: Pool
   /** Tells the driver's hook that a layer starts on it. */
   readonly onLayer: () => void
@@ -130,5 +130,12 @@ export const databaseOf = (given: Driver): Database => {
       return "leave"
     }
   }))
-  return { id: driver, address, backends: found.writer?.backends, pool, onLayer, warnIfShared: warnIfShared(found) }
+  return {
+    id: driver,
+    address,
+    backendPids: found.writer?.backendPids,
+    pool,
+    onLayer,
+    warnIfShared: warnIfShared(found)
+  }
 }

@@ -6,7 +6,7 @@ import { Connection, type Demand, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
 import { addressOf, type Hooked, type Place, type Usage } from "./Hooked.js"
 import { Lender } from "./Lender.js"
-import { backendsOf } from "./PgInternals.js"
+import { backendPidsOf } from "./PgInternals.js"
 import * as Leases from "./PgLeases.js"
 import * as PoolClients from "./PgPoolClient.js"
 import * as Query from "./PgQuery.js"
@@ -115,7 +115,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       address = addressOf(client)
     })
   }
-  const writer: Writer = { driver: pool, address: () => address, backends: () => backendsOf(pool) }
+  const writer: Writer = { driver: pool, address: () => address, backendPids: () => backendPidsOf(pool) }
 
   /** How many of the pool's queued callers are queries of a layer that shares it. */
   let leasing = 0

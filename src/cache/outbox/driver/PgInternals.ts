@@ -11,7 +11,7 @@ interface Client {
  * late of a connection that it closes. Without the private members, the list is empty. So it is if the user's name has a
  * dot, as Supavisor needs, because the ids that this pooler makes up look real.
  */
-export const backendsOf = (pool: object): ReadonlyArray<number> | undefined => {
+export const backendPidsOf = (pool: object): ReadonlyArray<number> | undefined => {
   const { _clients = [], ending }: { _clients?: ReadonlyArray<Client>; ending?: boolean } = pool
   if (ending === true) return undefined
   return _clients.flatMap(({ _queryable, processID, user }) =>

@@ -90,7 +90,7 @@ export const ofBorrowed = (client: Client, onBroken = ignore): Lease => {
   // The class's `query` is used, since the client's may be the hook, or a patch that expects no list of results.
   const query: Client["query"] = client.constructor.prototype.query ?? client.query
   const send: Send = (text, values) => query.call(client, { text, query_timeout: patience }, values)
-  // Older versions ignore a query's own timeout.
+  // Older versions ignore a query's own timeout, so the pool's can still fire, and must not discard the connection.
   const lease = leaseOf(client, send, (isBroken) => isBroken && onBroken(), isTimeout)
   return ifIdle({ ...lease, atOnce: (text, parameters) => lease.query(inline(text, parameters), []) })
 }

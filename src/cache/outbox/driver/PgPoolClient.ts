@@ -35,7 +35,7 @@ export const install = (client: Client, sender: Sender): Hook => {
   let lastRelease: Method | undefined
   /** The patch that has a hook in front of it during this checkout, and the patch that the last holder has left. */
   let [covered, left]: [Method | undefined, Method | undefined] = [undefined, undefined]
-  const isOn = () => isHeld || client.release === lastRelease
+  const isOn = () => isHeld || (lastRelease !== undefined && client.release === lastRelease)
 
   const hookFor = (method: () => Method): Method => {
     const send = (...parts: Array<unknown>) => {
@@ -65,17 +65,13 @@ export const install = (client: Client, sender: Sender): Hook => {
     begin: () => {
       isHeld = true
       const patch = client.query
-      // What a holder has left leads to a hook, and stays in sight of the library that looks for its own patch.
+      // A patch from an earlier checkout already calls the hook. It stays on top, so that its library recognizes it.
       if (hooks.has(patch) || (patch === left && patch !== ofClass() && !hookOfPatch.has(patch))) return
       covered = patch
+      const inFront = hookOfPatch.get(patch) ?? hookFor(() => patch)
+      hookOfPatch.set(patch, inFront)
       // The hook gets the patch's members, by which its library may recognize it.
-      client.query =
-        hookOfPatch.get(patch) ??
-        Object.assign(
-          hookFor(() => patch),
-          patch
-        )
-      hookOfPatch.set(patch, client.query)
+      client.query = Object.assign(inFront, patch)
     },
     end: (release) => {
       if (covered !== undefined && client.query === hookOfPatch.get(covered)) client.query = covered

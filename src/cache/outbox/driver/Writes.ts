@@ -34,6 +34,8 @@ export class Writes {
    * changes the catalog. It is undefined until the transaction writes.
    */
   #sample: string | undefined
+  /** Whether a statement writes by itself. A function that may write is also called on replicas. */
+  #isCertain = false
 
   private constructor(writer: Outboxes.Writer, outboxes: ReadonlyArray<Outboxes.Outbox>, sample?: string) {
     this.#writer = writer
@@ -57,6 +59,7 @@ export class Writes {
 
   see(text: string): void {
     if (this.hasWritten ? WriteDetection.changesCatalog(text) : mayWrite(this.#writer, text)) this.#sample = text
+    this.#isCertain ||= this.hasWritten && WriteDetection.mayWrite(text, noFunctions)
   }
 
   /**
@@ -66,10 +69,8 @@ export class Writes {
   applied(heldUp?: HeldUp): Promise<void> | undefined {
     const sample = this.#sample
     if (sample === undefined) return undefined
-    // A function that may write is also called on replicas, whose pools are rightly on another server.
-    const isCertain = WriteDetection.mayWrite(sample, noFunctions)
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
-      if (isCertain) outbox.onWrite?.(this.#writer)
+      if (this.#isCertain) outbox.onWrite?.(this.#writer)
       const forNotes = this.#waits.get(outbox) ?? outbox.all
       const wait = outbox.forStatements?.([sample], forNotes) ?? forNotes
       return (heldUp && outbox.givingWay?.(wait, heldUp.hasQueue, heldUp.hasTransaction)) ?? wait

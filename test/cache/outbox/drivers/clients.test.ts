@@ -124,6 +124,14 @@ describe.skipIf(!Postgres.isInstalled)("a client of a wrapped Pool", () => {
       })
     )
 
+    it.effect("does not wait in the listeners before its first checkout", () =>
+      withPool(async ({ raw, waitsOf }) => {
+        const pool = Outbox.driver(raw)
+        const sent = new Promise((resolve) => pool.once("connect", (client) => resolve(waitsOf(client))))
+        assert.strictEqual(await using(raw, () => sent), 0)
+      })
+    )
+
     it.effect("still waits for a caller who has released it too early", () =>
       withPool(async ({ raw, waitsOf }) => {
         assert.strictEqual(await waitsOf(await using(Outbox.driver(raw), (client) => client)), 1)

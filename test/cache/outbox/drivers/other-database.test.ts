@@ -104,6 +104,25 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool on another database than 
       )
     )
 
+    it.effect(
+      "gives a warning if each transaction first calls a function, and if its id is that of the layer's backend",
+      () =>
+        alone((log) =>
+          Effect.gen(function* () {
+            const [right, wrong] = [yield* migrated, yield* migrated]
+            const create = "create function one() returns int language sql as 'select 1'"
+            for (const url of [right, wrong])
+              yield* Effect.flatMap(pgPool(url), (pool) => promised(() => pool.query(create)))
+            const { own } = yield* start(right)
+            const [{ pid }] = (yield* promised(() => own.query("select pg_backend_pid() as pid"))).rows
+            const raw = (yield* pgPool(wrong)).on("connect", (client) => Object.assign(client, { processID: pid }))
+            own.options.idleTimeoutMillis = 0
+            yield* promised(() => Outbox.driver(raw).query(`begin; select one(); ${rename(1)}; commit`))
+            yield* until(Effect.sync(() => warningsIn(log).length > 0))
+          })
+        )
+    )
+
     const others = {
       "a pool on the layer's database": (url) =>
         Effect.tap(pgPool(url), (pool) => promised(() => Outbox.driver(pool).query("select"))),
