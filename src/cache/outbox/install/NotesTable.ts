@@ -44,7 +44,7 @@ export const locks = (schema: string): string => `
 const warnIfPublished = (schema: string) => `
     for step in select pubname from pg_publication_tables where schemaname = ${literal(schema)} and tablename = 'ghostdb_outbox' loop
       raise warning 'GhostDB outbox: the publication % includes ghostdb_outbox, so a subscriber that lacks this table stops replicating', step.pubname
-        using hint = ${literal(`Run the SQL of Outbox.migration([], { schema: "${schema}" }) on each subscriber.`)};
+        using hint = ${literal(`Run the SQL of Outbox.migration([], { schema: "${schema.replace(/["\\]/g, "\\$&")}" }) on each subscriber.`)};
     end loop;`
 
 /**
