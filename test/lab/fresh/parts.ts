@@ -25,9 +25,9 @@ export const parts: Readonly<Record<string, Part>> = {
   },
   tracking: {
     name: "near caches are not told of writes",
-    file: "src/redis/tracking/Tracking.ts",
-    find: "else onKeys(",
-    put: "else void ("
+    file: "src/redis/tracking/Conversation.ts",
+    find: "onKeys(Array",
+    put: "void (Array"
   }
 }
 

@@ -5,7 +5,6 @@ import type * as Scope from "effect/Scope"
 import { perProcess } from "../../../core/model/perProcess.js"
 import { illegal, kindOf } from "../../../core/model/shown.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
-import type { Writer } from "../../transactions/Outboxes.js"
 import * as Writers from "../../transactions/Writers.js"
 import { DriverError, type Pool } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
@@ -84,7 +83,7 @@ export interface Database {
   /** The unwrapped driver, by which the writers who share it find the outbox. */
   readonly id: object
   readonly address: (() => string | undefined) | undefined
-  readonly backendPids?: Writer["backendPids"]
+  readonly backendPids?: (() => ReadonlyArray<number> | undefined) | undefined
   readonly pool: Pool
   /** Tells the driver's hook that a layer starts on it. */
   readonly onLayer: () => void
