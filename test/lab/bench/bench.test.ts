@@ -7,6 +7,8 @@ import { isInstalled } from "../../redis/programs.js"
 import * as Postgres from "../../support/postgres.js"
 import { isLinux } from "../../support/tools.js"
 import { root, run, succeed } from "../package/support.js"
+import { wrongOf } from "./service/figures.js"
+import { byCaller, sequence } from "./service/requests.js"
 
 // Effect 4's driver for PostgreSQL would have to be installed first.
 const bench = (args: string, env?: NodeJS.ProcessEnv) =>
@@ -36,12 +38,13 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
     "prints the tables of the guide's page, with a figure in each cell that has one there",
     { timeout: 900_000 },
     async () => {
-      const tables = ["reads", "writes", "mix", "drivers", "request", "consistent", "calls"]
+      const tables = ["service", "reads", "writes", "mix", "drivers", "request", "consistent", "calls"]
       const { code, stderr, stdout } = await bench(tables.map((name) => `--only ${name}`).join(" "))
       expect(code, stdout + stderr).toBe(0)
       const page = readFileSync(join(root, "examples/guide/speed.md"), "utf8")
       const [printed, written] = [stdout, page].map((markdown) => tablesOf(markdown).map(formOf))
       for (const heading of [
+        "a whole service",
         "read",
         "work",
         "reads for each write",
@@ -64,5 +67,28 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
     const { code, stdout } = await bench("--only reads", { PATH: folder })
     expect(stdout).toContain("PostgreSQL is not installed, so the tables of reads and writes are left out.")
     expect(code).toBe(1)
+  })
+})
+
+describe("the benchmark of a service", () => {
+  it("makes the same requests in each run, with exactly the share of writes", () => {
+    const requests = sequence()(400, 5, 3)
+    expect(requests).toEqual(sequence()(400, 5, 3))
+    expect(requests.filter(({ method }) => method !== "GET")).toHaveLength(20)
+  })
+
+  it("gives each request to one caller, and no club to two", () => {
+    const requests = sequence()(400, 10, 16)
+    const queues = byCaller(requests, 16)
+    expect(queues.flat().sort((a, b) => a - b)).toEqual([...requests.keys()])
+    expect(queues.flatMap((queue) => [...new Set(queue.map((at) => requests[at]?.club))])).toHaveLength(16)
+  })
+
+  it("takes a response for wrong if it differs from the uncached one, or if both have failed", () => {
+    const requests = sequence()(3, 5, 3)
+    const blocks = (...responses: Array<string>) =>
+      responses.map((response) => ({ millis: 0, latencies: [0], responses: [response] }))
+    const wrong = wrongOf(requests, blocks("200 a", "200 old", "500 c"), blocks("200 a", "200 new", "500 c"))
+    expect(wrong).toEqual(requests.slice(1))
   })
 })

@@ -25,8 +25,10 @@ export const built = async (): Promise<string> => {
 /** The folder of Effect 4. */
 export const effect4 = join(root, "node_modules", "effect4")
 
-/** The calls of the guide's table are always this project's, so that two checkouts are measured alike. */
-const calls = "test/lab/bench/calls"
+const bench = "test/lab/bench"
+
+/** The calls and the service of the guide's tables are always this project's, so that two checkouts are measured alike. */
+const ownFolders = [`${bench}/calls`, `${bench}/service`]
 
 /** The folder of a checkout's modules that are written for Effect 4. Up to 0.4.0 it was within the build's. */
 const ownModulesOf = (checkout: string): string =>
@@ -62,7 +64,7 @@ const translator = () => {
 
 /**
  * A directory with the compiled package and benchmark of a checkout, where "effect-ghostdb" resolves to that package,
- * and all other packages to those of this project. On Effect 4, only the calls of the guide's table run.
+ * and all other packages to those of this project. On Effect 4, only the calls and the service run.
  * Removed with the scope.
  */
 export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<string, never, Scope.Scope> =>
@@ -74,13 +76,13 @@ export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<str
       const read = effect === 4 ? translator() : (from: string, file: string) => readFile(join(from, file), "utf8")
       const folders = [
         ...(effect === 4 ? [["src", ownModulesOf(checkout)]] : []),
-        ...["src", "test/lab/bench", "test/support"].map((folder) => [folder, join(checkout, folder)]),
-        [calls, join(root, calls)]
+        ...["src", bench, "test/support"].map((folder) => [folder, join(checkout, folder)]),
+        ...ownFolders.map((folder) => [folder, join(root, folder)])
       ]
       for (const [folder = "", place = ""] of folders) {
         for (const name of await readdir(place, { recursive: true })) {
           if (!name.endsWith(".ts") || name.endsWith(".d.ts") || /^(build|effect4)\//.test(name)) continue
-          const source = await read(folder === calls ? root : checkout, `${folder}/${name}`)
+          const source = await read(ownFolders.includes(folder) ? root : checkout, `${folder}/${name}`)
           const target = join(directory, folder, name.replace(/\.ts$/, ".js"))
           await mkdir(dirname(target), { recursive: true })
           await writeFile(target, ts.transpileModule(source, { compilerOptions, fileName: name }).outputText)
@@ -100,15 +102,23 @@ export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<str
   )
 
 /**
- * Installs Effect 4's driver for PostgreSQL in a {@link compiled} directory. This project cannot have it among its own
- * packages, because Effect 3's has the same name.
+ * Installs Effect 4's driver for PostgreSQL and its HTTP server in a {@link compiled} directory. This project cannot have
+ * them among its own packages, because Effect 3's have the same names.
  */
-export const installDriver = (directory: string): Effect.Effect<void> =>
+export const installPackages = (directory: string): Effect.Effect<void> =>
   Effect.promise(async () => {
-    const driver = `@effect/sql-pg@${manifest.devDependencies["@effect/sql-pg"]}`
+    const { "@effect/platform-node": platform, "@effect/sql-pg": driver } = manifest.devDependencies
+    // The server would otherwise get the newest of its shared modules, which may need a later Effect.
+    const packages = [`sql-pg@${driver}`, `platform-node@${platform}`, `platform-node-shared@${platform}`]
     const flags = ["--no-save", "--legacy-peer-deps", "--prefer-offline", "--no-audit", "--no-fund"]
-    await promisify(execFile)("npm", ["install", "--prefix", join(directory, calls), ...flags, driver])
+    await promisify(execFile)("npm", [
+      "install",
+      "--prefix",
+      join(directory, bench),
+      ...flags,
+      ...packages.map((name) => `@effect/${name}`)
+    ])
   })
 
 /** A script of the benchmark in a {@link compiled} directory. */
-export const scriptIn = (directory: string, name: string): string => join(directory, "test/lab/bench", `${name}.js`)
+export const scriptIn = (directory: string, name: string): string => join(directory, bench, `${name}.js`)

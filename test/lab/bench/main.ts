@@ -4,23 +4,28 @@
  *
  *   --all         all scenarios of the client and the nodes
  *   --quick       one short round, to see that it runs
- *   --only NAME   one table of that page: `reads`, `writes`, `mix`, `drivers`, `request`, `consistent`, `calls`. Or
+ *   --only NAME   one table of that page: `service`, `reads`, `writes`, `mix`, `drivers`, `request`, `consistent`, `calls`. Or
  *                 else one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`, `burst`,
  *                 `million`, `records`, `stalled`. Can be given several times
- *   --rounds N    rounds of each generation of processes, default 5, and 9 for the table
+ *   --rounds N    rounds of each generation of processes, default 5, 9 for the tables, and 6 for the service
  *   --millis N    length of a round, default 300, and 80 for the table
  *   --generations N   how often the processes are started anew, default as the scenario says
  *   --against DIR compares this package's rows with those of another checkout of it
  *   --json        the report as JSON on standard output
  *   --effect 3    measures the tables on Effect 3, in place of Effect 4
  *   --compiler    compares hits with and without Effect 4's schema compiler, in place of the tables
+ *   --full        all twelve mixes of the service, in place of three
+ *   --mix W,D,C   one mix of the service: percent of writes, delay and callers. Can be given several times
+ *   --contender NAME   one contender of the service, beside no cache. Can be given several times
+ *   --warm-up N   requests to each of the service's contenders before the first mix, default 4,000
+ *   --profile DIR writes a CPU profile of each of the service's contenders in each mix
  *   --page        writes the tables into their pages, or the scenarios' results into the README beside this file
  *
  * Every contender has its own process, so that garbage collection in one does not pause another. They take turns in
  * short rounds, and ratios are medians of the rounds' ratios. CPU time is the client process's, including garbage
  * collection. The code that runs is the JavaScript that `tsc` emits.
  */
-import { mkdtemp, open, rm, writeFile } from "node:fs/promises"
+import { mkdir, mkdtemp, open, readFile, rm, writeFile } from "node:fs/promises"
 import { cpus, loadavg, tmpdir, type } from "node:os"
 import { basename, join } from "node:path"
 import { pathToFileURL } from "node:url"
@@ -28,7 +33,7 @@ import { parseArgs } from "node:util"
 import { NodeRuntime } from "@effect/platform-node"
 import { Array as Arr, Console, Duration, Effect, Option, Schema, Scope } from "effect"
 import * as Postgres from "../../support/postgres.js"
-import { built, compiled, installDriver, root, scriptIn } from "./compile.js"
+import { built, compiled, installPackages, root, scriptIn } from "./compile.js"
 import { type Contender, type ContenderName, contenders } from "./contenders.js"
 import * as Calls from "./guide/calls.js"
 import type { Tables } from "./guide/cells.js"
@@ -48,6 +53,8 @@ import { type ProcessError, type Script, script, version } from "./processes.js"
 import * as Report from "./report.js"
 import { headline, type Scenario, scenarios, serverLoads } from "./scenarios.js"
 import * as Servers from "./servers.js"
+import * as Plan from "./service/plan.js"
+import * as Service from "./service/table.js"
 
 const { values: args } = parseArgs({
   options: {
@@ -61,12 +68,17 @@ const { values: args } = parseArgs({
     json: { type: "boolean", default: false },
     effect: { type: "string", default: "4" },
     compiler: { type: "boolean", default: false },
+    full: { type: "boolean", default: false },
+    mix: { type: "string", multiple: true, default: [] },
+    contender: { type: "string", multiple: true, default: [] },
+    profile: { type: "string" },
+    "warm-up": { type: "string" },
     page: { type: "boolean", default: false }
   }
 })
 /** The tables of the guide's page that `--only` can name, by whether they need PostgreSQL. */
 const [ofPostgres, ofCache] = [
-  ["reads", "writes", "mix", "drivers", "request"],
+  ["service", "reads", "writes", "mix", "drivers", "request"],
   ["consistent", "calls"]
 ]
 const tables = [...ofPostgres, ...ofCache]
@@ -130,11 +142,21 @@ const fail = (message: string) => {
   return Console.error(message)
 }
 
+const versionOf = (checkout: string) =>
+  Effect.promise(
+    async (): Promise<string> => JSON.parse(await readFile(join(checkout, "package.json"), "utf8")).version
+  )
+
 const runTable = Effect.gen(function* () {
   if (args.json) return yield* fail("--json needs --all, or --only with a scenario")
   if (args.effect !== "3" && args.effect !== "4") return yield* fail("--effect is 3 or 4")
   if (args.compiler && (args.effect === "3" || args.page || args.against !== undefined)) {
     return yield* fail("--compiler needs Effect 4, and takes neither --page nor --against")
+  }
+  const plan = Plan.of(args, args.against === undefined ? undefined : yield* versionOf(args.against))
+  if (typeof plan === "string") return yield* fail(plan)
+  if (args.page && (args.mix.length > 0 || args.contender.length > 0 || args.profile !== undefined)) {
+    return yield* fail("--page takes none of --mix, --contender and --profile")
   }
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
@@ -149,7 +171,7 @@ const runTable = Effect.gen(function* () {
   const effect = args.effect === "3" ? 3 : 4
   const prepared = (checkout: string) =>
     Effect.tap(compiled(checkout, effect), (directory) =>
-      postgres !== undefined && effect === 4 ? installDriver(directory) : Effect.void
+      postgres !== undefined && effect === 4 ? installPackages(directory) : Effect.void
     )
   const options: Options = {
     own: yield* prepared(root),
@@ -170,6 +192,16 @@ const runTable = Effect.gen(function* () {
     for (const table of [ofPage, ...more]) yield* Console.log(`${table}\n`)
     if (args.page) Page.writeTable("guide", ofPage)
   })
+  if (postgres !== undefined && isWanted("service")) {
+    const { profile, quick } = args
+    if (profile !== undefined) yield* Effect.promise(() => mkdir(profile, { recursive: true }))
+    const rounds = Number(args.rounds ?? (quick ? 1 : 6))
+    const warmUp = Number(args["warm-up"] ?? (quick ? 0 : 4000))
+    const { faults, ofPage, ofRun } = yield* Service.make(postgres, { ...options, ...plan, profile, rounds, warmUp })
+    yield* Console.log(`${ofRun}\n`)
+    yield* Effect.forEach(faults, fail)
+    if (args.page) Page.writeTable("guide", ofPage)
+  }
   if (postgres !== undefined && isWanted("reads")) yield* show(yield* Reads.make(postgres, options))
   if (postgres !== undefined && isWanted("writes")) yield* show(yield* Writes.make(postgres, options))
   if (postgres !== undefined && isWanted("mix")) yield* show(yield* Mix.make(postgres, options))

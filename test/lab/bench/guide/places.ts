@@ -61,8 +61,6 @@ export const onPostgres = Effect.gen(function* () {
       (client) => Effect.promise(() => client.end())
     ).pipe(Effect.map((client) => (text: string) => Effect.promise(() => client.query(text))))
   const query = yield* connect("postgres")
-  yield* query("create database shop")
-  yield* Effect.scoped(Effect.flatMap(connect("shop"), (query) => query(Shop.tables)))
 
   const backendsOf = Effect.fnUntraced(function* (database: string) {
     const { rows } = yield* query(`select pid from pg_stat_activity where datname = '${database}'`)
@@ -76,13 +74,20 @@ export const onPostgres = Effect.gen(function* () {
   })
 
   let copies = 0
-  const places: Places = Effect.gen(function* () {
-    const database = `shop_${copies++}`
-    yield* Effect.acquireRelease(query(`create database ${database} template shop`), () =>
-      query(`drop database ${database}`)
-    )
-    return yield* withRedis({ postgres, database }, backendsOf(database))
+  /** Makes a database with these statements, and gives places that each have a copy of it. */
+  const placesWith = Effect.fnUntraced(function* (template: string, statements: string) {
+    yield* query(`create database ${template}`)
+    yield* Effect.scoped(Effect.flatMap(connect(template), (query) => query(statements)))
+    const places: Places = Effect.gen(function* () {
+      const database = `${template}_${copies++}`
+      yield* Effect.acquireRelease(query(`create database ${database} template ${template}`), () =>
+        query(`drop database ${database}`)
+      )
+      return yield* withRedis({ postgres, database }, backendsOf(database))
+    })
+    return places
   })
+  const places = yield* placesWith("shop", Shop.tables)
 
   /** Keeps so many transactions open until the scope closes. They have ids, as if they had written. */
   const openTransactions = (count: number) =>
@@ -95,7 +100,7 @@ export const onPostgres = Effect.gen(function* () {
     )
 
   const { rows } = yield* query("show server_version")
-  return { places, openTransactions, version: Number.parseInt(rows[0].server_version, 10) }
+  return { places, placesWith, openTransactions, version: Number.parseInt(rows[0].server_version, 10) }
 })
 
 export type Database = Effect.Effect.Success<typeof onPostgres>

@@ -1,0 +1,30 @@
+/** What the service asks of a cache. Each contender implements it, and the rest of the service is the same for all. */
+import type * as SqlClient from "@effect/sql/SqlClient"
+import * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
+import type * as Schema from "effect/Schema"
+import type { Rows } from "./tables.js"
+
+/** A cached read by its name, and one of its keys. */
+export type Entry = readonly [name: string, key: string]
+
+/** Returns the cached rows of a key, or else runs the load and caches its rows. */
+export type Store<A> = (key: string, load: Effect.Effect<ReadonlyArray<A>>) => Effect.Effect<ReadonlyArray<A>>
+
+export interface Cache {
+  /** The SQL client, with the services that the cache needs. */
+  readonly layer: Layer.Layer<SqlClient.SqlClient, unknown>
+  readonly store: <A, I>(name: string, schema: Schema.Schema<ReadonlyArray<A>, I>) => Store<A>
+  /** Says what a load depends on. A cache that does not need to know never runs the argument, which may be a query. */
+  readonly reads: (rows: Effect.Effect<ReadonlyArray<Rows>>) => Effect.Effect<void>
+  /** Says which entries a write has made old. A cache that finds that out by itself never runs the argument. */
+  readonly remove: (entries: Effect.Effect<ReadonlyArray<Entry>>) => Effect.Effect<void>
+  /** Wraps each request. */
+  readonly middleware?: <A, E, R>(request: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+}
+
+export const ignored = (): Effect.Effect<void> => Effect.void
+
+/** How long every cache keeps an entry, and how many entries it may hold in memory. No run reaches either limit. */
+export const ttlMillis = 3_600_000
+export const capacity = 10_000

@@ -1,0 +1,16 @@
+/** The service without a cache, whose SQL client the other contenders use too. */
+import * as PgClient from "@effect/sql-pg/PgClient"
+import * as Redacted from "effect/Redacted"
+import { type Place, urlOfDatabase } from "../../calls/Place.js"
+import { type Cache, ignored } from "../app/Cache.js"
+
+/** Its connections stay open during the other contenders' turns, as those of a busy service would. */
+export const database = (place: Place) =>
+  PgClient.layer({ url: Redacted.make(urlOfDatabase(place)), idleTimeout: "1 hour" })
+
+export const make = (place: Place): Cache => ({
+  layer: database(place),
+  store: () => (_, load) => load,
+  reads: ignored,
+  remove: ignored
+})
