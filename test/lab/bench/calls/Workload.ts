@@ -8,7 +8,7 @@ export interface Workload {
   /** The most calls that can be prepared at once. */
   readonly most: number
   /** Does what must come before so many calls, and is no part of their cost. */
-  readonly prepare: (count: number, purpose: "warm-up" | "measurement") => Promise<Run>
+  readonly prepare: (count: number) => Promise<Run>
 }
 
 /** Connects, fills the cache with so many keys or else the usual number, and checks its answers. */

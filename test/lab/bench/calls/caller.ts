@@ -1,6 +1,6 @@
 /**
- * The process of one library for one row. Its argument is a {@link Task} in JSON. It reports when it is warm, and then
- * answers each {@link Message}.
+ * The process of one library for one row. Its argument is a {@link Task} in JSON. It reports when its cache is
+ * filled, and then answers each {@link Message}.
  */
 import { median } from "../report.js"
 import type { Place } from "./Place.js"
@@ -17,10 +17,11 @@ export type Calls =
 
 export type Task = Calls & {
   readonly place: Place
-  readonly rounds: number
-  /** The CPU time of a round, and that of the warm-up, in milliseconds. */
+  /** The CPU time of a round, and the least of a warm-up, in milliseconds. */
   readonly millis: number
   readonly warmUpMillis: number
+  /** The least number of calls in the first warm-up. */
+  readonly warmUpCalls: number
 }
 
 export type Message = keyof typeof answers
@@ -33,20 +34,16 @@ const cpuMicros = () => {
   return system + user
 }
 
-// The rounds are repeated with one caller. "latency" and "delayed" together need no more keys than one more round.
-const start =
-  "reader" in task
-    ? ReadWorkload.make(task.reader, task.row, 2 * task.rounds + 1)
-    : ValueWorkload.make(task.library, task.row)
+const start = "reader" in task ? ReadWorkload.make(task.reader, task.row) : ValueWorkload.make(task.library, task.row)
 const workload = await start(task.place)
 
 let microsPerCall = Infinity
 let prepared: { readonly count: number; readonly run: Run }
 
 /** A round has a number of calls, not a deadline, so that no call is half done when it ends. */
-const prepare = async (millis: number, purpose: "warm-up" | "measurement") => {
+const prepare = async (millis: number) => {
   const count = Math.min(workload.most, Math.max(inFlight, Math.round((1000 * millis) / microsPerCall)))
-  prepared = { count, run: await workload.prepare(count, purpose) }
+  prepared = { count, run: await workload.prepare(count) }
   return count
 }
 
@@ -57,14 +54,12 @@ const round = async () => {
   return microsPerCall
 }
 
-const warmUp = async () => {
-  for (const end = cpuMicros() + 1000 * task.warmUpMillis; cpuMicros() < end; await round())
-    await prepare(50, "warm-up")
-}
+/** What the present warm-up has still to do. */
+let left = { calls: task.warmUpCalls, micros: 1000 * task.warmUpMillis }
 
 /** Makes one call at a time. Gives the median of what each call adds to each of the gauges. */
 const oneByOne = async ({ prepare }: Workload, count: number, ...gauges: ReadonlyArray<() => number>) => {
-  const run = await prepare(count, "measurement")
+  const run = await prepare(count)
   const read = () => gauges.map((gauge) => gauge())
   const readings = [read()]
   await run(1, () => readings.push(read()))
@@ -74,14 +69,23 @@ const oneByOne = async ({ prepare }: Workload, count: number, ...gauges: Readonl
 const now = () => performance.now()
 
 const answers = {
+  /** Makes one round of the warm-up, and tells whether it is over. All of it could take longer than an answer may. */
+  warm: async () => {
+    const count = await prepare(task.millis)
+    left = { calls: left.calls - count, micros: left.micros - count * (await round()) }
+    return left.calls <= 0 && left.micros <= 0
+  },
   /** The number of calls in the next round. */
-  prepare: () => prepare(task.millis, "measurement"),
+  prepare: () => prepare(task.millis),
   /** The CPU microseconds of a call in that round. */
   round,
-  /** Makes the later rounds with one caller. It warms up again, since the code that callers shared has seldom run. */
+  /**
+   * Makes the later rounds with one caller. They need another warm-up, since the code that callers shared has seldom
+   * run. Half as many calls do, because all other code is warm.
+   */
   alone: async () => {
     inFlight = 1
-    await warmUp()
+    left = { calls: task.warmUpCalls / 2, micros: 1000 * task.warmUpMillis }
     return inFlight
   },
   /** The milliseconds of a single call. */
@@ -100,8 +104,6 @@ const answers = {
     return oneByOne(far, calls, now, task.row.readsFive ? () => redis.trips() + postgres.trips() : redis.trips)
   }
 }
-
-await warmUp()
 
 process.on("message", async (message: Message) => process.send?.(await answers[message]()))
 process.on("disconnect", () => process.exit())

@@ -6,13 +6,14 @@ import { ok } from "node:assert/strict"
 import { setTimeout } from "node:timers/promises"
 import type { Place } from "./Place.js"
 import { ghostdb, noCache } from "./readers.js"
-import type { ReadRow } from "./rows.js"
+import { inFlightOf, type ReadRow } from "./rows.js"
 import * as Shop from "./shop.js"
 
 export interface Task {
   readonly service: "no cache" | "writes wait" | "writes do not wait"
   readonly place: Place
-  /** The CPU time of the warm-up, in milliseconds. */
+  /** The warm-up begins with so many misses, and then mixes reads and writes for so many milliseconds of CPU time. */
+  readonly warmUpCalls: number
   readonly warmUpMillis: number
 }
 
@@ -24,10 +25,10 @@ export interface Round {
 /** The calls are paced, because the outbox's polls cost by the second, and apply all writes since the last at once. */
 const millisOfCall = 2
 
-const { place, service, warmUpMillis }: Task = JSON.parse(process.argv[2] ?? "")
+const { place, service, warmUpCalls, warmUpMillis }: Task = JSON.parse(process.argv[2] ?? "")
 const row: ReadRow = { label: service, call: "hit", query: "todos", beside: [] }
 let loads = 0
-const { read, writeOne } = await (service === "no cache" ? noCache : ghostdb)({
+const { read, write, writeOne } = await (service === "no cache" ? noCache : ghostdb)({
   row,
   place,
   onLoad: () => loads++,
@@ -59,6 +60,17 @@ const run = async (readsForEachWrite: number, calls: number, pace: number) => {
   }
 }
 
+// Single writes would take minutes to cause enough misses, so each of these invalidates all lists.
+for (let misses = 0; misses < warmUpCalls; misses += Shop.ids) {
+  await write(Shop.ids)
+  const ids = Array.from({ length: Shop.ids }, (_, id) => id)
+  await read(
+    inFlightOf(row),
+    () => ids.pop(),
+    () => {}
+  )
+}
+loads = 0
 for (const end = cpuMicros() + 1000 * warmUpMillis; cpuMicros() < end || reads < 4 * Shop.ids; ) await run(5, 60, 0)
 
 process.on("message", async ({ millis, readsForEachWrite }: Round) => {
@@ -66,10 +78,7 @@ process.on("message", async ({ millis, readsForEachWrite }: Round) => {
   const before = cpuMicros()
   await run(readsForEachWrite, group * Math.ceil(millis / millisOfCall / group), millisOfCall)
   const spent = cpuMicros() - before
-  ok(
-    service === "no cache" || (loads > Shop.ids && loads <= Shop.ids + writes),
-    `${service}: ${loads} loads for ${writes} writes`
-  )
+  ok(service === "no cache" || (loads > 0 && loads <= writes), `${service}: ${loads} loads for ${writes} writes`)
   process.send?.(spent)
 })
 process.on("disconnect", () => process.exit())

@@ -14,12 +14,12 @@ export interface Setup {
   readonly place: Place
   /** Is called for each query. */
   readonly onLoad: () => void
-  /** This package's writes do not wait for their invalidation. */
+  /** This package's `writeOne` does not wait for its invalidation. */
   readonly isUntracked?: boolean
 }
 
 export interface Reads {
-  /** A call is an id. One beyond those of the shop has a key and tags of its own, and the rows of a smaller one. */
+  /** A call is an id of the shop. */
   readonly read: Caller<number>
   /** Changes a todo of each of the first organisations, and returns when their lists are invalidated. */
   readonly write: (organisations: number) => Promise<unknown>
@@ -50,7 +50,7 @@ const withEffectSql = async ({ onLoad, row }: Setup) => {
   const query = (id: number) =>
     Effect.suspend(() => {
       onLoad()
-      return Service.run(Shop.queries[row.query].text, id % Shop.ids)
+      return Service.run(Shop.queries[row.query].text, id)
     })
   const writesOf = (run: (write: ReturnType<typeof Service.run>) => Promise<unknown>) => ({
     write: (organisations: number) => run(Service.run(Shop.write, organisations)),
@@ -111,9 +111,14 @@ export const ghostdb = async (setup: Setup): Promise<SqlReads> => {
   // The migration invalidates its tables.
   await runtime.runPromise(Outbox.awaitApplied)
   const call = callOf(row, (id) => store.getOrElse(id, load(id)))
+  const { write, writeOne } = writesOf(runtime.runPromise)
   return {
     read: withRuntime(runtime, consistent ? (id) => NearCache.together(call(id)) : call),
-    ...writesOf(runtime.runPromise)
+    write: async (organisations) => {
+      await write(organisations)
+      if (setup.isUntracked) await runtime.runPromise(Outbox.awaitApplied)
+    },
+    writeOne
   }
 }
 
@@ -125,7 +130,7 @@ const withPg = async ({ onLoad, place, row }: Setup) => {
   return {
     query: async (id: number) => {
       onLoad()
-      return (await pool.query({ name: row.query, text, values: [id % Shop.ids] })).rows
+      return (await pool.query({ name: row.query, text, values: [id] })).rows
     },
     /** Gives the ids whose entries are then old. */
     write: async (organisations: number) => {
@@ -158,14 +163,10 @@ const bentocache = async (setup: Setup): Promise<Reads> => {
   const { place, row } = setup
   const { BentoCache, bentostore } = await import("bentocache")
   const { memoryDriver } = await import("bentocache/drivers/memory")
-  const { redisBusDriver, redisDriver } = await import("bentocache/drivers/redis")
+  const { redisDriver } = await import("bentocache/drivers/redis")
   const { query, write } = await withPg(setup)
-  const hasBus = row.nearCache !== undefined
-  const first =
-    row.call === "near" || hasBus ? bentostore().useL1Layer(memoryDriver({ maxItems: capacity })) : bentostore()
-  const connection = { host, port: place.redis }
-  const layers = first.useL2Layer(redisDriver({ connection: { ...connection, enableAutoPipelining: true } }))
-  const store = hasBus ? layers.useBus(redisBusDriver({ connection })) : layers
+  const first = row.call === "near" ? bentostore().useL1Layer(memoryDriver({ maxItems: capacity })) : bentostore()
+  const store = first.useL2Layer(redisDriver({ connection: { host, port: place.redis, enableAutoPipelining: true } }))
   const cache = new BentoCache({ default: "store", stores: { store }, ttl })
   const tagsOf = (id: number) => (row.query === "user" ? [`user:${id}`] : [`todos:${id}`, "users"])
   const expire = async (tags: Array<string>) => {
@@ -177,13 +178,8 @@ const bentocache = async (setup: Setup): Promise<Reads> => {
   // Each tag has been expired, as in an application that has run for a while.
   await expire([...new Set(Array.from({ length: Shop.ids }, (_, id) => tagsOf(id)).flat())])
   const read = (id: number) => cache.getOrSet({ key: `${row.query}:${id}`, factory: () => query(id), tags: tagsOf(id) })
-  const readFive = async (id: number) => {
-    const results = []
-    for (const one of fiveFrom(id)) results.push(await read(one))
-    return results[0]
-  }
   return {
-    read: withPromises(row.readsFive ? readFive : read),
+    read: withPromises(read),
     write: async (organisations) => expire((await write(organisations)).map((id) => `todos:${id}`))
   }
 }

@@ -9,7 +9,7 @@ export type Library = "effect-ghostdb" | "forSchema" | (typeof others)[number]
 
 /** What the rows of a request have, whatever its loads are. */
 interface Request {
-  /** The process has a near cache that listens to the writes of others. In bentocache, that is its bus. */
+  /** The process has a near cache that listens to the writes of others. */
   readonly nearCache?: "default" | "consistent" | undefined
   /** A call reads five keys, one after the other. With a consistent near cache, it does so in `together`. */
   readonly readsFive?: true
@@ -39,16 +39,16 @@ export type Reader = "effect-ghostdb" | "no cache" | "ioredis" | "bentocache"
 /** A call whose load is a query of declared tables. */
 export interface ReadRow extends Request {
   readonly label: string
-  /** An `unread` call is a hit of a key that only another process has read, and a `reload` is a miss after a write. */
-  readonly call: "hit" | "unread" | "near" | "reload" | "miss"
+  /** A `near` call is a hit in the process's own memory, and a `reload` is a miss after a write. */
+  readonly call: "hit" | "near" | "reload"
   readonly query: keyof typeof queries
   /** The load names the joined rows after the query, in place of their whole table. */
   readonly namesJoinedRows?: true
   readonly beside: ReadonlyArray<Reader>
 }
 
-/** Calls that wait for the server are measured with this many in flight. */
-export const inFlightOf = ({ call }: Row | ReadRow): number => (call === "near" ? 1 : 64)
+/** The number of concurrent callers. The table of calls has one figure for a near hit, and that is of a lone caller. */
+export const inFlightOf = (row: Row | ReadRow): number => ("shape" in row && row.call === "near" ? 1 : 64)
 
 export const rows: ReadonlyArray<Row> = [
   { label: "hit of a record", call: "hit", shape: "record", beside: ["cache-manager", "bentocache"] },
@@ -73,11 +73,16 @@ export const rows: ReadonlyArray<Row> = [
 export const readRows: ReadonlyArray<ReadRow> = [
   { label: "hit of one row", call: "hit", query: "user", beside: ["no cache", "ioredis", "bentocache"] },
   { label: "hit of a join", call: "hit", query: "todos", beside: ["no cache", "ioredis", "bentocache"] },
-  { label: "hit, new to the process", call: "unread", query: "todos", beside: [] },
   { label: "hit, joined rows named", call: "hit", query: "todos", namesJoinedRows: true, beside: [] },
   { label: "near hit", call: "near", query: "todos", beside: ["bentocache"] },
   { label: "miss after a write", call: "reload", query: "todos", beside: ["ioredis", "bentocache"] },
-  { label: "a key's first miss", call: "miss", query: "todos", beside: ["ioredis", "bentocache"] }
+  {
+    label: "miss after a write, behind a consistent near cache",
+    call: "reload",
+    query: "todos",
+    nearCache: "consistent",
+    beside: []
+  }
 ]
 
 /** A request that reads five rows by their keys. */

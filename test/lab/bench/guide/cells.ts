@@ -18,6 +18,19 @@ export const tripsOf = (result: Result): string => String(figureOf(result, "trip
 export const serversOf = (result: Result): ReadonlyArray<string> =>
   (["postgres", "redis"] as const).map((figure) => Math.round(figureOf(result, figure)).toLocaleString("en-US"))
 
+/** The headings of {@link driftsOf}. */
+export const driftHeadings = ["later ÷ earlier rounds, 1 caller", "the same, 64 callers"]
+
+/** The CPU time of the later half of the rounds, divided by that of the earlier half. It is near 1 in a warm process. */
+export const driftsOf = ({ generations }: Result): ReadonlyArray<string> =>
+  (["alone", "micros"] as const).map((figure) => {
+    const drifts = generations.map(({ [figure]: rounds }) => {
+      const half = Math.ceil(rounds.length / 2)
+      return median(rounds.slice(-half)) / median(rounds.slice(0, half))
+    })
+    return shown(median(drifts))
+  })
+
 /** The median of the rounds' ratios. */
 export const ratioOf = (one: Result, other: Result, figure: keyof Generation = "micros"): string =>
   shown(median(ratiosOf(one, other, figure).flat()))

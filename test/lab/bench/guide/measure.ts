@@ -14,7 +14,7 @@ export interface Options {
   /** Each row gets new processes this often, because V8 makes one in several a quarter slower than the others. */
   readonly generations: number
   readonly rounds: number
-  /** The CPU time of a round, and that of a warm-up, in milliseconds. */
+  /** The CPU time of a round, and the least of a warm-up, in milliseconds. See also {@link warmUpCallsOf}. */
   readonly millis: number
   readonly warmUpMillis: number
   /** Whether the rounds are repeated with one caller. */
@@ -50,14 +50,18 @@ export interface Result {
   readonly generations: ReadonlyArray<Generation>
 }
 
-/**
- * What a read of PostgreSQL is compared with. To save time, it takes part only in the first half of the generations,
- * and has no longer warm-up for a miss: it makes as many misses as this package in a third of the time.
- */
+/** What a read of PostgreSQL is compared with. To save time, it takes part only in the first half of the generations. */
 const isOtherReader = (calls: Calls) => "reader" in calls && calls.reader !== "effect-ghostdb"
 
-/** A miss runs much more code than a hit, which V8 takes longer to optimize. */
-const warmUpFactor = (calls: Calls) => (["miss", "reload"].includes(calls.row.call) && !isOtherReader(calls) ? 3 : 1)
+/**
+ * The least number of calls in a warm-up, which is 24,000 with the usual options. V8 optimizes a function by how often
+ * it has run, so a hit gets cheaper during its first 13,000 calls and a miss during its first 20,000, however long they
+ * take.
+ */
+export const warmUpCallsOf = ({ warmUpMillis }: Options): number => 16 * warmUpMillis
+
+/** Nearly all the time of a list goes into code that runs for each of its 100 records, so it needs fewer calls. */
+const warmUpShareOf = ({ row }: Calls) => ("shape" in row && row.shape === "list" ? 0.1 : 1)
 
 const ask = <A>(from: Script, message: Message, answer: Schema.Schema<A>) =>
   Effect.map(from.ask(message), Schema.decodeUnknownSync(answer))
@@ -72,18 +76,27 @@ const none = Arr.empty<number>
 const generation = Effect.fnUntraced(function* (
   contenders: ReadonlyArray<Contender>,
   places: Places,
-  { isAlsoAlone, millis, rounds, warmUpMillis }: Options
+  options: Options
 ) {
+  const { isAlsoAlone, millis, rounds, warmUpMillis } = options
   const running = yield* Effect.forEach(contenders, ({ calls, from, name, nodeArgs }) =>
     Effect.gen(function* () {
       const { meter, place } = yield* places
-      const task: Task = { ...calls, place, rounds, millis, warmUpMillis: warmUpMillis * warmUpFactor(calls) }
+      const warmUpCalls = warmUpCallsOf(options) * warmUpShareOf(calls)
+      const task: Task = { ...calls, place, millis, warmUpCalls, warmUpMillis }
       const process = yield* script(scriptIn(from, "calls/caller"), [JSON.stringify(task)], nodeArgs)
       const samples = { micros: none(), redis: none(), postgres: none(), alone: none() }
       return { calls, meter, name, process, samples }
     })
   )
   yield* Effect.forEach(running, ({ process }) => process.receive)
+  // Nothing is measured meanwhile, so the processes warm up at the same time.
+  const warmUp = Effect.forEach(
+    running,
+    ({ process }) => Effect.repeat(ask(process, "warm", Schema.Boolean), { until: (isWarm) => isWarm }),
+    { concurrency: "unbounded" }
+  )
+  yield* warmUp
   for (const { meter, process, samples } of turnsOf(running, rounds)) {
     const count = yield* ask(process, "prepare", Schema.Number)
     const spent = yield* meter
@@ -94,6 +107,7 @@ const generation = Effect.fnUntraced(function* (
   }
   if (isAlsoAlone) {
     yield* Effect.forEach(running, ({ process }) => ask(process, "alone", Schema.Number))
+    yield* warmUp
     for (const { process, samples } of turnsOf(running, rounds)) {
       yield* ask(process, "prepare", Schema.Number)
       samples.alone.push(yield* ask(process, "round", Schema.Number))

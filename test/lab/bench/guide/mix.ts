@@ -5,7 +5,7 @@ import { scriptIn } from "../compile.js"
 import { script } from "../processes.js"
 import { median, table } from "../report.js"
 import { shown, type Tables } from "./cells.js"
-import { type Options, turnsOf } from "./measure.js"
+import { type Options, turnsOf, warmUpCallsOf } from "./measure.js"
 import type { Database } from "./places.js"
 
 const mixes = [2, 5, 10, 20, 50, 100]
@@ -23,11 +23,12 @@ interface Sample {
   readonly process: number
 }
 
-const generation = Effect.fnUntraced(function* ({ places }: Database, { millis, own, rounds, warmUpMillis }: Options) {
+const generation = Effect.fnUntraced(function* ({ places }: Database, options: Options) {
+  const { millis, own, rounds, warmUpMillis } = options
   const running = yield* Effect.forEach(["no cache", ...cached] as const, (service) =>
     Effect.gen(function* () {
       const { meter, place } = yield* places
-      const task: Task = { service, place, warmUpMillis: 3 * warmUpMillis }
+      const task: Task = { service, place, warmUpCalls: warmUpCallsOf(options), warmUpMillis: 3 * warmUpMillis }
       return { meter, service, mixer: yield* script(scriptIn(own, "calls/mixer"), [JSON.stringify(task)]) }
     })
   )

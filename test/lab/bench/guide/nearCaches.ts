@@ -1,48 +1,63 @@
 /** The guide's tables of a request with each kind of near cache, and of what a consistent one saves and costs. */
-import { Effect } from "effect"
-import { consistentRows, type Reader, type Row, requestRow } from "../calls/rows.js"
+import { Array as Arr, Effect } from "effect"
+import { consistentRows, type Row, requestRow } from "../calls/rows.js"
 import { table } from "../report.js"
-import { ratioOf, serversOf, shown, type Tables, tripsOf } from "./cells.js"
-import { type Contender, figureOf, measure, type Options, type Result } from "./measure.js"
+import { comparison, driftHeadings, driftsOf, ratioOf, serversOf, shown, type Tables, tripsOf } from "./cells.js"
+import { type Contender, figureOf, type Measured, measure, measureRow, type Options, type Result } from "./measure.js"
 import { type Database, onNode, onRedis } from "./places.js"
-
-/** As in the table of reads, the time is better spent on generations than on rounds. */
-const withFewerRounds = (options: Options): Options => ({
-  ...options,
-  rounds: Math.ceil(options.rounds / 2),
-  isAlsoAlone: true
-})
 
 /** The process's CPU time with one caller, and with 64. */
 const figures = ["alone", "micros"] as const
 
+/** The comparison with another checkout has the CPU time with 64 callers, and this adds that with one. */
+const alone = { "CPU, 1 caller": () => "alone" as const }
+
+/** This package's set-ups for a request, by their labels. */
+const nearCaches = [
+  ["no near cache", undefined],
+  ["a near cache", "default"],
+  ["a consistent one, `together`", "consistent"]
+] as const
+
 export const ofRequest = Effect.fnUntraced(function* ({ places }: Database, options: Options) {
-  const contender = (name: string, reader: Reader, nearCache?: Row["nearCache"]): Contender => ({
-    name,
-    from: options.own,
-    calls: { row: { ...requestRow, nearCache }, reader }
-  })
-  const results = yield* measure(
-    [
-      contender("no cache", "no cache"),
-      contender("no near cache", "effect-ghostdb"),
-      contender("a near cache", "effect-ghostdb", "default"),
-      contender("a consistent one, `together`", "effect-ghostdb", "consistent"),
-      contender("bentocache with its bus", "bentocache", "default")
-    ],
-    places,
-    withFewerRounds(options)
+  const checkouts = [options.own, ...Arr.fromNullable(options.against)]
+  const contenders = nearCaches.flatMap(([label, nearCache]) =>
+    checkouts.map(
+      (from, at): Contender => ({
+        name: at === 0 ? label : `${label}: the other checkout`,
+        from,
+        calls: { row: { ...requestRow, nearCache }, reader: "effect-ghostdb" }
+      })
+    )
   )
-  const ofPage = table([
-    [requestRow.label, "round trips", "µs, 1 caller", "µs, 64 callers", "PostgreSQL µs", "Redis µs"],
-    ...results.map((result) => [
-      result.name,
-      tripsOf(result),
-      ...figures.map((figure) => shown(figureOf(result, figure))),
-      ...serversOf(result)
-    ])
+  const [queries, ...cached] = yield* measure(
+    [{ name: "no cache", from: options.own, calls: { row: requestRow, reader: "no cache" } }, ...contenders],
+    places,
+    { ...options, isAlsoAlone: true }
+  )
+  const measured = Arr.chunksOf(cached, checkouts.length).map(
+    ([own, other]): Measured => ({
+      row: { ...requestRow, label: `${requestRow.label}: ${own.name}` },
+      own,
+      other,
+      beside: []
+    })
+  )
+  const headings = ["round trips", "µs, 1 caller", "÷ no cache", "µs, 64 callers", "PostgreSQL µs", "Redis µs"]
+  const cellsOf = (result: Result) => [
+    result.name,
+    tripsOf(result),
+    shown(figureOf(result, "alone")),
+    ratioOf(result, queries, "alone"),
+    shown(figureOf(result, "micros")),
+    ...serversOf(result)
+  ]
+  const ofPage = table([[requestRow.label, ...headings], ...[queries, ...measured.map(({ own }) => own)].map(cellsOf)])
+  const ofAll = table([
+    ["five reads, by each process", ...headings, ...driftHeadings],
+    ...[queries, ...cached].map((result) => [...cellsOf(result), ...driftsOf(result)])
   ])
-  return { ofPage, more: [] } satisfies Tables
+  return { ofPage, more: [ofAll, ...comparison(measured, alone)] } satisfies Tables
 })
 
 const headings = ["round trips", "CPU, 1 caller", "CPU, 64 callers"]
@@ -56,23 +71,25 @@ const lineOf = (label: string, one: Result, other: Result) => [
 export const ofConsistent = Effect.fnUntraced(function* (options: Options) {
   const ofPage = [["consistent ÷ no near cache", ...headings]]
   const ofWrites = [["consistent ÷ a default near cache", ...headings]]
+  const measured: Array<Measured> = []
   for (const isOnNode of [false, true]) {
     for (const row of consistentRows) {
-      const contender = (nearCache: Row["nearCache"]): Contender => ({
-        name: nearCache ?? "none",
-        from: options.own,
-        calls: { row: { ...row, isOnNode, nearCache }, library: "effect-ghostdb" }
-      })
-      // Any near cache hears of its own process's writes, so a default one shows what `consistent` adds to that.
-      const [consistent, none, usual] = yield* measure(
-        [contender("consistent"), contender(undefined), ...(row.call === "write" ? [contender("default")] : [])],
-        isOnNode ? onNode(options.own) : onRedis,
-        withFewerRounds(options)
-      )
       const label = `${isOnNode ? "a node" : "Redis"}: ${row.label}`
-      ofPage.push(lineOf(label, consistent, none!))
-      if (usual !== undefined) ofWrites.push(lineOf(label, consistent, usual))
+      const callsOf = (nearCache: Row["nearCache"]) =>
+        ({ row: { ...row, label, isOnNode, nearCache }, library: "effect-ghostdb" }) as const
+      // Any near cache hears of its own process's writes, so a default one shows what `consistent` adds to that.
+      const others = row.call === "write" ? [undefined, "default" as const] : [undefined]
+      const one = yield* measureRow(
+        callsOf("consistent"),
+        others.map((nearCache) => [nearCache ?? "none", callsOf(nearCache)] as const),
+        isOnNode ? onNode(options.own) : onRedis,
+        { ...options, isAlsoAlone: true }
+      )
+      const [none, usual] = one.beside
+      measured.push(one)
+      ofPage.push(lineOf(label, one.own, none!))
+      if (usual !== undefined) ofWrites.push(lineOf(label, one.own, usual))
     }
   }
-  return { ofPage: table(ofPage), more: [table(ofWrites)] } satisfies Tables
+  return { ofPage: table(ofPage), more: [table(ofWrites), ...comparison(measured, alone)] } satisfies Tables
 })

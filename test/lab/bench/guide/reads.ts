@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { delay } from "../calls/roundTrips.js"
 import { readRows } from "../calls/rows.js"
 import { table } from "../report.js"
-import { besideOf, comparison, serversOf, shown, type Tables, tripsOf } from "./cells.js"
+import { besideOf, comparison, driftHeadings, driftsOf, serversOf, shown, type Tables, tripsOf } from "./cells.js"
 import { figureOf, type Measured, measureRow, type Options, type Result } from "./measure.js"
 import type { Database } from "./places.js"
 
@@ -36,18 +36,17 @@ const linesOfPage = (measured: Measured) => {
 }
 
 export const make = Effect.fnUntraced(function* ({ places }: Database, options: Options) {
-  // Processes differ more than the rounds of one, so the time is better spent on generations.
-  const rounds = Math.ceil(options.rounds / 2)
   const measured = yield* Effect.forEach(readRows, (row) => {
     const beside = row.beside.map((reader) => [reader, { row, reader }] as const)
-    return measureRow({ row, reader: "effect-ghostdb" }, beside, places, { ...options, rounds, isAlsoAlone: true })
+    return measureRow({ row, reader: "effect-ghostdb" }, beside, places, { ...options, isAlsoAlone: true })
   })
   const ofAll = table([
-    ["read, by each library", ...headings],
+    ["read, by each library", ...headings, ...driftHeadings],
     ...measured.flatMap(({ beside, other, own, row }) =>
       [own, ...(other === undefined ? [] : [other]), ...beside].map((one) => [
         `${row.label}: ${one.name}`,
-        ...cellsOf(one)
+        ...cellsOf(one),
+        ...driftsOf(one)
       ])
     )
   ])
@@ -55,7 +54,7 @@ export const make = Effect.fnUntraced(function* ({ places }: Database, options: 
     "CPU, 1 caller": () => "alone",
     latency: () => "latency",
     "delayed latency": () => "delayed",
-    "PostgreSQL CPU": ({ call }) => (call === "miss" || call === "reload" ? "postgres" : undefined),
+    "PostgreSQL CPU": ({ call }) => (call === "reload" ? "postgres" : undefined),
     "Redis CPU": ({ call }) => (call === "near" ? undefined : "redis")
   })
   const ofPage = table([
