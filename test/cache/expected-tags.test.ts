@@ -13,6 +13,7 @@ import { isInstalled } from "../redis/programs.js"
 import { shared } from "../redis/shared.js"
 import { inProcess } from "../support/clusters.js"
 import * as Link from "../support/Link.js"
+import { nearCacheOn } from "./near/processes.js"
 
 const patient = { attemptTimeout: "1 hour", deadline: "1 hour" } as const
 const replicas = 100
@@ -171,6 +172,24 @@ for (const [name, start, isSkipped] of servers) {
             afterWrite: Effect.zipRight(there.run(GhostDB.expireTags([tagOf(51)])), here.tripsOf(read(51)))
           })
           expect(trips).toEqual({ unreadKey: 1, firstMiss: 3, hit: 1, afterWrite: 3 })
+        })
+      )
+
+      it.scopedLive(`with ${form}, a miss behind a near cache takes three round trips too`, () =>
+        Effect.gen(function* () {
+          const { here } = yield* two
+          const near = yield* nearCacheOn(here.service, { absenceTtl: undefined })
+          const tripsOf = (effect: ReturnType<typeof read>) => here.tripsOf(near.run(effect))
+          for (const id of [1, 2, 3, 40]) yield* tripsOf(read(id))
+          const afterWrite = Effect.zipRight(near.run(GhostDB.expireTags([tagOf(51)])), tripsOf(read(51)))
+          const trips = yield* Effect.all({
+            firstMiss: tripsOf(read(51)),
+            hit: tripsOf(read(51)),
+            nearHit: tripsOf(read(51)),
+            whileHeld: afterWrite,
+            beforeItIsHeld: afterWrite
+          })
+          expect(trips).toEqual({ firstMiss: 3, hit: 1, nearHit: 0, whileHeld: 3, beforeItIsHeld: 3 })
         })
       )
     }

@@ -1,9 +1,10 @@
 /** A consistent near cache on Redis. The test clock stands still, so no timeout ends a wait, and no probe is sent. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema } from "effect"
+import { Effect, Fiber, Option, Schema, TestClock } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { nearCacheOn } from "../cache/near/processes.js"
 import { start as fork, within } from "../cache/tables/scenes.js"
 import { inProcess } from "../support/clusters.js"
@@ -244,6 +245,29 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
         /role:slave/.test(`${info}`)
       )
       expect(yield* Effect.zipRight(raise, read)).toBe(2)
+    })
+  )
+})
+
+describe.skipIf(!isInstalled)("any near cache on Redis", () => {
+  it.scoped("asks only once when a tag's version ends, and holds it no longer for having read it again", () =>
+    Effect.gen(function* () {
+      const server = yield* oneServer
+      const { run } = yield* nearCacheOn(yield* Redis.make({ url: urlOf(server), ...patient }))
+      const writer = inProcess(yield* Redis.make({ url: urlOf(server), ...patient }))
+      const tagged = GhostDB.store("tagged", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
+      const read = (key: string) => run(tagged.getOrElse(key, Effect.succeed(0)))
+      yield* writer(Effect.all([tagged.put("tea", 1), tagged.put("coffee", 2), GhostDB.awaitIdle]))
+      const version = `ghostdb:${ReservedKeys.tag("prices")}`
+      yield* call(server, "pexpire", version, "600000")
+      yield* Effect.zipRight(read("tea"), TestClock.adjust("9 minutes"))
+      const before = yield* callsOf(server, "pttl")
+      expect(yield* read("coffee")).toBe(2)
+      expect((yield* callsOf(server, "pttl")) - before).toBe(1)
+      // Redis's clock does not follow the test's, and this near cache has no channel that would report the end.
+      yield* call(server, "del", version)
+      expect(yield* read("tea")).toBe(1)
+      expect(yield* Effect.zipRight(TestClock.adjust("61 seconds"), read("tea"))).toBe(0)
     })
   )
 })

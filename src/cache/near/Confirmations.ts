@@ -7,7 +7,6 @@
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
-import type { ReadManyOptions } from "../../core/backend/Backend.js"
 import * as CircuitBreaker from "../../core/backend/CircuitBreaker.js"
 import type { ClientContext } from "../../core/backend/ClientContext.js"
 import * as ReadGroups from "../../core/backend/ReadGroups.js"
@@ -30,12 +29,13 @@ const isSilent = "GhostDB: a consistent near cache reads from the servers until 
 export interface Confirmations {
   /** Whether memory may answer this caller at once, because its read group has a confirmation. */
   readonly covers: (caller: AnyFiber | undefined) => boolean
-  /** Runs a read of these keys when memory is confirmed for it, or else with `fresh`, which bypasses memory. */
-  readonly around: <A, E>(
+  /** Waits until memory is confirmed for the caller, and gives false if it will not be. */
+  readonly confirm: (caller: AnyFiber, readTimeout: number | undefined) => Effect.Effect<boolean>
+  /** Runs a read that needs a server anyway. A confirmation beside it serves the rest of the caller's group. */
+  readonly beside: <A, E>(
     caller: AnyFiber,
-    keys: ReadonlyArray<string>,
-    options: ReadManyOptions | undefined,
-    read: (options: ReadManyOptions | undefined) => Effect.Effect<A, E>
+    readTimeout: number | undefined,
+    read: Effect.Effect<A, E>
   ) => Effect.Effect<A, E>
   /** Takes each message of the channel, after the near cache has dropped what the message names. */
   readonly receive: (message: Timed) => void
@@ -43,11 +43,9 @@ export interface Confirmations {
   readonly end: () => void
 }
 
-/** `has` says whether memory has an answer for a key. */
 export const make = Effect.fnUntraced(function* (
   context: ClientContext,
-  confirm: Confirm,
-  has: (key: string) => boolean
+  confirm: Confirm
 ): Effect.fn.Return<Confirmations, never, Scope.Scope> {
   /** The latest ticket that is on its way or confirmed, and the latest that is confirmed. */
   let [asked, confirmed] = [0, 0]
@@ -113,38 +111,33 @@ export const make = Effect.fnUntraced(function* (
     (breaker) => breaker
   )
 
-  /** Runs a read that counts as begun at the tick `since`. */
-  const readSince = <A, E>(
-    since: number,
-    isInGroup: boolean,
-    keys: ReadonlyArray<string>,
-    options: ReadManyOptions | undefined,
-    read: (options: ReadManyOptions | undefined) => Effect.Effect<A, E>
-  ): Effect.Effect<A, E> => {
-    if (since < confirmed) return read(options)
-    const fromServers = () => read({ ...options, fresh: true })
-    const breaker = breakerOf(options?.readTimeout ?? defaultTimeout)
-    if (breaker.isSilent(confirm)) return fromServers()
-    if (keys.every((key) => has(key) || options?.isGuess?.(key) === true)) {
-      return Effect.flatMap(wait(since, breaker), () => {
-        if (since < confirmed) return read(options)
-        if (breaker.isSilent(confirm)) return Effect.flatMap(warnOnce(context, isSilent), fromServers)
-        if (lastingReason === undefined) return fromServers()
-        return Effect.flatMap(warnOnce(context, `${cannotConfirm}: ${lastingReason}`), fromServers)
-      })
-    }
-    // A read that needs a server anyway gets all its keys there. A confirmation beside it serves the rest of its group.
-    if (isInGroup) ask(since)
-    return fromServers()
+  const breakerFor = (readTimeout = Infinity) => breakerOf(Number.isFinite(readTimeout) ? readTimeout : defaultTimeout)
+
+  /** Waits for a confirmation of a read that counts as begun at the tick `since`, and says whether it has come. */
+  const confirmSince = (since: number, readTimeout: number | undefined): Effect.Effect<boolean> => {
+    if (since < confirmed) return Fibers.succeed(true)
+    const breaker = breakerFor(readTimeout)
+    if (breaker.isSilent(confirm)) return Fibers.succeed(false)
+    return Effect.flatMap(wait(since, breaker), () => {
+      if (since < confirmed) return Fibers.succeed(true)
+      if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, isSilent), false)
+      if (lastingReason === undefined) return Fibers.succeed(false)
+      return Effect.as(warnOnce(context, `${cannotConfirm}: ${lastingReason}`), false)
+    })
   }
 
   return {
     covers: (caller) => ((caller && ReadGroups.sinceOf(caller)) ?? Infinity) < confirmed,
-    around: (caller, keys, options, read) => {
-      if (options?.fresh === true || keys.length === 0) return read(options)
+    confirm: (caller, readTimeout) => {
       const ofGroup = ReadGroups.sinceOf(caller)
-      if (ofGroup === undefined) return readSince(ReadGroups.tick(), false, keys, options, read)
-      return ReadGroups.reading(caller, readSince(ofGroup, true, keys, options, read))
+      if (ofGroup === undefined) return confirmSince(ReadGroups.tick(), readTimeout)
+      return ReadGroups.reading(caller, confirmSince(ofGroup, readTimeout))
+    },
+    beside: (caller, readTimeout, read) => {
+      const ofGroup = ReadGroups.sinceOf(caller)
+      if (ofGroup === undefined) return read
+      if (ofGroup >= confirmed && !breakerFor(readTimeout).isSilent(confirm)) ask(ofGroup)
+      return ReadGroups.reading(caller, read)
     },
     receive: ({ _tag, confirms }) => {
       isListening = true

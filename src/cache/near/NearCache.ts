@@ -239,8 +239,18 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
     const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
     const decoded = options.shareValues === true ? { store: undefined, value: undefined } : undefined
-    const held = Object.assign(new Hit(read.value), { decoded })
-    entries.hold(key, held, Math.min(settings.lifetime, holdFor, onServer, byItself))
+    const held = Object.assign(new Hit(read.value), { decoded, kept: undefined })
+    entries.hold(key, held, Math.min(holdFor, onServer, byItself))
+  }
+  const renew: NearReads.Tier["renew"] = (key, read) => {
+    const held = entries.find(key, now())
+    if (read._tag === "Miss" && (read.isOutage === true || read.isUnread === true)) return
+    if (read._tag === "Hit" && held?._tag === "Hit" && JsonValue.isSame(held.value, read.value)) entries.renew(key)
+    else entries.drop(key)
+  }
+  const served = (keys: number) => {
+    hits += keys
+    ClientMetrics.nearCacheHits.unsafeUpdate(keys, registry)
   }
   const drop = (key: string) => {
     requests.write(key)
@@ -264,17 +274,15 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     nearCache,
     requests,
     hold,
-    now,
+    renew,
+    memory: { find: entries.find, keep: entries.keep, now, served },
     drop,
     setNotified,
     answerUntil: entries.answerUntil,
     has: entries.has,
     find: (key: string, withTimeLeft: boolean) => {
-      const found = entries.find(key)
-      if (found !== undefined) {
-        hits++
-        ClientMetrics.nearCacheHits.unsafeUpdate(1, registry)
-      }
+      const found = entries.find(key, now())
+      if (found !== undefined) served(1)
       if (!withTimeLeft || found?._tag !== "Hit") return found
       // The hit carries its remaining time, so that a near cache above this one does not hold it any longer.
       return new Hit(found.value, entries.timeLeft(key))
@@ -306,7 +314,7 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
 const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, options: NearCacheOptions) {
   const { admin, context } = backend
   const [held, confirm] = [makeTier(context, clock, options), confirmOf(options)]
-  const tier = { ...held, confirmations: confirm && (yield* Confirmations.make(context, confirm, held.has)) }
+  const tier = { ...held, confirmations: confirm && (yield* Confirmations.make(context, confirm)) }
   yield* logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), "capacity: 10_000"))
   const forkWrite = yield* BackgroundWrites.make((write) => ClientContext.fork(context, write))
   const invalidations = yield* connect(options.invalidations, forkWrite, tier)

@@ -1,7 +1,7 @@
 /**
  * Holds the entries of a near cache, and decides when each of them ends.
  */
-import type { Read } from "../../core/backend/Backend.js"
+import type { HeldRead } from "../../core/backend/Backend.js"
 import type { Json } from "../../core/model/Json.js"
 import { Lru } from "../../core/runtime/Lru.js"
 
@@ -10,13 +10,18 @@ import { Lru } from "../../core/runtime/Lru.js"
  * milliseconds.
  */
 export interface NearEntries {
-  readonly find: (key: string) => Read | undefined
+  /** What is held for a key at a time of the monotonic clock. */
+  readonly find: (key: string, time: number) => HeldRead | undefined
   /** Whether a key is held and has not expired. It does not count as a use. */
   readonly has: (key: string) => boolean
   /** For how long a key that has been found is still held. */
   readonly timeLeft: (key: string) => number
   /** Holds a value for at most this time, unless the key is distrusted. */
-  readonly hold: (key: string, value: Read, lifetime: number) => void
+  readonly hold: (key: string, value: HeldRead, lifetime: number) => void
+  /** Holds a key for the near cache's lifetime again, but no longer than {@link hold} has allowed. */
+  readonly renew: (key: string) => void
+  /** Sets the member `kept` of a held hit, and counts its bytes, unless the entry would then not fit. */
+  readonly keep: (key: string, kept: object, bytes: number) => void
   readonly drop: (key: string) => void
   /** Does not hold the key for this time: a node may still carry out a write of it. */
   readonly distrust: (key: string, lifetime: number) => void
@@ -34,9 +39,12 @@ export interface NearEntries {
 }
 
 interface Held {
-  readonly value: Read
-  readonly expiresAt: number
+  readonly value: HeldRead
+  expiresAt: number
+  /** No renewal holds the value beyond this time, at which the server may end it. */
+  readonly endsAt: number
   readonly bytes: number
+  readonly keptBytes: number
 }
 
 const overhead = 64
@@ -64,7 +72,7 @@ export const make = (
   { capacity, lifetime, maxBytes }: { readonly capacity: number; readonly maxBytes: number; readonly lifetime: number },
   now: () => number
 ): NearEntries => {
-  const held = new Lru<string, Held>(capacity, maxBytes, (_, { bytes }) => bytes)
+  const held = new Lru<string, Held>(capacity, maxBytes, (_, { bytes, keptBytes }) => bytes + keptBytes)
   let allDistrustedUntil = -Infinity
   const distrustAllUntil = (time: number) => {
     allDistrustedUntil = Math.max(allDistrustedUntil, time)
@@ -77,9 +85,9 @@ export const make = (
     answerUntil: (time) => {
       until = time
     },
-    find: (key) => {
+    find: (key, time) => {
       const found = held.use(key)
-      if (found === undefined || Math.min(found.expiresAt, until) > now()) return found?.value
+      if (found === undefined || Math.min(found.expiresAt, until) > time) return found?.value
       held.delete(key)
       return undefined
     },
@@ -92,12 +100,23 @@ export const make = (
       // The TTL that `willLive` recorded has passed, so it is forgotten. Real servers expire late, and if one still has
       // the entry, this read has restarted its TTL.
       if (end <= time) ends.delete(key)
-      const expiresAt = Math.min(time + Math.min(holdFor, lifetime), end > time ? end : Infinity)
+      const endsAt = Math.min(time + holdFor, end > time ? end : Infinity)
+      const expiresAt = Math.min(time + lifetime, endsAt)
       // A decoded value takes about as much memory as its JSON.
       const size = value._tag === "Hit" ? sizeOf(value.value) * (value.decoded === undefined ? 1 : 2) : 0
       const bytes = overhead + 2 * key.length + size
-      if (expiresAt > time) held.set(key, { value, expiresAt, bytes })
+      if (expiresAt > time) held.set(key, { value, expiresAt, endsAt, bytes, keptBytes: 0 })
       else held.delete(key)
+    },
+    renew: (key) => {
+      const found = held.get(key)
+      if (found !== undefined) found.expiresAt = Math.min(now() + lifetime, found.endsAt)
+    },
+    keep: (key, kept, keptBytes) => {
+      const found = held.get(key)
+      if (found?.value._tag !== "Hit" || found.bytes + keptBytes > maxBytes) return
+      found.value.kept = kept
+      if (keptBytes !== found.keptBytes) held.set(key, { ...found, keptBytes })
     },
     drop: (key) => {
       held.delete(key)

@@ -8,6 +8,7 @@ import type {
   Backend,
   CommandError,
   KeyResult,
+  Memory,
   Read,
   ReadManyOptions,
   ReadOptions,
@@ -15,11 +16,14 @@ import type {
 } from "../../core/backend/Backend.js"
 import * as Batch from "../../core/backend/Batch.js"
 import * as Guesses from "../../core/backend/Guesses.js"
+import * as ReadGroups from "../../core/backend/ReadGroups.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as EnclosingLoads from "../tags/EnclosingLoads.js"
 import type { Confirmations } from "./Confirmations.js"
 import type { NearRequests } from "./NearRequests.js"
+
+type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
 
 /** The near cache's entries and the operations on them. */
 export interface Tier {
@@ -28,7 +32,11 @@ export interface Tier {
   readonly find: (key: string, withTimeLeft: boolean) => Read | undefined
   /** Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. */
   readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number) => void
-  readonly now: () => number
+  /** Goes on holding a key whose value has been read again, or drops it if the value differs. */
+  readonly renew: (key: string, read: Read) => void
+  /** Whether a key is held. It does not count as a hit. */
+  readonly has: (key: string) => boolean
+  readonly memory: Pick<Memory, "find" | "keep" | "now" | "served">
   /** Counts keys that must be read from nodes. */
   readonly missed: (count: number) => void
   /** It is set if the near cache is consistent. */
@@ -39,11 +47,10 @@ export interface Tier {
 const isNear = (key: string): boolean => typeof key === "string" && !ReservedKeys.isVolatile(key)
 
 /**
- * Adds `fresh: true` to the options of a read inside a load, so that it bypasses the near cache. The load would
- * otherwise store an outdated value from the near cache for all processes and for its whole TTL.
+ * Whether a read is inside a load, and so bypasses the near cache. The load would otherwise store an outdated value
+ * from the near cache for all processes and for its whole TTL.
  */
-const optionsOf = <O extends ReadOptions>(caller: Fiber.RuntimeFiber<unknown, unknown> | undefined, options?: O) =>
-  caller !== undefined && EnclosingLoads.of(caller).length > 0 ? { ...options, fresh: true } : options
+const isInLoad = (caller: AnyFiber) => EnclosingLoads.of(caller).length > 0
 
 export type Reads = Pick<Backend, "get" | "getMany" | "peek">
 
@@ -60,19 +67,25 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     // Keys that the caller only might need (`isGuess`) get no request of their own, and are left unread.
     if (isGuess !== undefined && keys.every(isGuess)) return Effect.succeed(keys.map(() => Guesses.unread))
     const hasGuesses = isGuess !== undefined
-    const sentAt = tier.now()
+    const sentAt = tier.memory.now()
+    // Memory knows when the server ends the tag versions that it holds, and most of those that are read again are unchanged.
+    const known = new Set(
+      keys.filter((key) => ReservedKeys.isTagVersion(key) && tier.memory.find(key, sentAt)?._tag === "Hit")
+    )
+    const knowsTimeLeft = (key: string) => known.has(key)
     tier.missed(keys.length)
     const results = tier.requests.get(keys, {
       // A fresh read shares no request, since that may be older than the read. Other reads share one only if they
       // handle outages and timeouts alike, and agree in having optional keys (`isGuess`), which may be left unread.
       variant: fresh === true ? undefined : `${strict === true || !backend.failsOpen} ${readTimeout} ${hasGuesses}`,
-      hold: (key, read) => tier.hold(key, read, options, sentAt),
+      hold: (key, read) => (known.has(key) ? tier.renew(key, read) : tier.hold(key, read, options, sentAt)),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))
         // An early failure is not final, because a back end that fails open replaces it at the end.
         const onResult: typeof report = (index, result) => (Either.isRight(result) ? report(index, result) : undefined)
-        return Effect.map(backend.getMany(asked, { ...options, ...beneath, withTimeLeft: true, onResult }), (results) =>
-          results.forEach((result, at) => report(at, result))
+        return Effect.map(
+          backend.getMany(asked, { ...options, ...beneath, withTimeLeft: true, knowsTimeLeft, onResult }),
+          (results) => results.forEach((result, at) => report(at, result))
         )
       }
     })
@@ -108,20 +121,48 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     return Effect.as(both, results)
   }
 
+  const memory: Memory = {
+    ...tier.memory,
+    accessOf: (caller) =>
+      isInLoad(caller) ? "closed" : confirmations?.covers(caller) === false ? "unconfirmed" : "open",
+    confirm: (readTimeout) =>
+      Fibers.withCaller((caller) => confirmations?.confirm(caller, readTimeout) ?? Fibers.succeed(true)),
+    bypassing: (readTimeout, read) =>
+      confirmations === undefined
+        ? read
+        : Fibers.withCaller((caller) => (isInLoad(caller) ? read : confirmations.beside(caller, readTimeout, read)))
+  }
+
+  /** Runs a read of these keys if memory may answer the caller, or else with `fresh`, which bypasses memory. */
+  const admitted = <A, E>(
+    keys: ReadonlyArray<string>,
+    options: ReadManyOptions | undefined,
+    read: (options: ReadManyOptions | undefined) => Effect.Effect<A, E>
+  ) =>
+    Fibers.withCaller((caller) => {
+      if (options?.fresh === true || keys.length === 0) return read(options)
+      const fromServers = () => read({ ...options, fresh: true })
+      if (isInLoad(caller)) return fromServers()
+      if (confirmations === undefined) return read(options)
+      const beside = (read: Effect.Effect<A, E>) => confirmations.beside(caller, options?.readTimeout, read)
+      if (confirmations.covers(caller)) return beside(read(options))
+      // A read that needs a server anyway gets all its keys there.
+      if (!keys.every((key) => tier.has(key) || options?.isGuess?.(key) === true)) return beside(fromServers())
+      const confirmed = confirmations.confirm(caller, options?.readTimeout)
+      return Effect.flatMap(confirmed, (isConfirmed) =>
+        ReadGroups.reading(caller, isConfirmed ? read(options) : fromServers())
+      )
+    })
+
+  const peek = (key: string, caller?: AnyFiber) =>
+    confirmations?.covers(caller) === false || (caller !== undefined && isInLoad(caller))
+      ? undefined
+      : held(key, undefined)
+
   return {
-    peek: (key, caller) => (confirmations?.covers(caller) === false ? undefined : held(key, optionsOf(caller))),
-    get: (key, given) =>
-      Fibers.withCaller((caller) => {
-        const options = optionsOf(caller, given)
-        return confirmations?.around(caller, [key], options, (options) => get(key, options)) ?? get(key, options)
-      }),
-    getMany: (keys, given) =>
-      Fibers.withCaller((caller) => {
-        const options = optionsOf(caller, given)
-        return (
-          confirmations?.around(caller, keys, options, (options) => getMany(keys, options)) ?? getMany(keys, options)
-        )
-      })
+    peek: Object.assign(peek, { memory }),
+    get: (key, options) => admitted([key], options, (options) => get(key, options)),
+    getMany: (keys, options) => admitted(keys, options, (options) => getMany(keys, options))
   }
 }
 

@@ -9,6 +9,7 @@ import * as Fibers from "../../core/runtime/Fibers.js"
 import * as ExpectedTags from "../entry/ExpectedTags.js"
 import type { Call } from "../lookup/Call.js"
 import * as Lookup from "../lookup/Lookup.js"
+import * as NearLookup from "../lookup/NearLookup.js"
 import { errorReply, type Reply, type Verdict } from "../lookup/Verdict.js"
 
 type GetError = CommandError | ParseError
@@ -16,12 +17,14 @@ type GetError = CommandError | ParseError
 type Got<A, R> = Effect.Effect<Option.Option<A>, GetError, R>
 
 export const one = <A, E, R>(call: Call<A, E, R>, key: string): Got<A, R> => {
-  const known = call.bypass === undefined ? Lookup.held(call, key) : Lookup.withoutAsking(key)
-  if (known !== undefined) return after(call, key, known)
-  const expected = ExpectedTags.of(call, key)
-  return Effect.matchEffect(Lookup.fetch(call, key, expected), {
-    onFailure: (error) => after(call, key, errorReply(error)),
-    onSuccess: (read) => after(call, key, Lookup.examine(call, key, expected, read))
+  if (call.bypass !== undefined) return after(call, key, Lookup.withoutAsking(key))
+  return NearLookup.consult(call, call.caller.fiber, [key], ([held], options) => {
+    if (held !== undefined) return after(call, key, held)
+    const expected = ExpectedTags.of(call, key)
+    return Effect.matchEffect(Lookup.fetch(call, key, expected, options), {
+      onFailure: (error) => after(call, key, errorReply(error)),
+      onSuccess: (read) => after(call, key, Lookup.examine(call, key, expected, read))
+    })
   })
 }
 

@@ -26,11 +26,10 @@ export const noStates: States = /* @__PURE__ */ new Map()
 
 /** The states that the lookups have read for the expected tags, and for the tags of the entries that were found. */
 export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): States => {
-  // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
-  if (backend.isNear) return noStates
   let states: Map<string, TagState> | undefined
   for (const { compared, expected } of targets) {
-    if (compared === undefined) continue
+    // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
+    if (compared === undefined || (backend.isNear && compared.isFresh !== true)) continue
     for (const key of [...expected.named, ...expected.guessed, ...(compared.entry?.tagKeys ?? [])]) {
       const state = compared.states.get(key)
       if (state !== undefined && state._tag !== "Unknown") states = (states ?? new Map()).set(key, state)

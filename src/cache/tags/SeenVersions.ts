@@ -41,6 +41,8 @@ export interface Compared {
   readonly states: TagVersions.States
   /** This is the record of the entry that was found, if it has tags. */
   readonly entry?: Tagged | undefined
+  /** True if the read has bypassed near caches. */
+  readonly isFresh?: boolean | undefined
 }
 
 /**
@@ -49,7 +51,13 @@ export interface Compared {
  */
 export const isPartial = ({ seen }: Seen): boolean => seen.includes(TagState.noRecord)
 
-const validityOf = (backend: Backend, entry: Tagged, states: TagVersions.States): KeyResult<Validity> => {
+/** Compares an entry with the states of its tags. */
+export const validityOf = (
+  backend: Backend,
+  entry: Tagged,
+  states: TagVersions.States,
+  isFresh: boolean
+): KeyResult<Validity> => {
   let isInvalidated = false
   let staleSince = Infinity
   for (const [at, key] of entry.tagKeys.entries()) {
@@ -66,12 +74,13 @@ const validityOf = (backend: Backend, entry: Tagged, states: TagVersions.States)
     isInvalidated ||= verdict === "invalid"
     Compat.noteEntry(backend.context, record, entry.expiresAt)
   }
-  return Either.right({ isInvalidated, staleSince, compared: { entry, states } })
+  return Either.right({ isInvalidated, staleSince, compared: { entry, states, isFresh } })
 }
 
 const keysOf = (entries: ReadonlyArray<Tagged>) => [...new Set(entries.flatMap(({ tagKeys }) => tagKeys))]
 
-const differs = (one: KeyResult<Validity>) =>
+/** Whether one of the tags has invalidated the entry or made it stale. */
+export const differs = (one: KeyResult<Validity>): boolean =>
   Either.isRight(one) && (one.right.isInvalidated || Number.isFinite(one.right.staleSince))
 
 const nothingKnown: TagVersions.States = new Map()
@@ -87,7 +96,7 @@ export const check = (
   fresh = false
 ): Effect.Effect<ReadonlyArray<KeyResult<Validity>>> => {
   const judge = (states: TagVersions.States) => {
-    const all = entries.map((entry) => validityOf(backend, entry, states))
+    const all = entries.map((entry) => validityOf(backend, entry, states, fresh))
     // An entry may be newer than the version that the near cache holds, so a mismatch is checked again on the server.
     return backend.isNear && !fresh && all.some(differs)
       ? check(backend, entries, nothingKnown, true)

@@ -100,9 +100,14 @@ export interface Backend extends Commands {
   readonly base?: Backend | undefined
   /**
    * Returns the entry that the near cache holds for a key, or undefined. It is synchronous, which saves the reader a
-   * step of its fiber.
+   * step of its fiber. `memory` hangs on this function, so that the near cache of an earlier release, which replaces the
+   * function, also hides the memory of a near cache beneath it.
    */
-  readonly peek?: ((key: string, caller?: Fiber.RuntimeFiber<unknown, unknown>) => Read | undefined) | undefined
+  readonly peek?:
+    | (((key: string, caller?: Fiber.RuntimeFiber<unknown, unknown>) => Read | undefined) & {
+        readonly memory?: Memory
+      })
+    | undefined
   /** Names the server of a key, and says for how many milliseconds the server keeps the entry, if it knows. */
   readonly locate?:
     | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
@@ -112,6 +117,27 @@ export interface Backend extends Commands {
     | ((limits: { attemptTimeout: number; maxReplyBytes: number }) => Effect.Effect<Line, never, Scope.Scope>)
     | undefined
 }
+
+/** A near cache's memory, in which a store finds an entry and the versions of its tags in one synchronous step. */
+export interface Memory {
+  /** Whether memory may answer the running fiber now, only after {@link confirm}, or not at all, as inside a load. */
+  readonly accessOf: (caller: Fiber.RuntimeFiber<unknown, unknown>) => "open" | "unconfirmed" | "closed"
+  /** Waits for a confirmation, and says whether it has come. `readTimeout` is in milliseconds. */
+  readonly confirm: (readTimeout: number | undefined) => Effect.Effect<boolean>
+  /** Runs a `fresh` read in the place of one from memory, so that the caller's read group goes on as after that. */
+  readonly bypassing: <A, E>(readTimeout: number | undefined, read: Effect.Effect<A, E>) => Effect.Effect<A, E>
+  /** The time of the near cache's monotonic clock. */
+  readonly now: () => number
+  /** What is held for a key at that time. It is the same object until the key's value changes or is dropped. */
+  readonly find: (key: string, now: number) => HeldRead | undefined
+  /** Sets the member `kept` of a held entry, if there is room for so many bytes. */
+  readonly keep: (key: string, kept: object, bytes: number) => void
+  /** Counts keys as hits, which {@link find} does not do. */
+  readonly served: (keys: number) => void
+}
+
+/** An answer in a near cache's memory. `kept` is what a store has found out about the entry. */
+export type HeldRead = (Hit & { kept?: object | undefined }) | Miss
 
 /** The members of the public service that take no key. */
 export type Admin = Omit<GhostDBService, keyof DataCommands>
@@ -154,6 +180,8 @@ export interface ReadManyOptions extends ReadOptions {
    * keys unread if their server is slow. `Guesses.ts` says when.
    */
   readonly isGuess?: ((key: string) => boolean) | undefined
+  /** Says for which keys the caller can do without `withTimeLeft`, which costs Redis a command for each. */
+  readonly knowsTimeLeft?: ((key: string) => boolean) | undefined
 }
 
 export interface WriteOptions extends Options {

@@ -210,7 +210,7 @@ it("a key whose write has failed is not held for its time, however many other wr
   const entries = NearEntries.make({ capacity: 10, maxBytes: Infinity, lifetime: 1000 }, () => now)
   const isHeld = () => {
     entries.hold("0", new Miss(), Infinity)
-    return entries.find("0") !== undefined
+    return entries.find("0", now) !== undefined
   }
   for (let key = 0; key <= 20_000; key++) entries.distrust(`${key}`, 10)
   expect(isHeld()).toBe(false)

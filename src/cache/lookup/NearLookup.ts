@@ -1,0 +1,68 @@
+/**
+ * What a near cache changes in a lookup. Its memory answers a key if it has the entry and the versions of all its tags.
+ * Any other key is read as it would be without a near cache.
+ */
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import type { Memory, ReadOptions } from "../../core/backend/Backend.js"
+import * as HeldEntries from "../entry/HeldEntries.js"
+import type { Expected } from "../tags/Prefetched.js"
+import type { Call } from "./Call.js"
+import type { Reply } from "./Verdict.js"
+
+/** The replies from memory, in the order of the keys. A key without one is read with the options that come with them. */
+export type Held = ReadonlyArray<Reply | undefined>
+
+const none: Held = []
+
+/** Asks memory for keys, and goes on with its replies. `fiber` is the running one. */
+export const consult = <A, E, R, B, F, S>(
+  call: Call<A, E, R>,
+  fiber: Fiber.RuntimeFiber<unknown, unknown>,
+  keys: ReadonlyArray<string>,
+  next: (held: Held, options: ReadOptions) => Effect.Effect<B, F, S>
+): Effect.Effect<B, F, S> => {
+  const { backend, entries, readOptions } = call
+  const memory = backend.peek?.memory
+  if (memory === undefined || readOptions.fresh === true || keys.length === 0) return next(none, readOptions)
+  const access = memory.accessOf(fiber)
+  if (access === "open") return next(serve(call, memory, keys), readOptions)
+  // A confirmation takes a round trip too, so only a call that then needs no server waits for one.
+  if (access === "closed" || find(call, memory, keys).includes(undefined)) return next(none, readOptions)
+  return Effect.flatMap(memory.confirm(entries.settings.readTimeout), (isConfirmed) =>
+    isConfirmed ? next(serve(call, memory, keys), readOptions) : next(none, { ...readOptions, fresh: true })
+  )
+}
+
+const find = <A, E, R>({ backend, entries }: Call<A, E, R>, memory: Memory, keys: ReadonlyArray<string>) => {
+  const now = memory.now()
+  return keys.map((key) => HeldEntries.find(backend, entries, key, memory, now))
+}
+
+/** Finds keys, and counts each entry and each of its tags as a hit of the near cache. */
+const serve = <A, E, R>(call: Call<A, E, R>, memory: Memory, keys: ReadonlyArray<string>): Held => {
+  const held = find(call, memory, keys)
+  let hits = 0
+  for (const reply of held) {
+    if (reply !== undefined) hits += 1 + (reply._tag === "Found" ? (reply.compared?.entry?.tagKeys.length ?? 0) : 0)
+  }
+  if (hits > 0) memory.served(hits)
+  return held
+}
+
+/**
+ * Runs the read of keys that memory has not answered. If a load may follow, their tags come from the servers too, in the
+ * same round trip. Versions from memory would have to be read twice more: to trust a mismatch, and for the load.
+ */
+export const onServers = <A, E, R, B, F>(
+  { asked, backend, entries, mayStore }: Call<A, E, R>,
+  { guessed, named }: Expected,
+  options: ReadOptions,
+  read: (options: ReadOptions) => Effect.Effect<B, F>
+): Effect.Effect<B, F> => {
+  const memory = backend.peek?.memory
+  const mayLoadWithTags = mayStore && asked.way !== "get" && named.length + guessed.length > 0
+  return memory !== undefined && options.fresh !== true && mayLoadWithTags
+    ? memory.bypassing(entries.settings.readTimeout, read({ ...options, fresh: true }))
+    : read(options)
+}
