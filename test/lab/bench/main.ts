@@ -7,7 +7,7 @@
  *   --only NAME   one table of that page: `service`, `reads`, `writes`, `mix`, `drivers`, `request`, `consistent`, `calls`. Or
  *                 else one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`, `burst`,
  *                 `million`, `records`, `stalled`. Can be given several times
- *   --rounds N    rounds of each generation of processes, default 5, 9 for the tables, and 6 for the service
+ *   --rounds N    rounds of each generation of processes, default 5, 9 for the tables, and 4 for the service
  *   --millis N    length of a round, default 300, and 80 for the table
  *   --generations N   how often the processes are started anew, default as the scenario says
  *   --against DIR compares this package's rows with those of another checkout of it
@@ -17,7 +17,7 @@
  *   --full        all twelve mixes of the service, in place of three
  *   --mix W,D,C   one mix of the service: percent of writes, delay and callers. Can be given several times
  *   --contender NAME   one contender of the service, beside no cache. Can be given several times
- *   --warm-up N   requests to each of the service's contenders before the first mix, default 4,000
+ *   --warm-up N   requests to each of the service's contenders before the first mix, default 3,000
  *   --profile DIR writes a CPU profile of each of the service's contenders in each mix
  *   --page        writes the tables into their pages, or the scenarios' results into the README beside this file
  *
@@ -195,8 +195,8 @@ const runTable = Effect.gen(function* () {
   if (postgres !== undefined && isWanted("service")) {
     const { profile, quick } = args
     if (profile !== undefined) yield* Effect.promise(() => mkdir(profile, { recursive: true }))
-    const rounds = Number(args.rounds ?? (quick ? 1 : 6))
-    const warmUp = Number(args["warm-up"] ?? (quick ? 0 : 4000))
+    const rounds = Number(args.rounds ?? (quick ? 1 : 4))
+    const warmUp = Number(args["warm-up"] ?? (quick ? 0 : 3000))
     const { faults, ofPage, ofRun } = yield* Service.make(postgres, { ...options, ...plan, profile, rounds, warmUp })
     yield* Console.log(`${ofRun}\n`)
     yield* Effect.forEach(faults, fail)

@@ -1,4 +1,4 @@
-/** The database of a service for sports clubs. It has about 400,000 rows, and each user belongs to one club. */
+/** The database of a service for sports clubs. It has about 300,000 rows, and each user belongs to one club. */
 
 const clubs = 200
 
@@ -117,8 +117,8 @@ export const seed = `
 
   create table activities (id uuid primary key, member_id uuid not null, sport_id uuid not null, minutes int not null,
     day timestamptz not null);
-  insert into activities select ${id("activity", "n * 40 + a")}, ${member}, ${oneOf("sport", "n + a * a")},
-    20 + (n * 7 + a * 13) % 70, ${day("-(a * 2 + n % 3)")} from ${all("member")}, generate_series(0, 39) a;
+  insert into activities select ${id("activity", "n * 20 + a")}, ${member}, ${oneOf("sport", "n + a * a")},
+    20 + (n * 7 + a * 13) % 70, ${day("-(a * 2 + n % 3)")} from ${all("member")}, generate_series(0, 19) a;
 
   create table badges (member_id uuid, name text, level int not null, primary key (member_id, name));
   insert into badges select ${member}, 'badge ' || b, b from ${all("member")}, generate_series(1, 3) b;

@@ -38,7 +38,7 @@ export interface Result {
 const clubsOf = (callers: number) => Math.max(3, callers)
 
 /** The requests in a block. Concurrent callers need longer ones, because they do not all end at the same time. */
-const sizeOf = ({ callers, delay }: Mix) => (callers > 1 ? 400 : delay > 0 ? 100 : 200)
+const sizeOf = ({ callers, delay }: Mix) => (callers > 1 ? 300 : delay > 0 ? 100 : 200)
 
 /** A warm-up has many writes, because the code of writes and misses runs least, and so is optimized last. */
 const ofWarmUp = { writes: 10, size: 100 }
