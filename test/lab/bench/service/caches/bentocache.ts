@@ -11,8 +11,9 @@ import { database } from "./none.js"
 
 export const make = (place: Place): Cache => {
   const connection = { host, port: place.redis }
+  // Its memory tier keeps text. With `serialize: false`, version 1.6 throws on an entry that has come from Redis.
   const store = bentostore()
-    .useL1Layer(memoryDriver({ maxItems: capacity, serialize: false }))
+    .useL1Layer(memoryDriver({ maxItems: capacity }))
     .useL2Layer(redisDriver({ connection: { ...connection, enableAutoPipelining: true } }))
     .useBus(redisBusDriver({ connection }))
   const cache = new BentoCache({ default: "store", stores: { store }, ttl: ttlMillis })
@@ -21,14 +22,10 @@ export const make = (place: Place): Cache => {
     layer: Layer.merge(database(place), closing),
     store: (name, schema) => {
       const [decode, encode] = [Schema.decodeUnknownSync(schema), Schema.encodeSync(schema)]
-      // The memory tier gives every caller the same JSON, which is decoded once, as with this package's `shareValues`.
-      const decoded = new WeakMap<object, ReturnType<typeof decode>>()
       return (key, load) =>
         Effect.promise(async () => {
-          const factory = async () => encode(await Effect.runPromise(load)) as object
-          const json = await cache.getOrSet({ key: `${name}:${key}`, factory })
-          if (!decoded.has(json)) decoded.set(json, decode(json))
-          return decoded.get(json)!
+          const factory = async () => encode(await Effect.runPromise(load))
+          return decode(await cache.getOrSet({ key: `${name}:${key}`, factory }))
         })
     },
     reads: ignored,
