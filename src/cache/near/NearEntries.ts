@@ -58,10 +58,8 @@ export const sizeOf = (json: Json): number => {
     else if (typeof next !== "object" || next === null) bytes += 8
     else {
       bytes += 16
-      for (const [name, member] of Object.entries<Json>(next)) {
-        if (!Array.isArray(next)) bytes += 2 * name.length
-        open.push(member)
-      }
+      if (!Array.isArray(next)) for (const name of Object.keys(next)) bytes += 2 * name.length
+      for (const member of Object.values<Json>(next)) open.push(member)
     }
   }
   return bytes

@@ -89,7 +89,11 @@ export const make = (backend: Backend, tier: Tier): Reads => {
         )
       }
     })
-    return Effect.flatMap(results, Effect.forEach(resultOf))
+    return Effect.flatMap(results, (exits) =>
+      exits.every(Exit.isSuccess)
+        ? Effect.succeed(exits.map(({ value }) => Either.right(value)))
+        : Effect.forEach(exits, resultOf)
+    )
   }
 
   const get = (key: string, options: ReadOptions | undefined) => {

@@ -31,12 +31,14 @@ export const freezeData = (value: unknown): void => {
 /** Whether JSON that was read equals an encoded value. Servers keep no order of members, nor undefined ones. */
 export const isSame = (stored: unknown, json: unknown): boolean => {
   if (typeof stored !== "object" || typeof json !== "object" || stored === null || json === null) return stored === json
-  const members = Object.entries(json).filter(([, member]) => member !== undefined)
-  return (
-    Array.isArray(stored) === Array.isArray(json) &&
-    members.length === Object.keys(stored).length &&
-    members.every(([name, member]) => isSame(Reflect.get(stored, name), member))
-  )
+  let members = 0
+  for (const name of Object.keys(json)) {
+    const member: unknown = Reflect.get(json, name)
+    if (member === undefined) continue
+    if (!isSame(Reflect.get(stored, name), member)) return false
+    members++
+  }
+  return Array.isArray(stored) === Array.isArray(json) && members === Object.keys(stored).length
 }
 
 /**
