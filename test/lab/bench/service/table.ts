@@ -52,9 +52,10 @@ const faultsOf = ({ mix, results }: Measured) =>
       : [`${label} (${labelOf(mix)}) gave a wrong response to ${first.method} ${first.path}`]
   )
 
-/** `ofRun` has all mixes of the run, and `ofPage` those of the short form. */
+/** `ofRun` has all mixes of the run, and `ofPage` those of the short form, without another checkout. */
 export const make = Effect.fnUntraced(function* ({ placesWith }: Database, options: Options) {
   const measured = yield* measure(yield* placesWith("clubs", seed), options)
-  const ofPage = tableOf(measured.filter(({ mix }) => isShort(mix)))
+  const own = measured.map(({ mix, results }) => ({ mix, results: results.filter((one) => !one.contender.isOfOther) }))
+  const ofPage = tableOf(own.filter(({ mix }) => isShort(mix)))
   return { ofPage, ofRun: tableOf(measured), faults: measured.flatMap(faultsOf) }
 })
