@@ -250,6 +250,21 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
 })
 
 describe.skipIf(!isInstalled)("any near cache on Redis", () => {
+  it.scoped("learns when a version ends from another near cache that holds it", () =>
+    Effect.gen(function* () {
+      const server = yield* oneServer
+      const lower = yield* nearCacheOn(yield* Redis.make({ url: urlOf(server), ...patient }))
+      const upper = yield* nearCacheOn(lower.db)
+      const tagged = GhostDB.store("tagged", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
+      const read = tagged.getOrElse("tea", Effect.succeed(0))
+      const version = `ghostdb:${ReservedKeys.tag("prices")}`
+      yield* lower.run(Effect.all([tagged.put("tea", 1), GhostDB.awaitIdle]))
+      yield* Effect.all([call(server, "pexpire", version, "600000"), lower.run(read), upper.run(read)])
+      yield* Effect.zipRight(call(server, "del", version), TestClock.adjust("11 minutes"))
+      expect(yield* upper.run(read)).toBe(0)
+    })
+  )
+
   it.scoped("asks only once when a tag's version ends, and holds it no longer for having read it again", () =>
     Effect.gen(function* () {
       const server = yield* oneServer

@@ -64,3 +64,20 @@ export const find = <A, R>(
   memory.keep(key, verdict, verdict.bytes)
   return verdict.found
 }
+
+/** Adds the states that memory has for further tags to those that an entry was compared with. */
+export const withStatesOf = (backend: Backend, found: Found, tagKeys: ReadonlyArray<string>, memory: Memory): Found => {
+  const known = found.compared?.states
+  const lacking = tagKeys.filter((key) => known?.has(key) !== true)
+  if (lacking.length === 0) return found
+  const now = memory.now()
+  const versions = lacking.map((key) => memory.find(key, now))
+  if (!versions.every((version) => version !== undefined)) return found
+  memory.served(lacking.length)
+  const states = TagVersions.statesOf(
+    lacking,
+    versions.map(Either.right),
+    PendingRemovals.of(backend.context).among(lacking)
+  )
+  return { ...found, compared: { ...found.compared, states: new Map([...(known ?? []), ...states]) } }
+}

@@ -5,7 +5,9 @@
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type { Memory, ReadOptions } from "../../core/backend/Backend.js"
+import * as ExpectedTags from "../entry/ExpectedTags.js"
 import * as HeldEntries from "../entry/HeldEntries.js"
+import * as Settings from "../options/Settings.js"
 import type { Expected } from "../tags/Prefetched.js"
 import type { Call } from "./Call.js"
 import type { Reply } from "./Verdict.js"
@@ -27,10 +29,15 @@ export const consult = <A, E, R, B, F, S>(
   if (memory === undefined || readOptions.fresh === true || keys.length === 0) return next(none, readOptions)
   const access = memory.accessOf(fiber)
   if (access === "open") return next(serve(call, memory, keys), readOptions)
-  // A confirmation takes a round trip too, so only a call that then needs no server waits for one.
+  // A confirmation takes a round trip too, so a call waits for one only if memory has all its keys.
   if (access === "closed" || find(call, memory, keys).includes(undefined)) return next(none, readOptions)
   return Effect.flatMap(memory.confirm(entries.settings.readTimeout), (isConfirmed) =>
-    isConfirmed ? next(serve(call, memory, keys), readOptions) : next(none, { ...readOptions, fresh: true })
+    isConfirmed
+      ? next(
+          serve(call, memory, keys).map((reply) => withNamedTags(call, memory, reply)),
+          readOptions
+        )
+      : next(none, { ...readOptions, fresh: true })
   )
 }
 
@@ -50,6 +57,16 @@ const serve = <A, E, R>(call: Call<A, E, R>, memory: Memory, keys: ReadonlyArray
   return held
 }
 
+/** Adds the versions of tags that the call names and the entry lacks, whose own read would take a second confirmation. */
+const withNamedTags = <A, E, R>(
+  { asked, backend, entries, settings }: Call<A, E, R>,
+  memory: Memory,
+  reply: Reply | undefined
+) => {
+  if (reply?._tag !== "Found" || !Settings.hasTags(settings)) return reply
+  return HeldEntries.withStatesOf(backend, reply, ExpectedTags.named(entries, settings, asked.idOf(reply.key)), memory)
+}
+
 /**
  * Runs the read of keys that memory has not answered. If a load may follow, their tags come from the servers too, in the
  * same round trip. Versions from memory would have to be read twice more: to trust a mismatch, and for the load.
@@ -63,6 +80,6 @@ export const onServers = <A, E, R, B, F>(
   const memory = backend.peek?.memory
   const mayLoadWithTags = mayStore && asked.way !== "get" && named.length + guessed.length > 0
   return memory !== undefined && options.fresh !== true && mayLoadWithTags
-    ? memory.bypassing(entries.settings.readTimeout, read({ ...options, fresh: true }))
+    ? memory.bypassing(entries.settings.readTimeout, read({ ...options, skipsMemory: true }))
     : read(options)
 }

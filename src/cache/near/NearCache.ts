@@ -225,7 +225,7 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
   const holdsMisses = options.consistent !== true || options.invalidations?.missesNewKeys !== true
 
   const requests = new NearRequests(context)
-  const hold: NearReads.Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt) => {
+  const hold: NearReads.Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt, wasHeld) => {
     if (!isNotified) return
     if (read._tag === "Miss") {
       if (read.isOutage === true || read.isUnread === true || !holdsMisses) return
@@ -235,18 +235,17 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
       else if (holdFor > 0) entries.hold(key, new Miss(), settings.absenceLifetime)
       return
     }
+    if (wasHeld) {
+      const before = entries.find(key, now())
+      if (before?._tag === "Hit" && JsonValue.isSame(before.value, read.value)) return entries.renew(key)
+      if (read.timeLeft === undefined) return entries.drop(key)
+    }
     JsonValue.freeze(read.value)
     const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
     const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
     const decoded = options.shareValues === true ? { store: undefined, value: undefined } : undefined
     const held = Object.assign(new Hit(read.value), { decoded, kept: undefined })
     entries.hold(key, held, Math.min(holdFor, onServer, byItself))
-  }
-  const renew: NearReads.Tier["renew"] = (key, read) => {
-    const held = entries.find(key, now())
-    if (read._tag === "Miss" && (read.isOutage === true || read.isUnread === true)) return
-    if (read._tag === "Hit" && held?._tag === "Hit" && JsonValue.isSame(held.value, read.value)) entries.renew(key)
-    else entries.drop(key)
   }
   const served = (keys: number) => {
     hits += keys
@@ -274,7 +273,6 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     nearCache,
     requests,
     hold,
-    renew,
     memory: { find: entries.find, keep: entries.keep, now, served },
     drop,
     setNotified,

@@ -112,7 +112,8 @@ export const make = (
     },
     keep: (key, kept, keptBytes) => {
       const found = held.get(key)
-      if (found?.value._tag !== "Hit" || found.bytes + keptBytes > maxBytes) return
+      // The versions of the entry's tags take about as much again, and the verdict is useless if it evicts them.
+      if (found?.value._tag !== "Hit" || found.bytes + 2 * keptBytes > maxBytes) return
       found.value.kept = kept
       if (keptBytes !== found.keptBytes) held.set(key, { ...found, keptBytes })
     },

@@ -30,10 +30,11 @@ export interface Tier {
   readonly requests: NearRequests
   /** The held value of a key, which counts as a hit. With `withTimeLeft`, it also says how much longer it is held. */
   readonly find: (key: string, withTimeLeft: boolean) => Read | undefined
-  /** Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. */
-  readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number) => void
-  /** Goes on holding a key whose value has been read again, or drops it if the value differs. */
-  readonly renew: (key: string, read: Read) => void
+  /**
+   * Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. With `wasHeld`,
+   * it has not insisted on the time left: an unchanged value keeps its known end, and a changed one may be dropped.
+   */
+  readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number, wasHeld: boolean) => void
   /** Whether a key is held. It does not count as a hit. */
   readonly has: (key: string) => boolean
   readonly memory: Pick<Memory, "find" | "keep" | "now" | "served">
@@ -52,6 +53,8 @@ const isNear = (key: string): boolean => typeof key === "string" && !ReservedKey
  */
 const isInLoad = (caller: AnyFiber) => EnclosingLoads.of(caller).length > 0
 
+const bypassesMemory = (options: ReadOptions | undefined) => options?.fresh === true || options?.skipsMemory === true
+
 export type Reads = Pick<Backend, "get" | "getMany" | "peek">
 
 export const make = (backend: Backend, tier: Tier): Reads => {
@@ -60,10 +63,10 @@ export const make = (backend: Backend, tier: Tier): Reads => {
   const beneath = confirmations !== undefined && backend.isNear ? { fresh: true } : undefined
 
   const held = (key: string, options: ReadOptions | undefined) =>
-    options?.fresh === true || !isNear(key) ? undefined : tier.find(key, options?.withTimeLeft === true)
+    bypassesMemory(options) || !isNear(key) ? undefined : tier.find(key, options?.withTimeLeft === true)
 
   const fetch = (keys: ReadonlyArray<string>, options: ReadManyOptions = {}): Results<Read> => {
-    const { fresh, isGuess, readTimeout, strict } = options
+    const { isGuess, readTimeout, strict } = options
     // Keys that the caller only might need (`isGuess`) get no request of their own, and are left unread.
     if (isGuess !== undefined && keys.every(isGuess)) return Effect.succeed(keys.map(() => Guesses.unread))
     const hasGuesses = isGuess !== undefined
@@ -72,13 +75,17 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     const known = new Set(
       keys.filter((key) => ReservedKeys.isTagVersion(key) && tier.memory.find(key, sentAt)?._tag === "Hit")
     )
-    const knowsTimeLeft = (key: string) => known.has(key)
+    // A near cache above this one may need the time left even so.
+    const knowsTimeLeft = (key: string) =>
+      known.has(key) && (options.withTimeLeft !== true || options.knowsTimeLeft?.(key) === true)
     tier.missed(keys.length)
     const results = tier.requests.get(keys, {
-      // A fresh read shares no request, since that may be older than the read. Other reads share one only if they
+      // A read that bypasses memory shares no request, since that may be older than the read. Other reads share one only if they
       // handle outages and timeouts alike, and agree in having optional keys (`isGuess`), which may be left unread.
-      variant: fresh === true ? undefined : `${strict === true || !backend.failsOpen} ${readTimeout} ${hasGuesses}`,
-      hold: (key, read) => (known.has(key) ? tier.renew(key, read) : tier.hold(key, read, options, sentAt)),
+      variant: bypassesMemory(options)
+        ? undefined
+        : `${strict === true || !backend.failsOpen} ${readTimeout} ${hasGuesses}`,
+      hold: (key, read) => tier.hold(key, read, options, sentAt, known.has(key)),
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))
         // An early failure is not final, because a back end that fails open replaces it at the end.
@@ -147,7 +154,7 @@ export const make = (backend: Backend, tier: Tier): Reads => {
       if (options?.fresh === true || keys.length === 0) return read(options)
       const fromServers = () => read({ ...options, fresh: true })
       if (isInLoad(caller)) return fromServers()
-      if (confirmations === undefined) return read(options)
+      if (confirmations === undefined || options?.skipsMemory === true) return read(options)
       const beside = (read: Effect.Effect<A, E>) => confirmations.beside(caller, options?.readTimeout, read)
       if (confirmations.covers(caller)) return beside(read(options))
       // A read that needs a server anyway gets all its keys there.

@@ -124,11 +124,11 @@ export interface Memory {
   readonly accessOf: (caller: Fiber.RuntimeFiber<unknown, unknown>) => "open" | "unconfirmed" | "closed"
   /** Waits for a confirmation, and says whether it has come. `readTimeout` is in milliseconds. */
   readonly confirm: (readTimeout: number | undefined) => Effect.Effect<boolean>
-  /** Runs a `fresh` read in the place of one from memory, so that the caller's read group goes on as after that. */
+  /** Runs a read with `skipsMemory` in the place of one from memory, so that the caller's read group goes on as after that. */
   readonly bypassing: <A, E>(readTimeout: number | undefined, read: Effect.Effect<A, E>) => Effect.Effect<A, E>
   /** The time of the near cache's monotonic clock. */
   readonly now: () => number
-  /** What is held for a key at that time. It is the same object until the key's value changes or is dropped. */
+  /** What is held for a key at that time. A held answer is never changed, only replaced. */
   readonly find: (key: string, now: number) => HeldRead | undefined
   /** Sets the member `kept` of a held entry, if there is room for so many bytes. */
   readonly keep: (key: string, kept: object, bytes: number) => void
@@ -160,6 +160,8 @@ export interface Options {
 export interface ReadOptions extends Options {
   /** The caller needs the latest value, so the read bypasses near caches and goes to the leader of a raft cluster. */
   readonly fresh?: boolean | undefined
+  /** The read bypasses near caches too, but any member of a raft cluster may answer it, unlike a `fresh` one. */
+  readonly skipsMemory?: boolean | undefined
   /** A near cache holds the value for at most this many milliseconds. A store passes its TTL here. */
   readonly holdFor?: number | undefined
   /**

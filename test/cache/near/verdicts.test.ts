@@ -6,7 +6,7 @@ import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
 import * as Service from "../../../src/core/backend/Service.js"
 import { recorder } from "../../support/recorder.js"
 import { consistent, twoProcesses } from "./confirming.js"
-import { type NearOptions, noAnswer, onWrites } from "./processes.js"
+import { type NearOptions, nearCacheOn, noAnswer, onWrites } from "./processes.js"
 import type { Call } from "./writers.js"
 
 /** The verdict that a near cache keeps for the price of tea. */
@@ -124,6 +124,34 @@ it.scoped("a read that goes to the server leaves its request confirmed, and othe
   })
 )
 
+it.scoped("a tag that only the call names shares the entry's confirmation, and ends the entry", () =>
+  Effect.gen(function* () {
+    const read = prices.getOrElse("tea", Effect.succeed(0), { extraTags: ["sale"] })
+    const { reader, requestsOf, writer } = yield* holding(read)
+    expect(yield* requestsOf(read)).toEqual({ confirmations: 1, gets: 0 })
+    yield* Effect.zipRight(TestClock.adjust(10), writer(GhostDB.expireTags(["sale"])))
+    expect(yield* reader(read)).toBe(0)
+  })
+)
+
+it.scoped("a read that skips memory holds a changed version at once, and insists on no leader", () =>
+  Effect.gen(function* () {
+    const { network, writer } = yield* twoProcesses({})
+    const backend = Service.backendOf(network.db)
+    const fresh: Array<unknown> = []
+    const getMany: typeof backend.getMany = (keys, options) => {
+      fresh.push(options?.fresh === true)
+      return backend.getMany(keys, options)
+    }
+    const { run } = yield* nearCacheOn(Service.make({ ...backend, getMany }))
+    const coffee = run(prices.getOrElse("coffee", Effect.succeed(0)))
+    yield* Effect.zipRight(writer(prices.put("tea", 1)), run(price))
+    yield* writer(Effect.zipRight(GhostDB.expireTags(["prices"]), prices.put("coffee", 2)))
+    expect(yield* Effect.all([coffee, coffee])).toEqual([2, 2])
+    expect(fresh).toEqual([false, false])
+  })
+)
+
 describe("maxBytes", () => {
   const bytesAfter = (reads: number, maxBytes?: number) =>
     Effect.gen(function* () {
@@ -144,7 +172,8 @@ describe("maxBytes", () => {
   it.scoped("keeps no verdict in the place of the entry's own tags", () =>
     Effect.gen(function* () {
       const [fetched, judged] = yield* Effect.forEach([1, 2], (reads) => bytesAfter(reads))
-      expect(yield* bytesAfter(5, judged!.bytes - 1)).toEqual({ bytes: fetched!.bytes, gets: 0 })
+      for (const reads of [2, 3])
+        expect(yield* bytesAfter(reads, judged!.bytes - 1)).toEqual({ bytes: fetched!.bytes, gets: 0 })
     })
   )
 })
