@@ -15,6 +15,7 @@ export interface Block {
 export interface Metered extends Block {
   readonly process: number
   readonly postgres: number
+  readonly redis: number
   readonly loads: number
 }
 
@@ -31,7 +32,7 @@ export const wrongOf = (
 /** Times are in milliseconds, and costs are those of one request. */
 export const figuresOf = (requests: ReadonlyArray<Request>, blocks: ReadonlyArray<Metered>) => {
   const latencies = blocks.flatMap((block) => block.latencies)
-  const each = (figure: "millis" | "process" | "postgres" | "loads") =>
+  const each = (figure: "millis" | "process" | "postgres" | "redis" | "loads") =>
     blocks.reduce((sum, block) => sum + block[figure], 0) / requests.length
   return {
     median: median(latencies),
@@ -40,6 +41,7 @@ export const figuresOf = (requests: ReadonlyArray<Request>, blocks: ReadonlyArra
     write: median(latencies.filter((_, at) => requests[at]?.method !== "GET")),
     process: each("process") / 1000,
     postgres: each("postgres") / 1000,
+    redis: each("redis") / 1000,
     rate: 1000 / each("millis"),
     misses: each("loads")
   }

@@ -93,8 +93,8 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
     const before = yield* count
     const [block] = yield* call([service], requests, callers)
     const after = yield* count
-    const { postgres } = yield* spent
-    return { ...block!, postgres, process: after[0] - before[0], loads: after[1] - before[1] } satisfies Metered
+    const { postgres, redis } = yield* spent
+    return { ...block!, postgres, redis, process: after[0] - before[0], loads: after[1] - before[1] } satisfies Metered
   })
 
   /** Without a delay, no proxy stands between a service and its servers. */
@@ -106,7 +106,8 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
     }
     if (warmUp === 0) return
     const clubs = Math.max(...mixes.filter((mix) => mix.delay === delay).map(({ callers }) => clubsOf(callers)))
-    for (const requests of Arr.chunksOf(tour(clubs), ofWarmUp.size)) yield* unmeasured(requests, 1)
+    // A near cache holds an entry from its second read on.
+    for (const requests of Arr.chunksOf([...tour(clubs), ...tour(clubs)], ofWarmUp.size)) yield* unmeasured(requests, 1)
     // Most of the code is still optimized when a service connects anew.
     for (let sent = 0; sent < (isFirst ? warmUp : warmUp / 4); sent += ofWarmUp.size) {
       yield* unmeasured(next(ofWarmUp.size, ofWarmUp.writes, clubs), 1)

@@ -34,13 +34,21 @@ const linesOf = ({ mix, results }: Measured) =>
     ...columns.map(([figure, , unit]) =>
       at === 0 ? shown(figures[figure]) + unit : (figures[figure] / results[0]!.figures[figure]).toFixed(2)
     ),
+    `${figures.redis.toFixed(2)} ms`,
     figures.misses.toFixed(2),
     String(wrong.length)
   ])
 
 const tableOf = (mixes: ReadonlyArray<Measured>) =>
   table([
-    ["a whole service", "writes, delay, callers", ...columns.map(([, heading]) => heading), "misses", "wrong"],
+    [
+      "a whole service",
+      "writes, delay, callers",
+      ...columns.map(([, heading]) => heading),
+      "Redis CPU",
+      "misses",
+      "wrong"
+    ],
     ...mixes.flatMap(linesOf)
   ])
 
