@@ -105,7 +105,7 @@ export interface Backend extends Commands {
    */
   readonly peek?:
     | (((key: string, caller?: Fiber.RuntimeFiber<unknown, unknown>) => Read | undefined) & {
-        readonly memory?: Memory
+        readonly memory?: Memory | undefined
       })
     | undefined
   /** Names the server of a key, and says for how many milliseconds the server keeps the entry, if it knows. */
