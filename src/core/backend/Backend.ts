@@ -100,8 +100,10 @@ export interface Backend extends Commands {
   readonly base?: Backend | undefined
   /**
    * Returns the entry that the near cache holds for a key, or undefined. It is synchronous, which saves the reader a
-   * step of its fiber. `memory` hangs on this function, so that the near cache of an earlier release, which replaces the
-   * function, also hides the memory of a near cache beneath it.
+   * step of its fiber.
+   *
+   * COMPAT(0.7.0, programs): `memory` hangs on this function, which the near cache of a copy of that release replaces.
+   * So that near cache also hides the memory of one beneath it.
    */
   readonly peek?:
     | (((key: string, caller?: Fiber.RuntimeFiber<unknown, unknown>) => Read | undefined) & {
