@@ -1,10 +1,4 @@
 /** Keeps the products that are read most in this process. They are never old, since the nodes confirm them first. */
-import { Invalidations, NearCache } from "effect-ghostdb"
+import { NearCache } from "effect-ghostdb"
 
-export const Near = NearCache.layer({
-  capacity: 10_000,
-  ttl: "10 minutes",
-  invalidations: Invalidations.throughNodes,
-  consistent: true,
-  shareValues: true
-})
+export const Near = NearCache.layer({ capacity: 10_000, consistent: true, shareValues: true })

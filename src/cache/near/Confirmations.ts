@@ -7,13 +7,13 @@
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
+import type { Confirm, Timed } from "../../core/backend/Channel.js"
 import * as CircuitBreaker from "../../core/backend/CircuitBreaker.js"
 import type { ClientContext } from "../../core/backend/ClientContext.js"
 import * as ReadGroups from "../../core/backend/ReadGroups.js"
 import { warnOnce } from "../../core/backend/WarningLog.js"
 import * as AsyncContext from "../../core/runtime/AsyncContext.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Confirm, Timed } from "./Channel.js"
 
 type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
 
@@ -40,6 +40,8 @@ export interface Confirmations {
     readTimeout: number | undefined,
     read: Effect.Effect<A, E>
   ) => Effect.Effect<A, E>
+  /** How many confirmations have come. */
+  readonly count: () => number
   /** Takes each message of the channel, after the near cache has dropped what the message names. */
   readonly receive: (message: Timed) => void
   /** Says that the channel has ended. */
@@ -52,6 +54,7 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Confirmations, never, Scope.Scope> {
   /** The latest ticket that is on its way or confirmed, and the latest that is confirmed. */
   let [asked, confirmed] = [0, 0]
+  let count = 0
   let isDue = false
   /** A confirmation would be lost before the channel's first message, and after its end. */
   let isListening = false
@@ -142,11 +145,13 @@ export const make = Effect.fnUntraced(function* (
       if (ofGroup >= confirmed && !breakerFor(readTimeout).isSilent(confirm)) ask(ofGroup)
       return ReadGroups.reading(caller, read)
     },
+    count: () => count,
     receive: ({ _tag, confirms }) => {
       isListening = true
       // The tickets on their way may be lost, and memory is empty anyway.
       if (_tag === "All") giveUp(Infinity)
       if (confirms === undefined || confirms <= confirmed) return
+      count++
       confirmed = confirms
       lastingReason = undefined
       release(confirms)

@@ -9,82 +9,28 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Backend } from "../../core/backend/Backend.js"
+import type { Invalidation, Invalidations, Timed } from "../../core/backend/Channel.js"
 import * as ClientContext from "../../core/backend/ClientContext.js"
 import { withMiddleware } from "../../core/backend/Middleware.js"
 import * as ReadGroups from "../../core/backend/ReadGroups.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import * as Service from "../../core/backend/Service.js"
 import { Hit, Miss } from "../../core/model/Answer.js"
-import { unknownOptions } from "../../core/model/GhostDBConfig.js"
 import * as JsonValue from "../../core/model/JsonValue.js"
-import { logWarnings } from "../../core/model/misuse.js"
-import { illegal, shown } from "../../core/model/shown.js"
 import { type ShortText, Ttl } from "../../core/model/Ttl.js"
 import * as BackgroundWrites from "../../core/runtime/BackgroundWrites.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as ClientMetrics from "../../core/telemetry/ClientMetrics.js"
 import { GhostDB } from "../../GhostDB.js"
-import type { Confirm, Invalidation, Invalidations, Timed } from "./Channel.js"
 import * as Confirmations from "./Confirmations.js"
 import * as NearCommands from "./NearCommands.js"
 import * as NearEntries from "./NearEntries.js"
+import type { ConsistentNearCacheOptions, NearCacheLayerOptions } from "./NearOptions.js"
+import * as NearOptions from "./NearOptions.js"
 import type * as NearReads from "./NearReads.js"
 import { NearRequests } from "./NearRequests.js"
 
-/**
- * The capacity of a {@link NearCache}, and how long it holds values.
- *
- * @category options
- * @since 0.1.0
- */
-export interface NearCacheOptions {
-  /** The maximum number of entries; one more evicts the least recently used. 1 or more. */
-  readonly capacity: number
-  /**
-   * The maximum size of all entries in bytes, estimated: 2 for each character, 8 for a number, and 64 for each entry. A
-   * value that exceeds it alone is not held. Default: no limit but `capacity`.
-   */
-  readonly maxBytes?: number | undefined
-  /**
-   * How long a value is held, and so how stale it may be: writes of other processes are not seen earlier. A Duration is
-   * not rounded. An entry is not held beyond its own expiry, if that is known: from the server, from the entry
-   * (`expiry: "exact"`), from this process's `put`, or from the `ttl` of the store that reads it.
-   */
-  readonly ttl: Ttl | ShortText
-  /** How long the absence of a value is held. Default: not at all. */
-  readonly absenceTtl?: Ttl | ShortText | undefined
-  /**
-   * Whether a store decodes a held entry once, and gives the same frozen value to all its callers. That saves the
-   * schema's time on each hit. Such an entry counts twice towards `maxBytes`. Default: each caller gets a copy.
-   *
-   * @since 0.2.0
-   */
-  readonly shareValues?: boolean | undefined
-  /**
-   * Whether memory answers only after the servers have confirmed that they have reported every earlier write, so that
-   * no read gets an old value. That takes an empty round trip, which the reads in {@link NearCache.together} share. It
-   * needs `Invalidations.throughNodes` or `Redis.invalidations`. Default: false.
-   *
-   * @since 0.7.0
-   */
-  readonly consistent?: boolean | undefined
-  /** Exchanges writes with other processes. Default: their writes are seen when the `ttl` ends. */
-  readonly invalidations?: Invalidations | undefined
-}
-
-/**
- * {@link NearCacheOptions}, whose channel the layer may make itself.
- *
- * @category options
- * @since 0.1.0
- */
-export interface NearCacheLayerOptions extends Omit<NearCacheOptions, "invalidations"> {
-  /**
-   * Tells of the writes of other processes: `Invalidations.throughNodes`, `Redis.invalidations(…)`, or a channel of
-   * your own. Default: their writes are seen when the `ttl` ends.
-   */
-  readonly invalidations?: Invalidations | Effect.Effect<Invalidations, never, GhostDB | Scope.Scope> | undefined
-}
+export type { ConsistentNearCacheOptions, NearCacheLayerOptions, NearCacheOptions } from "./NearOptions.js"
 
 /**
  * The statistics of a near cache.
@@ -99,6 +45,13 @@ export interface NearCacheStats {
   readonly misses: number
   /** The number of entries, including expired ones. */
   readonly size: number
+  /**
+   * The confirmations that a `consistent` near cache has got. If there is about one for each read, the reads do not
+   * share them: see {@link NearCache.together}.
+   *
+   * @since 0.8.0
+   */
+  readonly confirmations?: number
 }
 
 /**
@@ -134,22 +87,30 @@ export interface NearCacheService {
  * import { Layer } from "effect"
  * import { GhostDBLive, NearCache } from "effect-ghostdb"
  *
- * const layer = NearCache.layer({ capacity: 10_000, ttl: 2 }).pipe(Layer.provide(GhostDBLive("gdb.conf")))
+ * const layer = NearCache.layer({ capacity: 10_000, consistent: true }).pipe(Layer.provide(GhostDBLive("gdb.conf")))
  *
  * @category layers
  * @since 0.1.0
  */
 export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache, NearCacheService>() {
+  /**
+   * Makes the layer that puts a consistent near cache in front of the provided `GhostDB`. If that client cannot
+   * confirm, a warning is logged, and every read goes to the client. Invalid options are a defect.
+   *
+   * @since 0.8.0
+   */
+  static layer(options: ConsistentNearCacheOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB>
   /** Makes the layer that puts a near cache in front of the provided `GhostDB`. Invalid options are a defect. */
-  static layer(options: NearCacheLayerOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB> {
+  static layer(options: NearCacheLayerOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB>
+  static layer(options: NearOptions.AnyOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB> {
     return Layer.scopedContext(
       Effect.gen(function* () {
-        const given = options.invalidations
-        const invalidations = isMade(given) ? given : yield* given
-        const { near, nearCache } = yield* make(Service.backendOf(yield* GhostDB), yield* Effect.clock, {
-          ...options,
-          invalidations
-        })
+        const backend = Service.backendOf(yield* GhostDB)
+        const { near, nearCache } = yield* make(
+          backend,
+          yield* Effect.clock,
+          yield* NearOptions.resolve(options, backend)
+        )
         return Context.make(GhostDB, Service.make(near)).pipe(Context.add(NearCache, nearCache))
       })
     )
@@ -175,45 +136,13 @@ export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache
   }
 }
 
-const isMade = (channel: NearCacheLayerOptions["invalidations"]): channel is Invalidations | undefined =>
-  !Effect.isEffect(channel)
-
-const known: { readonly [Name in keyof NearCacheOptions]-?: true } = {
-  capacity: true,
-  maxBytes: true,
-  ttl: true,
-  absenceTtl: true,
-  shareValues: true,
-  consistent: true,
-  invalidations: true
-}
-
-/** The options with times in milliseconds. Throws on an invalid option. */
-const resolve = ({ absenceTtl, capacity, maxBytes = Infinity, shareValues = false, ttl }: NearCacheOptions) => {
-  if (!Number.isSafeInteger(capacity) || capacity < 1) {
-    throw illegal(`capacity must be a whole number, 1 or more, not ${capacity}`)
-  }
-  if (!(maxBytes > 0)) throw illegal(`maxBytes must be more than 0, not ${maxBytes}`)
-  if (typeof shareValues !== "boolean") throw illegal(`shareValues must be true or false, not ${shown(shareValues)}`)
-  return {
-    capacity,
-    maxBytes,
-    lifetime: Ttl.toMillis(ttl),
-    absenceLifetime: absenceTtl === undefined ? 0 : Ttl.toMillis(absenceTtl)
-  }
-}
-
-/** How a consistent near cache asks for confirmations, or undefined for another. Throws on an invalid option. */
-const confirmOf = ({ consistent = false, invalidations }: NearCacheOptions): Confirm | undefined => {
-  if (typeof consistent !== "boolean") throw illegal(`consistent must be true or false, not ${shown(consistent)}`)
-  if (!consistent) return undefined
-  if (invalidations?.confirm !== undefined) return invalidations.confirm
-  throw illegal("consistent needs invalidations that can confirm: Invalidations.throughNodes or Redis.invalidations")
-}
-
 /** The entries of this process, the requests that load them, and the counters. */
-const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, options: NearCacheOptions) => {
-  const settings = resolve(options)
+const makeTier = (
+  context: ClientContext.ClientContext,
+  clock: Clock.Clock,
+  settings: NearOptions.Settings,
+  confirmations: Confirmations.Confirmations | undefined
+) => {
   const now = () => Fibers.now(clock)
   const entries = NearEntries.make(settings, now)
   const { deadline, registry } = context
@@ -222,7 +151,7 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
   /** False while the channel may miss the writes of other processes. */
   let isNotified = true
 
-  const holdsMisses = options.consistent !== true || options.invalidations?.missesNewKeys !== true
+  const holdsMisses = !settings.consistent || settings.invalidations?.missesNewKeys !== true
 
   const requests = new NearRequests(context)
   const hold: NearReads.Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt, wasHeld) => {
@@ -243,7 +172,7 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     JsonValue.freeze(read.value)
     const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
     const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
-    const decoded = options.shareValues === true ? { store: undefined, value: undefined } : undefined
+    const decoded = settings.shareValues ? { store: undefined, value: undefined } : undefined
     const held = Object.assign(new Hit(read.value), { decoded, kept: undefined })
     entries.hold(key, held, Math.min(holdFor, onServer, byItself))
   }
@@ -265,12 +194,18 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
     dropAll()
   }
   const nearCache: NearCacheService = {
-    stats: Effect.sync(() => ({ hits, misses, size: entries.size })),
+    stats: Effect.sync(() => ({
+      hits,
+      misses,
+      size: entries.size,
+      ...(confirmations && { confirmations: confirmations.count() })
+    })),
     bytes: Effect.sync(() => entries.bytes),
     clear: Effect.sync(dropAll)
   }
   return {
     nearCache,
+    confirmations,
     requests,
     hold,
     memory: { find: entries.find, keep: entries.keep, now, served },
@@ -309,13 +244,12 @@ const makeTier = (context: ClientContext.ClientContext, clock: Clock.Clock, opti
 }
 
 /** The near cache is middleware: it answers reads where it can, and drops what is written through it. */
-const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, options: NearCacheOptions) {
+const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, settings: NearOptions.Settings) {
   const { admin, context } = backend
-  const [held, confirm] = [makeTier(context, clock, options), confirmOf(options)]
-  const tier = { ...held, confirmations: confirm && (yield* Confirmations.make(context, confirm)) }
-  yield* logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), "capacity: 10_000"))
+  const confirm = settings.consistent ? settings.invalidations?.confirm : undefined
+  const tier = makeTier(context, clock, settings, confirm && (yield* Confirmations.make(context, confirm)))
   const forkWrite = yield* BackgroundWrites.make((write) => ClientContext.fork(context, write))
-  const invalidations = yield* connect(options.invalidations, forkWrite, tier)
+  const invalidations = yield* connect(settings.invalidations, forkWrite, tier)
 
   const flush = Effect.onExit(admin.flush, (exit) => {
     tier.flushed(Exit.isSuccess(exit) && exit.value === "FLUSHED")
@@ -345,7 +279,7 @@ const millisOf = (ttl: Ttl | ShortText | undefined): number => {
 const connect = (
   invalidations: Invalidations | undefined,
   forkWrite: BackgroundWrites.ForkWrite,
-  { answerUntil, confirmations, drop, setNotified }: ReturnType<typeof makeTier> & NearReads.Tier
+  { answerUntil, confirmations, drop, setNotified }: ReturnType<typeof makeTier>
 ): Effect.Effect<
   { readonly keys: (keys: ReadonlyArray<string>) => Effect.Effect<void>; readonly all: Effect.Effect<void> },
   never,

@@ -11,10 +11,10 @@ import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Backend } from "../../core/backend/Backend.js"
+import type { Confirm, Invalidation, Invalidations, Timed } from "../../core/backend/Channel.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import type { Topology } from "../../core/model/Topology.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Confirm, Invalidation, Invalidations, Timed } from "./Channel.js"
 import * as NodeWrites from "./NodeWrites.js"
 import { type Report, trustTime } from "./NodeWrites.js"
 import { NoticeBoard } from "./NoticeBoard.js"
@@ -70,7 +70,7 @@ class Sources {
 }
 
 const unable =
-  "only this package's current nodes confirm to Invalidations.throughNodes. On Redis, use Redis.invalidations"
+  "gateways, GhostDB's Go servers and older nodes do not confirm. On Redis, leave out Invalidations.throughNodes"
 
 const keysOf = (invalidation: Invalidation): ReadonlyArray<string> | null => {
   if (invalidation._tag === "All") return null

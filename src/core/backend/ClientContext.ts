@@ -10,6 +10,7 @@ import * as Registry from "../runtime/Registry.js"
 import { Tasks } from "../runtime/Tasks.js"
 import type { CacheEvent } from "../telemetry/CacheEvents.js"
 import { droppedRemovals, outages } from "../telemetry/ClientMetrics.js"
+import type { Invalidations } from "./Channel.js"
 
 export interface ClientContext {
   /** Background work runs in this scope. A service that a user has written has none. */
@@ -26,6 +27,11 @@ export interface ClientContext {
   readonly isInProcess?: boolean | undefined
   /** True if the client keeps no entries, so that stores neither ask it nor share their loads. */
   readonly isOff?: boolean | undefined
+  /**
+   * Opens the channel on which the client's servers report writes, for a near cache. A client of nodes has none, since
+   * near caches poll those through the back end's `connect`.
+   */
+  readonly channel?: Effect.Effect<Invalidations, never, Scope.Scope> | undefined
   readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
   readonly registry: Registry.Registry
   /**

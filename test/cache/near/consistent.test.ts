@@ -440,9 +440,8 @@ describe("a channel that does not confirm", () => {
           Effect.flatMap(GhostDB, (db) => nearCacheOn(db, options)),
           (defect) => Effect.succeed(String(defect))
         )
-      for (const invalidations of [undefined, yield* Invalidations.inProcess]) {
-        expect(yield* defectOf({ consistent: true, invalidations })).toContain("needs invalidations that can confirm")
-      }
+      const invalidations = yield* Invalidations.inProcess
+      expect(yield* defectOf({ consistent: true, invalidations })).toContain("needs invalidations that can confirm")
       expect(yield* defectOf({ ...consistent, consistent: "yes" as never })).toContain("must be true or false")
     }).pipe(Effect.provide(GhostDBTest))
   )

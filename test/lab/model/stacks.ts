@@ -59,8 +59,9 @@ export const build = (
       ttl: Duration.millis(layer.ttl),
       absenceTtl: layer.absenceTtl === undefined ? undefined : Duration.millis(layer.absenceTtl),
       shareValues: layer.shareValues,
-      ...(layer.listens && layer.consistent && !plan.isReleased && { consistent: true }),
-      invalidations: layer.listens && cache.invalidations(code)
+      ...(layer.listens && layer.consistent && !plan.isReleased
+        ? { consistent: true }
+        : { invalidations: layer.listens && cache.invalidations(code) })
     })
     return Effect.map(Effect.provideService(Layer.build(near), GhostDB, db), (context) => [
       Context.get(context, GhostDB)

@@ -1,0 +1,39 @@
+/** A consistent near cache takes its channel from the client, on every form of Redis. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Redacted, type Scope } from "effect"
+import * as Redis from "effect-ghostdb/Redis"
+import { expectConsistent } from "../cache/near/client-channel.contract.js"
+import { recorder } from "../support/recorder.js"
+import { isInstalled } from "./programs.js"
+import { call, freePort, masters, sentinelOf, start, urlOf } from "./servers.js"
+import { patient } from "./troubles.js"
+
+const oneServer = Effect.flatMap(freePort, start)
+
+const forms: Record<string, Effect.Effect<Redis.RedisOptions, unknown, Scope.Scope>> = {
+  "a URL with a database and a prefix": Effect.map(oneServer, (server) => ({
+    url: `${urlOf(server)}/3`,
+    prefix: "shop:"
+  })),
+  "a client of ioredis": Effect.map(oneServer, ({ client }) => ({ client })),
+  "a password that is renewed": Effect.gen(function* () {
+    const server = yield* oneServer
+    yield* call(server, "config", "SET", "requirepass", "secret")
+    return { url: urlOf(server), password: Effect.succeed(Redacted.make("secret")) }
+  }),
+  Sentinel: Effect.gen(function* () {
+    return { url: urlOf(yield* sentinelOf((yield* oneServer).port)), sentinel: "main" }
+  }),
+  Cluster: Effect.map(masters([8000, 16_383]), ({ options }) => options)
+}
+
+describe.skipIf(!isInstalled)("a consistent near cache without further options", () => {
+  it.scoped.each(Object.entries(forms))("listens to Redis by %s", ([, form]) => {
+    const { layer, lines } = recorder()
+    return Effect.gen(function* () {
+      const client = Redis.make({ ...(yield* form), ...patient })
+      yield* expectConsistent(yield* client, yield* client)
+      expect(lines).toEqual([])
+    }).pipe(Effect.provide(layer))
+  })
+})
