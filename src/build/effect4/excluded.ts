@@ -21,8 +21,9 @@ export const files: Readonly<Record<string, string>> = {
   "src/entry/": "the second package is never installed from a git URL",
   "src/cache/codec/Parsers.ts": "the fast parser reads the schemas of Effect 3; Effect 4 has one of its own",
   "src/cache/codec/UnionTags.ts": "part of the fast parser",
-  "test/cache/fast-parser.test.ts": "tests the fast parser",
-  "test/cache/traversals.test.ts": "Effect 4 has no batched traversals: its resolvers collect requests by themselves",
+  "test/cache/codec/fast-parser.test.ts": "tests the fast parser",
+  "test/cache/context/traversals.test.ts":
+    "Effect 4 has no batched traversals: its resolvers collect requests by themselves",
   "test/cache/outbox/drivers/without-sql.test.ts": "Effect 4 has the SQL client itself",
   "test/cache/outbox/page.test.ts": "the main line's documents",
   "test/cache/outbox/private-member.test.ts": "the driver for Effect 4 closes a silent connection by itself",

@@ -357,7 +357,7 @@ describe("a second write before the retry has ended", () => {
 })
 
 describe("interruptions", () => {
-  // An interruption waits for `invalidating`, which `invalidating.test.ts` shows.
+  // An interruption waits for `invalidating`, which `removals/invalidating.test.ts` shows.
   const ways = without(ofStores, ...afterWrite)
   madeUpFor(interrupted, [...ways, ...plain, ...ofAdapters])
 

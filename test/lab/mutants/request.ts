@@ -104,11 +104,12 @@ const fitting: ReadonlyArray<readonly [source: RegExp, tests: RegExp]> = [
   ],
   [/^src\/cache\/outbox\/driver\//, /^test\/cache\/outbox\/drivers\//],
   [/^src\/server\/handoff\//, /^test\/(server\/(Handoff|Written)|client\/cluster\/)/],
-  [/^src\/cache\/tags\/TableTagPrefix\.ts/, /^test\/cache\/(tags|outbox\/tables)\./]
+  [/^src\/cache\/tags\/TableTagPrefix\.ts/, /^test\/cache\/(tags\/tags|outbox\/tables)\./]
 ]
 
 /** These files judge costs, which the switches of the mutants change, or repeat others, or run other processes. */
-const unfit = /\.more\.test\.ts$|^test\/cache\/(doc-examples|fast-parser|first-program|growth|stampede|two-copies)\./
+const unfit =
+  /\.more\.test\.ts$|^test\/cache\/(doc-examples|codec\/fast-parser|first-program|growth|flight\/stampede|two-copies)\./
 
 /** The folder of a source or a test beneath `src` or `test`. Some folders inside a part have tests of their own. */
 const areaOf = (file: string) =>

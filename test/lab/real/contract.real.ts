@@ -1,7 +1,7 @@
 /** Runs the contract of the service on real servers, which the embedded ones must also fulfil. */
 import { Clock, Effect, Layer, TestClock } from "effect"
 import { Client, SocketTransport } from "effect-ghostdb"
-import { storeContract } from "../../cache/store.contract.js"
+import { storeContract } from "../../cache/store/store.contract.js"
 import { contract } from "../../client/service.contract.js"
 import * as RealCluster from "./RealCluster.js"
 

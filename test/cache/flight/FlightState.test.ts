@@ -1,0 +1,51 @@
+/** The transitions of a flight, which is a lookup or a load that callers share, in any order. */
+import { describe, expect, it } from "@effect/vitest"
+import * as fc from "effect/FastCheck"
+import * as FlightState from "../../../src/cache/flight/FlightState.js"
+
+const { alone, detach, end, isStoring, isWanted, loading, looking, refuse, retire, store } = FlightState
+
+/** The states that a flight passes through. */
+const story = (
+  begin: FlightState.FlightState,
+  ...steps: ReadonlyArray<(self: FlightState.FlightState) => FlightState.FlightState>
+) => steps.reduce((state, step) => step(state), begin)
+const ended = (self: FlightState.FlightState) => end(self, "value")
+
+describe("a flight", () => {
+  it("a lookup ends with what it has read, and a load ends once its value is stored", () => {
+    expect(story(looking(1), ended)).toEqual({ _tag: "ended", result: "value", isOutdated: false })
+    expect(story(loading(), store)._tag).toBe("storing")
+    expect(story(loading(), store, ended)).toEqual({ _tag: "ended", result: "value", isOutdated: false })
+  })
+
+  it("a value that was loaded before a write of its key goes only to callers who began before the write", () => {
+    for (const write of [detach, refuse]) {
+      expect(story(loading(), store, write, ended)).toEqual({ _tag: "ended", result: "value", isOutdated: true })
+    }
+    expect(story(loading(), detach, ended)).toEqual({ _tag: "ended", result: "value", isOutdated: true })
+  })
+
+  it("a detached value is not stored; a write waits for one that is being stored already", () => {
+    const early = story(loading(), detach, store)
+    expect([isWanted(early), isStoring(early)]).toEqual([false, false])
+    const late = story(loading(), store, detach, detach)
+    expect([isWanted(late), isStoring(late)]).toEqual([false, true])
+  })
+
+  it("a load that is closed to new callers still stores its value", () => {
+    expect(story(loading(5), retire)).toBe(alone)
+    expect(isWanted(story(loading(), retire))).toBe(true)
+    expect(story(loading(), retire, store)._tag).toBe("storing")
+  })
+
+  it("has one result, whatever happens later", () => {
+    const steps = fc.constantFrom(store, refuse, detach, retire, (self: FlightState.FlightState) => end(self, "other"))
+    fc.assert(
+      fc.property(fc.array(steps), fc.array(steps), (before, after) => {
+        const first = ended(story(loading(), ...before.filter((step) => story(loading(), step)._tag !== "ended")))
+        expect(story(first, ...after)).toBe(first)
+      })
+    )
+  })
+})
