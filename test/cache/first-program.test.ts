@@ -2,11 +2,11 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { poll } from "../redis/servers.js"
 import { block } from "../support/blocked.js"
 import { inProcess } from "../support/clusters.js"
 import { type Linked, servers } from "../support/linked.js"
 import { recorder } from "../support/recorder.js"
+import { poll } from "../support/until.js"
 
 const ttl = "1 hour"
 const names = GhostDB.store("name", Schema.String, { ttl })

@@ -6,8 +6,9 @@ import { NodeServer } from "effect-ghostdb"
 import * as HostileServer from "../support/HostileServer.js"
 import { freePort } from "../support/ports.js"
 import { hasBash, hasTerminal, isLinux } from "../support/tools.js"
+import { until } from "../support/until.js"
 import { both, cliFor, cluster, expectEnd, fileOf, folder, live, withoutMillis } from "./scene.js"
-import { build, onTerminal, plain, type Running, session, start, until } from "./support.js"
+import { build, onTerminal, plain, type Running, session, start } from "./support.js"
 
 let main = ""
 let removeBuild = () => {}

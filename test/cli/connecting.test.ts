@@ -7,8 +7,9 @@ import { mockResolver } from "../support/mockResolver.js"
 import { freePort } from "../support/ports.js"
 import * as RawServer from "../support/RawServer.js"
 import { inUtf16, pem, serverTls } from "../support/tls.js"
+import { until } from "../support/until.js"
 import { cliFor, cluster, expectEnd, fileOf, live } from "./scene.js"
-import { runHere, startHere, until } from "./support.js"
+import { runHere, startHere } from "./support.js"
 
 const tlsFile = (name: string) => fileURLToPath(new URL(`../fixtures/tls/${name}`, import.meta.url))
 

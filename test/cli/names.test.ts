@@ -5,7 +5,8 @@ import { GhostDBMemory } from "effect-ghostdb"
 import * as NameServer from "../support/NameServer.js"
 import { mistakes, nodesOn, noMistakes, programOf } from "../support/namesakes.js"
 import { isLinux } from "../support/tools.js"
-import { runHere, startHere, until } from "./support.js"
+import { until } from "../support/until.js"
+import { runHere, startHere } from "./support.js"
 
 const ping = (node: string, ...flags: Array<string>) => runHere(["ping", "--nodes", node, "--timeout", "60s", ...flags])
 

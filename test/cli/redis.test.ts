@@ -8,6 +8,7 @@ import { documented } from "../redis/documented.js"
 import { isInstalled } from "../redis/programs.js"
 import * as Servers from "../redis/servers.js"
 import { shared } from "../redis/shared.js"
+import { poll } from "../support/until.js"
 import { fileOf, live } from "./scene.js"
 import { runHere } from "./support.js"
 
@@ -39,7 +40,7 @@ describe.skipIf(!isInstalled)("on Redis", () => {
           expect(yield* output("get k --explain")).toMatch(/^time left +(59m|1h)/m)
           expect(JSON.parse(yield* output("size --json")).total).toBe(3)
           yield* Effect.provide(
-            Servers.poll(output("stores"), (text) => text.includes("quote")),
+            poll(output("stores"), (text) => text.includes("quote")),
             Stats.layer({ interval: "100 millis" })
           )
           expect(yield* run(`flush ${here}`)).toEqual(saying(2, /under the prefix/))
@@ -114,7 +115,7 @@ describe.skipIf(!isInstalled)("on Redis", () => {
       const address = `127.0.0.1:${(yield* Servers.start(yield* Servers.freePort)).port}`
       expect(yield* run(`get k --nodes ${address}`)).toEqual(saying(3, /needs --store .*Redis\.layer.* needs --tls/))
       // A ping uses up its time, since it also tries TLS.
-      yield* Servers.poll(run(`ping --nodes ${address} --timeout 1s`), ({ stdout }) => stdout.includes("--store"))
+      yield* poll(run(`ping --nodes ${address} --timeout 1s`), ({ stdout }) => stdout.includes("--store"))
       for (const nodes of [fileOf(`redis://${address}\n`), `${address},rediss://${address}`]) {
         expect(yield* run(`get k --nodes ${nodes}`)).toEqual(saying(2, /Redis\.layer.*--store/))
       }

@@ -6,7 +6,8 @@ import { Effect, Option } from "effect"
 import { GhostDB, GhostDBLive, NodesFile, Ring } from "effect-ghostdb"
 import { listen } from "../client/discovery/listen.js"
 import { recorder } from "../support/recorder.js"
-import { runHere, startHere, until } from "./support.js"
+import { until } from "../support/until.js"
+import { runHere, startHere } from "./support.js"
 
 /** Runs `serve`, which may find a file of an earlier run. The key is on different nodes with 1 and with 40 points. */
 const serving = Effect.fnUntraced(function* (options: ReadonlyArray<string>, found?: string) {

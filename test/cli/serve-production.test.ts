@@ -8,7 +8,8 @@ import { NodeServer } from "effect-ghostdb"
 import { exchange } from "../support/oddRequests.js"
 import { pem, serverTls } from "../support/tls.js"
 import { isLinux } from "../support/tools.js"
-import { build, type Ended, start, until } from "./support.js"
+import { until } from "../support/until.js"
+import { build, type Ended, start } from "./support.js"
 
 let command: Awaited<ReturnType<typeof build>>
 beforeAll(async () => {

@@ -10,7 +10,8 @@ import { tlsFile, tlsLines } from "../redis/certificates.js"
 import { isInstalled } from "../redis/programs.js"
 import { freePort, masters, sentinelOf, start } from "../redis/servers.js"
 import { hasMkfifo } from "../support/tools.js"
-import { runHere, startHere, until } from "./support.js"
+import { until } from "../support/until.js"
+import { runHere, startHere } from "./support.js"
 
 const temporaryFolder = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "ghostdb-"))),

@@ -9,7 +9,7 @@ import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as NodePath from "@effect/platform-node/NodePath"
 import * as NodeTerminal from "@effect/platform-node/NodeTerminal"
 import { assert } from "@effect/vitest"
-import { ConfigProvider, Deferred, Effect, Fiber, Layer, Schedule } from "effect"
+import { ConfigProvider, Deferred, Effect, Fiber, Layer } from "effect"
 import { run } from "../../src/cli/Cli.js"
 import { type Sink, Standard } from "../../src/cli/terminal/Standard.js"
 
@@ -86,14 +86,8 @@ export const start = (command: string, args: ReadonlyArray<string>, { cwd, env, 
     return running
   })
 
-/** Waits until a condition holds, checking it every 20 ms; dies after a minute. */
-export const until = (what: string, holds: () => boolean) =>
-  Effect.sync(holds).pipe(
-    Effect.repeat({ until: (held) => held, schedule: Schedule.spaced("20 millis") }),
-    Effect.timeoutFail({ duration: "1 minute", onTimeout: () => new Error(`not within a minute: ${what}`) }),
-    Effect.orDie,
-    Effect.asVoid
-  )
+// The tests in `test/released` import it from here.
+export { until } from "../support/until.js"
 
 const quote = (word: string) => `'${word.replaceAll("'", "'\\''")}'`
 

@@ -9,8 +9,9 @@ import { summarize } from "../../src/cli/reports/sumReports.js"
 import { takeSnapshot } from "../../src/cli/reports/takeSnapshot.js"
 import * as MonitorState from "../../src/client/operator/MonitorState.js"
 import { WatchdogMetrics } from "../../src/core/model/Metrics.js"
+import { until } from "../support/until.js"
 import { cluster, fileOf, live } from "./scene.js"
-import { build, start, until } from "./support.js"
+import { build, start } from "./support.js"
 
 let main = ""
 let removeBuild = () => {}

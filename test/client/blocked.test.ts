@@ -5,7 +5,8 @@ import { Client, FetchTransport, GhostDB, HttpClientTransport, SocketTransport }
 import { block, busy } from "../support/blocked.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 import * as HostileServer from "../support/HostileServer.js"
-import { http, listen, until } from "../support/RawServer.js"
+import { http, listen } from "../support/RawServer.js"
+import { until } from "../support/until.js"
 
 describe("a process that is blocked", () => {
   it.scopedLive("does not declare a node dead whose first pong arrived meanwhile", () =>
@@ -81,7 +82,7 @@ describe("a process that is blocked", () => {
               Effect.forEach(keys, (key) => GhostDB.add(key, 1), { concurrency: "unbounded" })
             )
             yield* when === "once they are on their way"
-              ? HostileServer.eventually("an add", () => server.requests.some(({ command }) => command === "add"))
+              ? until("an add", () => server.requests.some(({ command }) => command === "add"))
               : Effect.yieldNow()
             if (when === "in each turn") yield* busy(40)
             else block(300)

@@ -4,6 +4,7 @@ import { type ClientOptions, GhostDB, type KeyError, type NoMoreServers } from "
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
 import { client, isLive, type Node } from "../support/scene.js"
+import { until } from "../support/until.js"
 
 const inFlight = 200
 const answeredBefore = 73
@@ -21,7 +22,7 @@ const dying = (node: Node, end: HostileServer.Behaviour): HostileServer.Behaviou
     exchange.request.connection > 1
       ? soundly(exchange)
       : Effect.zipRight(
-          HostileServer.eventually("all commands are in flight", () => node.requests.length >= from + inFlight),
+          until("all commands are in flight", () => node.requests.length >= from + inFlight),
           Effect.suspend(() => (served++ === answeredBefore ? end(exchange) : soundly(exchange)))
         )
 }

@@ -20,6 +20,7 @@ import {
 import { Client, type ClientOptions, GhostDB, type KeyError, NoMoreServers, SocketTransport } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
+import { until } from "../support/until.js"
 
 type Node = HostileServer.HostileServer
 
@@ -120,7 +121,7 @@ describe.concurrent("of many commands in flight on a connection, some are interr
           yield* getAll(keys.slice(0, 1))
           yield* node.behave(behaviour)
           const from = node.requests.length
-          const arrived = HostileServer.eventually("all have arrived", () => node.requests.length === from + count)
+          const arrived = until("all have arrived", () => node.requests.length === from + count)
           const others = yield* Effect.fork(getAll(keys.filter((_, at) => at % 3 === 1)))
           const some = keys.filter((_, at) => at % 3 !== 1)
           yield* atOnce(
@@ -199,7 +200,7 @@ describe.concurrent("a command that is interrupted during", () => {
           const before = { get: asked(node, "get"), ping: asked(node, "ping") }
           yield* node.behave(behaviour(held.behaviour), "badly")
           const fiber = yield* Effect.fork(GhostDB.get("key"))
-          yield* HostileServer.eventually(name, () =>
+          yield* until(name, () =>
             reached({ get: asked(node, "get") - before.get, ping: asked(node, "ping") - before.ping })
           )
           assert.isTrue(Exit.isInterrupted(yield* atOnce(name, Fiber.interrupt(fiber))))
@@ -225,7 +226,7 @@ describe.concurrent("a command that is interrupted during", () => {
         yield* node.behave(pings(unsoundly, behaviour), "badly")
         const before = asked(node, "ping")
         const fibers = yield* Effect.forEach(Arr.range(0, 9), (i) => Effect.fork(GhostDB.get(`key-${i}`)))
-        yield* HostileServer.eventually("the probe of the dead nodes", () => asked(node, "ping") === before + 2)
+        yield* until("the probe of the dead nodes", () => asked(node, "ping") === before + 2)
         const [some, others] = Arr.splitAt(fibers, 5)
         yield* atOnce(
           "those who are interrupted",
@@ -280,7 +281,7 @@ describe("the end of the scope", () => {
       const nodes = yield* Effect.all(Arr.makeBy(3, () => HostileServer.make()))
       let before = 0
       // Counted in the same way as at the end, since that takes a timer as well.
-      yield* HostileServer.eventually("the servers hold something", () => {
+      yield* until("the servers hold something", () => {
         before = resources()
         return before > 0
       })
@@ -292,22 +293,18 @@ describe("the end of the scope", () => {
       const from = nodes.map((node) => asked(node, "get"))
       const keys = nodes.flatMap((node) => HostileServer.keysOf(nodes, node, 50))
       const fibers = yield* Effect.forEach(keys, (key) => Effect.fork(db.get(key)))
-      yield* HostileServer.eventually("all have arrived", () =>
-        nodes.every((node, at) => asked(node, "get") === (from[at] ?? 0) + 50)
-      )
+      yield* until("all have arrived", () => nodes.every((node, at) => asked(node, "get") === (from[at] ?? 0) + 50))
       yield* atOnce("the close", close)
       for (const exit of yield* atOnce("the commands", Effect.forEach(fibers, Fiber.await))) {
         assert.isTrue(Exit.isFailure(exit))
         assert.instanceOf(yield* Effect.flip(exit), NoMoreServers)
       }
-      yield* HostileServer.eventually("the nodes see every connection closed", () =>
-        nodes.every((node) => node.connections().open === 0)
-      )
+      yield* until("the nodes see every connection closed", () => nodes.every((node) => node.connections().open === 0))
       assert.deepStrictEqual(
         nodes.map((node) => node.connections().accepted),
         [2, 2, 2]
       )
-      yield* HostileServer.eventually("the process holds no more than before", () => resources() <= before)
+      yield* until("the process holds no more than before", () => resources() <= before)
     })
   )
 
@@ -322,13 +319,9 @@ describe("the end of the scope", () => {
       yield* Effect.forEach(nodes, ({ behave }) => behave(behaviour, "badly"))
       const before = nodes.map((node) => asked(node, "ping"))
       // One is enough: a revival in flight when they changed may already have the other's reply.
-      yield* HostileServer.eventually("revival has asked", () =>
-        nodes.some((node, at) => asked(node, "ping") > (before[at] ?? 0))
-      )
+      yield* until("revival has asked", () => nodes.some((node, at) => asked(node, "ping") > (before[at] ?? 0)))
       yield* atOnce("the close", close)
-      yield* HostileServer.eventually("the nodes see every connection closed", () =>
-        nodes.every((node) => node.connections().open === 0)
-      )
+      yield* until("the nodes see every connection closed", () => nodes.every((node) => node.connections().open === 0))
     })
   )
 
@@ -344,7 +337,7 @@ describe("the end of the scope", () => {
       assert.instanceOf(yield* atOnce("a get", Effect.flip(db.get("key"))), NoMoreServers)
       assert.instanceOf(yield* atOnce("a flush", Effect.flip(db.flush)), NoMoreServers)
       assert.deepStrictEqual(yield* atOnce("a ping", db.ping), [])
-      yield* HostileServer.eventually("the connection is closed", () => node.connections().open === 0)
+      yield* until("the connection is closed", () => node.connections().open === 0)
       assert.strictEqual(node.connections().accepted, accepted)
     })
   )
@@ -356,7 +349,7 @@ describe("the end of the scope", () => {
       yield* Effect.promise(() => runtime.runPromise(GhostDB.get("key")))
       yield* node.behave("accepts and never answers", "badly")
       const promises = Arr.makeBy(100, (i) => runtime.runPromiseExit(GhostDB.get(`key-${i}`)))
-      yield* HostileServer.eventually("all have arrived", () => asked(node, "get") === 101)
+      yield* until("all have arrived", () => asked(node, "get") === 101)
       yield* atOnce(
         "the dispose",
         Effect.promise(() => runtime.dispose())
@@ -366,7 +359,7 @@ describe("the end of the scope", () => {
         Effect.promise(() => Promise.all(promises))
       )
       assert.isTrue(exits.every(Exit.isFailure))
-      yield* HostileServer.eventually("the connection is closed", () => node.connections().open === 0)
+      yield* until("the connection is closed", () => node.connections().open === 0)
     })
   )
 })

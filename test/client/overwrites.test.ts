@@ -11,6 +11,7 @@ import { clientOf } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
 import { host } from "../support/host.js"
 import { client, revivals } from "../support/scene.js"
+import { until } from "../support/until.js"
 
 /** A slow machine must not look like a silent node. */
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
@@ -33,8 +34,7 @@ const insists =
       node.requests.some(
         ({ command, connection, key }) => command === "put" && key === request.key && connection === request.connection
       )
-    const arrival =
-      request.command === "delete" ? HostileServer.eventually(`the put of ${request.key}`, hasArrived) : Effect.void
+    const arrival = request.command === "delete" ? until(`the put of ${request.key}`, hasArrived) : Effect.void
     return Effect.zipRight(arrival, write(HostileServer.http(body)))
   }
 

@@ -3,6 +3,7 @@ import { Effect, Either, Layer, Option } from "effect"
 import { GhostDB, type GhostDBOptions, NoMoreServers } from "effect-ghostdb"
 import * as HostileServer from "../support/HostileServer.js"
 import { client, type Node, reasonsOf } from "../support/scene.js"
+import { until } from "../support/until.js"
 
 describe.concurrent("requireLive", () => {
   const nodes = Effect.all([HostileServer.make(), HostileServer.make()])
@@ -25,7 +26,7 @@ describe.concurrent("requireLive", () => {
         `${silent.address} AttemptTimeout`,
         `${refusing.address} Refused`
       ])
-      yield* HostileServer.eventually("the connection is closed", () => silent.connections().open === 0)
+      yield* until("the connection is closed", () => silent.connections().open === 0)
     })
   )
 

@@ -5,10 +5,10 @@ import { Effect, Layer, Option, Schema } from "effect"
 import { GhostDB, GhostDBMemory, GhostDBOff, Invalidations, NearCache } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
-import { poll } from "../redis/servers.js"
 import { all, counter } from "../support/cache.js"
 import { defectOf } from "../support/exits.js"
 import { recorder } from "../support/recorder.js"
+import { poll } from "../support/until.js"
 import { ofTenant } from "../support/wrappers.js"
 
 const texts = GhostDB.store("text", Schema.String, { ttl: "1 hour" })

@@ -12,8 +12,9 @@ import {
   SocketTransport
 } from "effect-ghostdb"
 import { clientOf, topologyNow } from "../support/clients.js"
-import { http, listen, type Server, until } from "../support/RawServer.js"
+import { http, listen, type Server } from "../support/RawServer.js"
 import { overTls, serverTls } from "../support/tls.js"
+import { until } from "../support/until.js"
 
 // On a slow machine the default deadline of 5 s would test the machine, not the client.
 const options = { deadline: "1 minute" } satisfies GhostDBOptions

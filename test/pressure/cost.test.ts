@@ -8,8 +8,8 @@ import * as Routing from "../../src/client/cluster/Routing.js"
 import * as Ring from "../../src/core/ring/Ring.js"
 import { topologyNow } from "../support/clients.js"
 import * as FakeTransport from "../support/FakeTransport.js"
-import { until } from "../support/RawServer.js"
 import * as Series from "../support/Series.js"
+import { until } from "../support/until.js"
 
 const addresses = (count: number) => Arr.makeBy(count, (i) => `10.${i >> 16}.${(i >> 8) & 255}.${i & 255}`)
 

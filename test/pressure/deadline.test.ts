@@ -5,6 +5,7 @@ import { Client, type ClientOptions, GhostDB, HttpClientTransport, SocketTranspo
 import * as Clocks from "../support/Clocks.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 import * as HostileServer from "../support/HostileServer.js"
+import { until } from "../support/until.js"
 
 /** Catches hangs. Everything here ends after a second or two, unless the machine is busy. */
 const hangs = "100 seconds"
@@ -99,7 +100,7 @@ describe.concurrent("the wall clock steps an hour", () => {
         const options = { nodes, attemptTimeout: "300 millis", deadline: "1 minute" } as const
         yield* Effect.gen(function* () {
           const fiber = yield* Effect.fork(Effect.timed(Effect.flip(GhostDB.get("key"))))
-          yield* HostileServer.eventually("the node is asked", () => node.requests.length > 0)
+          yield* until("the node is asked", () => node.requests.length > 0)
           yield* step(by)
           const [duration, error] = yield* Fiber.join(fiber)
           assert.include(String(error), "AttemptTimeout")

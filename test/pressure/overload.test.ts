@@ -3,7 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Layer, TestClock } from "effect"
 import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
-import { http, listen, until } from "../support/RawServer.js"
+import { http, listen } from "../support/RawServer.js"
+import { until } from "../support/until.js"
 
 const found = http('{"Gobj":{"Key":"","Value":"v","TTL":-1},"Status":200,"Message":"OK","Error":""}')
 const pong = http('{"Gobj":{"Key":"","Value":"","TTL":0},"Status":1,"Message":"Pong!","Error":""}')

@@ -12,7 +12,8 @@ import {
 import { topologyNow } from "../support/clients.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 import * as HostileServer from "../support/HostileServer.js"
-import { http, listen, until } from "../support/RawServer.js"
+import { http, listen } from "../support/RawServer.js"
+import { until } from "../support/until.js"
 
 type Fault = Omit<NodeFailure, "node">
 

@@ -10,7 +10,7 @@ import { tlsLines } from "./certificates.js"
 import { type Copy, folderOf, loadWith } from "./copies.js"
 import { ownPrefix } from "./observed.js"
 import { isInstalled } from "./programs.js"
-import { call, folder, freePort, masters, replicaOf, type Server, sentinelOf, start, until } from "./servers.js"
+import { call, folder, freePort, masters, replicaOf, type Server, sentinelOf, start, untilReply } from "./servers.js"
 import { eventually } from "./troubles.js"
 
 const [host, ip] = ["localhost", "127.0.0.1"]
@@ -39,7 +39,7 @@ const startAll = Effect.gen(function* () {
   const locked = yield* lock(yield* start(yield* freePort))
   const sentinel = yield* sentinelOf(master.port)
   yield* call(sentinel, "sentinel", "SET", "main", "down-after-milliseconds", 600_000)
-  yield* until(sentinel, ["sentinel", "REPLICAS", "main"], /flags,slave,link/)
+  yield* untilReply(sentinel, ["sentinel", "REPLICAS", "main"], /flags,slave,link/)
   const lockedSentinel = yield* lock(yield* sentinelOf(locked, `sentinel auth-pass main ${password}`))
   const secureSentinel = yield* freePort
   yield* sentinelOf(secure, ...withTls(secureSentinel), "tls-replication yes")

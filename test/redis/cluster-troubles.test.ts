@@ -4,6 +4,7 @@ import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { Command } from "ioredis"
 import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
 import {
   call,
@@ -13,12 +14,11 @@ import {
   masters,
   meet,
   member,
-  poll,
   ready,
   restart,
   type Server,
   save,
-  until,
+  untilReply,
   urlOf
 } from "./servers.js"
 import { cutReplicas, forwarder, hasKeys, nearProcessOf, processOf } from "./troubles.js"
@@ -56,13 +56,13 @@ const oneShard = Effect.gen(function* () {
   yield* Effect.zipRight(call(master, "set", "any", 1), call(master, "del", "any"))
   yield* call(replica, "config", "SET", "cluster-node-timeout", 1000)
   yield* call(master, "config", "SET", "cluster-node-timeout", 1000)
-  yield* until(master, ["cluster", "SLOTS"], new RegExp(yield* idOf(replica)))
+  yield* untilReply(master, ["cluster", "SLOTS"], new RegExp(yield* idOf(replica)))
   for (const node of [master, replica]) yield* call(node, "config", "SET", "cluster-node-timeout", 60_000)
   return { master, options, replica }
 })
 
 const promote = (replica: Server) =>
-  Effect.zipRight(call(replica, "cluster", "FAILOVER", "TAKEOVER"), until(replica, ["role"], /^master/))
+  Effect.zipRight(call(replica, "cluster", "FAILOVER", "TAKEOVER"), untilReply(replica, ["role"], /^master/))
 
 const callsOf = (server: Server, command: string) =>
   Effect.map(call(server, "info", "commandstats"), (info) =>
@@ -95,7 +95,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       const { db, skip } = yield* processOf({ ...options, attemptTimeout: "3 minutes" })
       yield* db.put(a, 1)
       yield* call(servers[0]!, "cluster", "DELSLOTS", 0)
-      yield* until(servers[0]!, ["cluster", "INFO"], /cluster_state:fail/)
+      yield* untilReply(servers[0]!, ["cluster", "INFO"], /cluster_state:fail/)
       const first = yield* Effect.fork(Effect.flip(db.get(a)))
       yield* poll(Effect.zipRight(skip(10_000), Fiber.poll(first)), Option.isSome)
       expect((yield* Effect.flip(db.get(a))).message).toContain("CLUSTERDOWN")
@@ -179,7 +179,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       yield* cutReplicas(master)
       expect(yield* db.flush).toBe("FLUSHED")
       yield* promote(replica)
-      yield* until(master, ["role"], /^slave/)
+      yield* untilReply(master, ["role"], /^slave/)
       // The redirection tells the client of the new master.
       yield* db.get(c)
       yield* hasKeys(replica, 0)
@@ -207,7 +207,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
         yield* call(first, "config", "SET", "cluster-announce-port", front)
         yield* call(second, "config", "SET", "cluster-announce-port", back)
         for (const node of [first, second]) {
-          yield* until(node, ["cluster", "SLOTS"], new RegExp(`^0,16383,[^,]*,${front},${yield* idOf(first)}`))
+          yield* untilReply(node, ["cluster", "SLOTS"], new RegExp(`^0,16383,[^,]*,${front},${yield* idOf(first)}`))
         }
       })
       // The nodes ping each other at half this time, which is how they hear of a new port.

@@ -11,6 +11,7 @@ import { inProcess } from "../support/clusters.js"
 import * as Link from "../support/Link.js"
 import { listening } from "../support/listening.js"
 import { recorder } from "../support/recorder.js"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
 import {
   call,
@@ -19,12 +20,11 @@ import {
   inSync,
   masters,
   moveSlot,
-  poll,
   replicaOf,
   type Server,
   sentinelOf,
   start,
-  until,
+  untilReply,
   urlOf
 } from "./servers.js"
 import { patient } from "./troubles.js"
@@ -231,7 +231,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
         ({ _tag }) => _tag === "Success"
       )
       yield* inSync(heir)
-      for (const server of servers) yield* until(server, ["cluster", "NODES"], /slave/)
+      for (const server of servers) yield* untilReply(server, ["cluster", "NODES"], /slave/)
       const { raise, read } = yield* twoProcesses(options)
       const pings = Effect.forEach([first, owner], (server) => callsOf(server, "hello"))
       const [before, , after] = yield* Effect.all([pings, read, pings])

@@ -4,8 +4,9 @@ import { Effect, Fiber, Option } from "effect"
 import * as RedisClient from "effect-ghostdb/Redis"
 import { Cluster, Redis, SentinelConnector } from "ioredis"
 import { recorder } from "../support/recorder.js"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
-import { call, freePort, masters, poll, restart, sentinelOf, start } from "./servers.js"
+import { call, freePort, masters, restart, sentinelOf, start } from "./servers.js"
 
 const host = "127.0.0.1"
 const patient = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const

@@ -4,10 +4,11 @@ import { beforeAll, describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option } from "effect"
 import { listening } from "../support/listening.js"
 import { pem } from "../support/tls.js"
+import { poll } from "../support/until.js"
 import { tlsLines } from "./certificates.js"
 import { type Copy, loadBoth } from "./copies.js"
 import { isInstalled } from "./programs.js"
-import { call, freePort, masters, poll, sentinelOf, start, until, urlOf } from "./servers.js"
+import { call, freePort, masters, sentinelOf, start, untilReply, urlOf } from "./servers.js"
 import { eventually, processOf } from "./troubles.js"
 
 /** A command that waits for its deadline fails the test. */
@@ -70,7 +71,7 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
         const server = (yield* masters([16_383])).servers[0]!
         const nat = yield* natTo(server.port)
         yield* call(server, "config", "SET", "cluster-announce-port", nat.port)
-        yield* until(server, ["cluster", "SLOTS"], new RegExp(`,${nat.port},`))
+        yield* untilReply(server, ["cluster", "SLOTS"], new RegExp(`,${nat.port},`))
         const { db } = yield* processOf({ url: urlOf(nat), cluster: true, ...timeouts }, Redis)
         yield* eventually(db.put("k", 1))
         yield* nat.forget
@@ -140,10 +141,10 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
         const sentinel = yield* sentinelOf((yield* start(yield* freePort)).port)
         const nat = yield* natTo(sentinel.port)
         yield* processOf({ url: urlOf(nat), sentinel: "main", ...timeouts, deadline: "5 seconds" }, Redis)
-        yield* until(sentinel, ["client", "LIST"], / sub=2 /)
+        yield* untilReply(sentinel, ["client", "LIST"], / sub=2 /)
         yield* nat.forget
         // The Sentinel still has the first subscriber.
-        yield* until(sentinel, ["client", "LIST"], /( sub=2 .*){2}/s)
+        yield* untilReply(sentinel, ["client", "LIST"], /( sub=2 .*){2}/s)
       })
     )
   )

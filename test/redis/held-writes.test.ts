@@ -2,8 +2,9 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
-import { call, freePort, masters, poll, type Server, sentinelOf, start, until, urlOf } from "./servers.js"
+import { call, freePort, masters, type Server, sentinelOf, start, untilReply, urlOf } from "./servers.js"
 import { eventually, forwarder, processOf } from "./troubles.js"
 
 const server = Effect.flatMap(freePort, start)
@@ -33,7 +34,7 @@ const users = GhostDB.store("user", Schema.String, {
 })
 
 /** The probe is the only `LREM` that a paused server holds. */
-const isProbed = (master: Server) => until(master, ["client", "LIST"], /flags=b .* cmd=lrem/)
+const isProbed = (master: Server) => untilReply(master, ["client", "LIST"], /flags=b .* cmd=lrem/)
 
 describe.skipIf(!isInstalled)("a server that takes no writes", { concurrent: true }, () => {
   const cases = [

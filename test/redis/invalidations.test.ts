@@ -75,7 +75,7 @@ describe.skipIf(!isInstalled)("a server", () => {
       const redis = yield* server
       const invalidations = yield* Redis.invalidations({ url: urlOf(redis), prefix: "caf\u00e9 [*]:" })
       const listeners = [yield* listen(invalidations), yield* listen(invalidations)]
-      const told = (isWanted: (one: Invalidation) => boolean) => Effect.forEach(listeners, (until) => until(isWanted))
+      const told = (isWanted: (one: Invalidation) => boolean) => Effect.forEach(listeners, (hears) => hears(isWanted))
       yield* told(isHeard)
       const key = "caf\u00e9 [*]:\u20ac"
       const changes: ReadonlyArray<ReadonlyArray<string>> = [
@@ -111,13 +111,13 @@ describe.skipIf(!isInstalled)("a server", () => {
       const redis = yield* server
       yield* call(redis, "ACL", "SETUSER", "app", "on", "nopass", "~*", "resetchannels", "+@all", "-@dangerous")
       const url = `redis://app:any@127.0.0.1:${redis.port}/3`
-      const until = yield* listen(yield* Redis.invalidations({ url }))
+      const hears = yield* listen(yield* Redis.invalidations({ url }))
       for (let i = 0; i < 3; i++) {
-        yield* until(isHeard)
+        yield* hears(isHeard)
         yield* call(redis, "SET", "ghostdb:k", "1")
-        yield* until(names("k"))
+        yield* hears(names("k"))
         yield* call(redis, "CLIENT", "KILL", "USER", "app")
-        yield* until(isSilent)
+        yield* hears(isSilent)
       }
     })
   )
@@ -125,8 +125,8 @@ describe.skipIf(!isInstalled)("a server", () => {
   it.scopedLive("keeps no more for a process that does not read than its limit for subscribers", () =>
     Effect.gen(function* () {
       const redis = yield* server
-      const until = yield* listen(yield* Redis.invalidations({ url: urlOf(redis) }))
-      yield* until(isHeard)
+      const hears = yield* listen(yield* Redis.invalidations({ url: urlOf(redis) }))
+      yield* hears(isHeard)
       const subscribers = call(redis, "CLIENT", "LIST", "TYPE", "pubsub")
       yield* Effect.repeat(subscribers, { until: (list) => idsOf(list).length === 1 })
     })
@@ -137,10 +137,10 @@ describe.skipIf(!isInstalled)("a server", () => {
       const redis = yield* server
       yield* call(redis, "ACL", "SETUSER", "default", "-client|tracking")
       const { layer, lines } = recorder()
-      const until = yield* Effect.flatMap(Redis.invalidations({ url: urlOf(redis) }), listen).pipe(
+      const hears = yield* Effect.flatMap(Redis.invalidations({ url: urlOf(redis) }), listen).pipe(
         Effect.provide(layer)
       )
-      yield* until(isSilent)
+      yield* hears(isSilent)
       yield* Effect.repeat(turn, { until: () => lines.length > 0 })
       const connections = yield* call(redis, "CLIENT", "LIST")
       yield* halfMinute(redis)
@@ -150,7 +150,7 @@ describe.skipIf(!isInstalled)("a server", () => {
       expect(idsOf(yield* call(redis, "CLIENT", "LIST"))).toEqual(idsOf(connections))
       yield* call(redis, "ACL", "SETUSER", "default", "+client|tracking")
       yield* halfMinute(redis)
-      yield* until(isHeard)
+      yield* hears(isHeard)
       yield* Effect.repeat(turn, { until: () => lines.length > 1 })
       expect(lines[1]).toMatchObject({ level: "INFO" })
     })
@@ -172,18 +172,18 @@ describe.skipIf(!isInstalled)("a server", () => {
     Effect.gen(function* () {
       const redis = yield* server
       const link = yield* Link.make(redis.port)
-      const until = yield* listen(yield* Redis.invalidations({ url: `redis://${link.address}` }))
-      yield* until(isHeard)
+      const hears = yield* listen(yield* Redis.invalidations({ url: `redis://${link.address}` }))
+      yield* hears(isHeard)
       const connections = () =>
         Effect.repeat(call(redis, "CLIENT", "LIST", "TYPE", "pubsub"), { until: (list) => idsOf(list).length > 0 })
       const before = yield* connections()
       for (const isLeft of [false, true]) {
         yield* link.freeze
         yield* Effect.replicateEffect(Effect.all([TestClock.adjust("500 millis"), turn]), 2)
-        yield* until(isSilent)
+        yield* hears(isSilent)
         if (isLeft) yield* Effect.replicateEffect(Effect.all([TestClock.adjust("500 millis"), turn]), 10)
         yield* link.thaw
-        yield* until(isHeard)
+        yield* hears(isHeard)
         expect(idsOf(yield* connections()).at(-1) === idsOf(before)[0]).toBe(!isLeft)
       }
     })
@@ -195,13 +195,13 @@ it.scopedLive.skipIf(!isInstalled)("a master that hangs is left, and its success
     const { options, servers } = yield* sentinel
     const [master, replica] = servers
     if (master === undefined || replica === undefined) return yield* Effect.dieMessage("no servers")
-    const until = yield* listen(yield* Redis.invalidations(options))
-    yield* until(isHeard)
+    const hears = yield* listen(yield* Redis.invalidations(options))
+    yield* hears(isHeard)
     master.child.kill("SIGSTOP")
-    yield* until(isSilent)
-    yield* until(isHeard)
+    yield* hears(isSilent)
+    yield* hears(isHeard)
     yield* call(replica, "SET", "ghostdb:k", "1")
-    yield* until(names("k"))
+    yield* hears(names("k"))
   })
 )
 
@@ -210,18 +210,18 @@ it.scopedLive.skipIf(!isInstalled)("all masters of a Cluster are heard, also one
     const { options, servers } = yield* masters([8191, 16383, 16383])
     const [first, second, third] = servers
     if (first === undefined || second === undefined || third === undefined) return yield* Effect.dieMessage("none")
-    const until = yield* listen(yield* Redis.invalidations(options))
-    yield* until(isHeard)
+    const hears = yield* listen(yield* Redis.invalidations(options))
+    yield* hears(isHeard)
     const owner = (key: string) => (new Command("get", [key]).getSlot() <= 8191 ? first : second)
     for (const key of ["a", "b", "c", "d"]) {
       yield* call(owner(`ghostdb:${key}`), "SET", `ghostdb:${key}`, "1")
-      yield* until(names(key))
+      yield* hears(names(key))
     }
     yield* moveSlot(servers, new Command("get", ["ghostdb:moved"]).getSlot())
-    yield* until(isSilent)
-    yield* until(isHeard)
+    yield* hears(isSilent)
+    yield* hears(isHeard)
     yield* call(third, "SET", "ghostdb:moved", "1")
-    yield* until(names("moved"))
+    yield* hears(names("moved"))
   })
 )
 

@@ -2,18 +2,18 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { Cluster } from "ioredis"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
 import {
   call,
   freePort,
   inSync,
   masters,
-  poll,
   replicaOf,
   type Server,
   sentinelOf,
   start,
-  until,
+  untilReply,
   urlOf
 } from "./servers.js"
 import { forwarder, nearProcessOf, processOf } from "./troubles.js"
@@ -38,7 +38,7 @@ const aGroup = Effect.fnUntraced(function* (price: number, given?: Server) {
   const master = given ?? (yield* server)
   const settings = [`sentinel config-epoch main ${1000 - price}`, "sentinel down-after-milliseconds main 600000"]
   const doors = yield* Effect.replicateEffect(sentinelOf(master.port, ...settings), 2)
-  for (const one of doors) yield* until(one, ["sentinel", "sentinels", "main"], /runid/)
+  for (const one of doors) yield* untilReply(one, ["sentinel", "sentinels", "main"], /runid/)
   return yield* priced(price, master, doors)
 })
 
@@ -131,11 +131,11 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
       const process = yield* processOf({ url: addresses.map(({ url }) => url), sentinel: "main" })
       yield* reads(process, 120)
       addresses[2]!.side = stray
-      const hasListener = (door: Server) => until(door, ["client", "list"], / sub=[1-9]/)
+      const hasListener = (door: Server) => untilReply(door, ["client", "list"], / sub=[1-9]/)
       yield* hasListener(own.doors[0]!)
       yield* Effect.all([call(own.doors[0]!, "client", "kill", "type", "pubsub"), hasListener(stray.doors[0]!)])
       yield* poll(Effect.exit(call(own.doors[0]!, "sentinel", "failover", "main")), ({ _tag }) => _tag === "Success")
-      yield* until(replica, ["info", "replication"], /role:master/)
+      yield* untilReply(replica, ["info", "replication"], /role:master/)
       yield* call(replica, "set", "ghostdb:price", 130)
       yield* reads(process, 130)
       expect(process.logged("follows")).toEqual([])

@@ -8,9 +8,10 @@ import { listening } from "../support/listening.js"
 import * as NameServer from "../support/NameServer.js"
 import { pem, serverTls } from "../support/tls.js"
 import { isLinux } from "../support/tools.js"
+import { poll } from "../support/until.js"
 import { type Copy, folderOf, loadWith } from "./copies.js"
 import { isInstalled } from "./programs.js"
-import { call, freePort, masters, poll, type Server, sentinelOf, start } from "./servers.js"
+import { call, freePort, masters, type Server, sentinelOf, start } from "./servers.js"
 import { eventually, processOf } from "./troubles.js"
 
 const hasty = { attemptTimeout: "200 millis" } as const

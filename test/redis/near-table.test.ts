@@ -8,22 +8,13 @@ import { distinct, writers } from "../cache/near/writers.js"
 import { table, without } from "../cache/tables/table.js"
 import { inProcess } from "../support/clusters.js"
 import { recorder } from "../support/recorder.js"
+import { until } from "../support/until.js"
 import { ownPrefix } from "./observed.js"
 import { isInstalled } from "./programs.js"
 import { call, freePort, start } from "./servers.js"
 import { shared } from "./shared.js"
 
 const rule = table(writers, recorder().layer)
-
-const turn = Effect.promise(() => new Promise((resolve) => setTimeout(resolve, 1)))
-
-/** Waits for a condition. The limit only catches hangs. */
-const until = <E, R>(condition: Effect.Effect<boolean, E, R>) =>
-  Effect.gen(function* () {
-    for (let left = 20_000; !(yield* condition); left--) {
-      yield* left > 0 ? turn : Effect.dieMessage("the condition has not come true")
-    }
-  })
 
 /** A reader whose near cache Redis tells of writes, and a writer without a near cache. */
 const twoProcesses = Effect.fnUntraced(function* (port: number) {

@@ -5,8 +5,9 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Either, Fiber, Schedule, type Scope } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { recorder } from "../support/recorder.js"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
-import { folder, freePort, type Group, kill, listen, masters, poll, replicaOf, type Server, start } from "./servers.js"
+import { folder, freePort, type Group, kill, listen, masters, replicaOf, type Server, start } from "./servers.js"
 
 const single = Effect.map(Effect.flatMap(freePort, start), (server) => ({
   servers: [server],

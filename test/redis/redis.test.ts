@@ -11,7 +11,6 @@ import {
   Layer,
   Option,
   Redacted,
-  Schedule,
   Schema,
   Scope,
   Stream,
@@ -24,6 +23,7 @@ import { vi } from "vitest"
 import { recorder } from "../support/recorder.js"
 import * as Tracers from "../support/Tracers.js"
 import { inUtf16, pem } from "../support/tls.js"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
 import { folder, freePort, replicaOf, start } from "./servers.js"
 
@@ -396,18 +396,16 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       )
       const prices = GhostDB.forSchema(Schema.Number, { expiry: "exact", tags: ["prices"] })
       yield* Effect.gen(function* () {
-        const schedule = Schedule.spaced("5 millis")
-        const until = (value: Option.Option<unknown>) =>
-          Effect.repeat(GhostDB.get("k"), { until: (found) => Equal.equals(found, value), schedule })
+        const reads = (value: Option.Option<unknown>) => poll(GhostDB.get("k"), (found) => Equal.equals(found, value))
         yield* Effect.promise(() => client.set("p:k", "1"))
-        yield* until(Option.some(1))
+        yield* reads(Option.some(1))
         yield* Effect.promise(() => client.set("p:k", "2"))
-        yield* until(Option.some(2))
+        yield* reads(Option.some(2))
         yield* Effect.promise(() => client.flushall())
-        yield* until(Option.none())
+        yield* reads(Option.none())
         yield* prices.getOrElse("tea", Effect.succeed(4))
         yield* Effect.provide(GhostDB.expireTags(["prices"]), Redis.layer(servers))
-        yield* Effect.repeat(prices.get("tea"), { until: Option.isNone, schedule })
+        yield* poll(prices.get("tea"), Option.isNone)
       }).pipe(Effect.provide(near))
     })
   )

@@ -2,8 +2,9 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
-import { call, idOf, kill, masters, meet, poll, type Server } from "./servers.js"
+import { call, idOf, kill, masters, meet, type Server } from "./servers.js"
 import { nearProcessOf, processOf } from "./troubles.js"
 
 const slot = slotOf("ghostdb:price")

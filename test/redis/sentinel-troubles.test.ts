@@ -1,8 +1,9 @@
 /** Failovers under Sentinel. The tests mostly wait for their servers, so they run at once. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
-import { call, freePort, kill, poll, replicaOf, sentinelOf, start, until, urlOf } from "./servers.js"
+import { call, freePort, kill, replicaOf, sentinelOf, start, untilReply, urlOf } from "./servers.js"
 import { cutReplicas, forwarder, hasKeys, nearProcessOf, processOf } from "./troubles.js"
 
 /** A group that fails over only when the test says so. */
@@ -11,12 +12,12 @@ const group = Effect.gen(function* () {
   const replica = yield* replicaOf(master)
   const unhurried = ["down-after-milliseconds", "failover-timeout"].map((name) => `sentinel ${name} main 600000`)
   const sentinel = yield* sentinelOf(master.port, ...unhurried)
-  yield* until(sentinel, ["sentinel", "replicas", "main"], /master-link-status,ok/)
+  yield* untilReply(sentinel, ["sentinel", "replicas", "main"], /master-link-status,ok/)
   const failOver = Effect.gen(function* () {
     // It is refused while the Sentinel's last news of the replica is too old.
     const begin = Effect.tryPromise(() => sentinel.client.call("sentinel", "failover", "main"))
     yield* poll(Effect.isSuccess(begin), (hasBegun) => hasBegun)
-    yield* until(sentinel, ["sentinel", "get-master-addr-by-name", "main"], new RegExp(`,${replica.port}$`))
+    yield* untilReply(sentinel, ["sentinel", "get-master-addr-by-name", "main"], new RegExp(`,${replica.port}$`))
   })
   return { failOver, master, options: { url: urlOf(sentinel), sentinel: "main" }, replica, sentinel }
 })
@@ -33,7 +34,7 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
         yield* hasKeys(replica, 1)
         yield* near.holds("price", 100)
         expect(yield* db.get("price")).toEqual(Option.some(100))
-        if (maySubscribe) yield* until(sentinel, ["client", "list"], /( sub=2 .*){3}/s)
+        if (maySubscribe) yield* untilReply(sentinel, ["client", "list"], /( sub=2 .*){3}/s)
         // So the Sentinel can neither demote it nor close its connections.
         yield* call(master, "acl", "SETUSER", "default", "-slaveof", "-replicaof", "-client")
         yield* failOver
@@ -56,8 +57,8 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
       const near = yield* nearProcessOf({ url: urlOf({ port: yield* forwarder(() => master) }) })
       yield* near.holds("tea", 100)
       master = next
-      yield* until(old, ["client", "KILL", "TYPE", "pubsub"], /1/)
-      yield* until(next, ["client", "LIST"], / sub=1 /)
+      yield* untilReply(old, ["client", "KILL", "TYPE", "pubsub"], /1/)
+      yield* untilReply(next, ["client", "LIST"], / sub=1 /)
       yield* near.holds("rice", 100)
       yield* call(old, "client", "KILL", "TYPE", "normal")
       yield* near.holds("rice", 120)

@@ -5,28 +5,17 @@ import { mkdtempSync, writeFileSync } from "node:fs"
 import type * as Net from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { setTimeout as sleep } from "node:timers/promises"
 import { Effect, type Scope } from "effect"
 import type { RedisOptions } from "effect-ghostdb/Redis"
 import { Redis } from "ioredis"
 import { freePort } from "../support/ports.js"
+import { poll } from "../support/until.js"
 import { cliProgram, serverProgram } from "./programs.js"
 
 /** Listens on loopback; `port` 0 lets the system choose. */
 export const listen = (server: Net.Server, port: number) =>
   Effect.async<number>((resume) => {
     server.listen(port, "127.0.0.1", () => resume(Effect.succeed((server.address() as Net.AddressInfo).port)))
-  })
-
-/** Repeats an effect until its result is as wanted, with pauses that leave the processor to the servers. */
-export const poll = <A, E, R>(effect: Effect.Effect<A, E, R>, isWanted: (result: A) => boolean) =>
-  Effect.gen(function* () {
-    while (true) {
-      const result = yield* effect
-      if (isWanted(result)) return result
-      // A real pause, whatever the test's clock.
-      yield* Effect.promise(() => sleep(20))
-    }
   })
 
 export { freePort }
@@ -97,8 +86,12 @@ export const call = ({ client }: Server, name: string, ...args: ReadonlyArray<st
   Effect.promise(() => client.call(name, ...args))
 
 /** Asks a server until its reply matches. */
-export const until = (server: Server, [name, ...args]: readonly [string, ...Array<string>], expected: RegExp) =>
-  poll(call(server, name, ...args), (reply) => expected.test(String(reply)))
+export const untilReply = (server: Server, [name, ...args]: readonly [string, ...Array<string>], expected: RegExp) =>
+  poll(
+    call(server, name, ...args),
+    (reply) => expected.test(String(reply)),
+    `the reply to ${[name, ...args].join(" ")} matches ${expected}`
+  )
 
 /** Writes a snapshot. A server refuses that while it is saving one for a replica. */
 export const save = (server: Server) => poll(Effect.exit(call(server, "save")), (exit) => exit._tag === "Success")
@@ -123,7 +116,7 @@ export const start = (port: number, ...options: ReadonlyArray<string>): Effect.E
 /** Replicas are ready as soon as possible. */
 const fast = ["--repl-diskless-sync-delay", "0"]
 
-export const inSync = (replica: Server) => until(replica, ["info", "replication"], /master_link_status:up/)
+export const inSync = (replica: Server) => untilReply(replica, ["info", "replication"], /master_link_status:up/)
 
 /** Starts a replica, which has all that its master has. */
 export const replicaOf = (master: Server, port?: number) =>
@@ -151,7 +144,7 @@ export const member = (timeout: number, options: ReadonlyArray<string>) =>
 export const ready = (servers: ReadonlyArray<Server>) =>
   Effect.forEach(
     servers,
-    (server) => until(server, ["cluster", "INFO"], /cluster_state:ok\s+cluster_slots_assigned:16384/),
+    (server) => untilReply(server, ["cluster", "INFO"], /cluster_state:ok\s+cluster_slots_assigned:16384/),
     { discard: true }
   )
 
@@ -164,8 +157,8 @@ export const meet = Effect.fnUntraced(function* (server: Server, nodes: Readonly
     yield* call(server, "cluster", "MEET", "127.0.0.1", node.port, bus)
   }
   for (const node of nodes) {
-    yield* until(node, ["cluster", "NODES"], new RegExp(yield* idOf(server)))
-    yield* until(server, ["cluster", "NODES"], new RegExp(yield* idOf(node)))
+    yield* untilReply(node, ["cluster", "NODES"], new RegExp(yield* idOf(server)))
+    yield* untilReply(server, ["cluster", "NODES"], new RegExp(yield* idOf(node)))
   }
 })
 

@@ -5,8 +5,9 @@ import { Effect, Option, type Scope } from "effect"
 import { Client, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { listening } from "../support/listening.js"
+import { poll } from "../support/until.js"
 import { isInstalled } from "./programs.js"
-import { call, freePort, idOf, masters, meet, member, poll, sentinelOf, start, until, urlOf } from "./servers.js"
+import { call, freePort, idOf, masters, meet, member, sentinelOf, start, untilReply, urlOf } from "./servers.js"
 import { processOf } from "./troubles.js"
 
 /** It counts the connections that have sent something, and those of them that have ended. */
@@ -52,7 +53,7 @@ describe.skipIf(!isInstalled)("the first command does not wait", () => {
       yield* meet(replica, servers)
       yield* call(master, "config", "SET", "repl-ping-replica-period", 1)
       yield* call(replica, "cluster", "REPLICATE", yield* idOf(master))
-      yield* until(master, ["cluster", "SLOTS"], new RegExp(yield* idOf(replica)))
+      yield* untilReply(master, ["cluster", "SLOTS"], new RegExp(yield* idOf(replica)))
       replica.child.kill("SIGSTOP")
       for (let round = 0; round < 5; round++) yield* starts({ url: [replica, master, other].map(urlOf), cluster: true })
       other.child.kill("SIGSTOP")

@@ -6,7 +6,8 @@ import * as Redis from "effect-ghostdb/Redis"
 import * as Clocks from "../support/Clocks.js"
 import { listening } from "../support/listening.js"
 import { recorder } from "../support/recorder.js"
-import { call, poll, type Server } from "./servers.js"
+import { poll } from "../support/until.js"
+import { call, type Server } from "./servers.js"
 
 /** With these, a command that waits for its timeout fails the test. */
 export const patient = { attemptTimeout: "1 hour", deadline: "1 day" } as const

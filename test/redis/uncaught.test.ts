@@ -12,7 +12,7 @@ import { Redis as Client, Cluster } from "ioredis"
 import { vi } from "vitest"
 import { pem } from "../support/tls.js"
 import { isInstalled } from "./programs.js"
-import { freePort, kill, listen, masters, type Server, sentinelOf, start, until } from "./servers.js"
+import { freePort, kill, listen, masters, type Server, sentinelOf, start, untilReply } from "./servers.js"
 
 const host = "127.0.0.1"
 const patient = { attemptTimeout: "30 seconds", deadline: "30 seconds" } as const
@@ -34,7 +34,7 @@ const moving = Effect.fnUntraced(function* (...options: ReadonlyArray<string>) {
 
 const withoutAsking = ["--user", "app", "on", ">secret", "~*", "+@all", "-asking"]
 
-const redirected = (source: Server) => until(source, ["info", "errorstats"], /errorstat_ASK/)
+const redirected = (source: Server) => untilReply(source, ["info", "errorstats"], /errorstat_ASK/)
 
 describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
   it.scopedLive("a command fails if the target dies before it replies, and the other keys are served", () =>
@@ -129,7 +129,7 @@ describe.skipIf(!isInstalled)("with the program's own client", () => {
       const client = new Client({ host, port: one.port, db: Number.NaN, lazyConnect: true })
       const db = yield* Redis.make({ client, attemptTimeout: "1 minute", deadline: "1 minute" })
       expect(yield* db.put("key", 1)).toBe("STORED")
-      yield* until(one, ["info", "keyspace"], /db0:keys=1/)
+      yield* untilReply(one, ["info", "keyspace"], /db0:keys=1/)
     })
   )
 
@@ -144,12 +144,12 @@ describe.skipIf(!isInstalled)("with the program's own client", () => {
         lazyConnect: true
       })
       const db = yield* Redis.make({ client, ...patient })
-      yield* until(sentinel, ["client", "list"], / sub=2 /)
+      yield* untilReply(sentinel, ["client", "list"], / sub=2 /)
       yield* Effect.promise(async () => {
         await sentinel.client.acl("SETUSER", "default", "-subscribe")
         await sentinel.client.call("client", "KILL", "TYPE", "pubsub")
       })
-      yield* until(sentinel, ["acl", "log"], /subscribe/)
+      yield* untilReply(sentinel, ["acl", "log"], /subscribe/)
       expect(yield* db.put("key", 1)).toBe("STORED")
     })
   )

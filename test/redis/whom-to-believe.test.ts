@@ -5,6 +5,7 @@ import { Effect, Option, Redacted } from "effect"
 import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
 import { listening } from "../support/listening.js"
 import { isLinux } from "../support/tools.js"
+import { poll } from "../support/until.js"
 import { type Copy, loadBoth } from "./copies.js"
 import { isInstalled } from "./programs.js"
 import {
@@ -16,11 +17,10 @@ import {
   masters,
   meet,
   member,
-  poll,
   ready,
   type Server,
   start,
-  until,
+  untilReply,
   urlOf
 } from "./servers.js"
 import { nearProcessOf, processOf } from "./troubles.js"
@@ -51,7 +51,7 @@ const form = Effect.fnUntraced(function* (
   }
   yield* ready(servers)
   for (const one of servers) {
-    for (const other of servers) yield* until(one, ["cluster", "NODES"], new RegExp(yield* idOf(other)))
+    for (const other of servers) yield* untilReply(one, ["cluster", "NODES"], new RegExp(yield* idOf(other)))
   }
   if (servers[3] !== undefined) yield* replicate(servers[3], servers[0]!, servers)
   return servers
@@ -62,7 +62,7 @@ const replicate = Effect.fnUntraced(function* (replica: Server, master: Server, 
   yield* call(master, "config", "SET", "repl-ping-replica-period", 1)
   yield* call(replica, "cluster", "REPLICATE", yield* idOf(master))
   yield* inSync(replica)
-  for (const server of all) yield* until(server, ["cluster", "SLOTS"], new RegExp(yield* idOf(replica)))
+  for (const server of all) yield* untilReply(server, ["cluster", "SLOTS"], new RegExp(yield* idOf(replica)))
 })
 
 /** A Cluster whose nodes reach each other through relays. `cutOff` makes those drop all that is from or to one node. */
@@ -117,7 +117,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
         for (const { db } of readers) expect(yield* db.get(key)).toEqual(Option.some("old"))
         yield* cutOff(old)
         yield* call(heir, "cluster", "FAILOVER", "TAKEOVER")
-        yield* until(other, ["cluster", "SLOTS"], new RegExp(`^0,5460,[^,]*,${heir.port},`))
+        yield* untilReply(other, ["cluster", "SLOTS"], new RegExp(`^0,5460,[^,]*,${heir.port},`))
         yield* call(heir, "set", `ghostdb:${key}`, '"new"')
         const isNew = (found: Option.Option<unknown>) => Option.getOrNull(found) === "new"
         // A process that knows only the old master hears of the new one from those that it names.

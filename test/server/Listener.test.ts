@@ -12,6 +12,7 @@ import { health } from "../../src/server/production/OperatorPages.js"
 import { bearer } from "../../src/server/production/TokenAuth.js"
 import { recorder } from "../support/recorder.js"
 import { pem, serverTls } from "../support/tls.js"
+import { until } from "../support/until.js"
 
 const token = "s3cret"
 const seconds = 3
@@ -68,8 +69,8 @@ class Client {
     return new Client(socket)
   }
 
-  async until(condition: () => boolean): Promise<void> {
-    while (!condition()) await turn()
+  until(condition: () => boolean): Promise<void> {
+    return Effect.runPromise(until(`${condition}`, Effect.sync(condition)))
   }
 
   async ask(text: string): Promise<string> {

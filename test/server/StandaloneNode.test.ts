@@ -10,11 +10,11 @@ import { ok } from "../../src/server/node/ServerDialect.js"
 import { listen } from "../../src/server/production/Listener.js"
 import * as Clocks from "../support/Clocks.js"
 import { exchange } from "../support/oddRequests.js"
-import { until } from "../support/RawServer.js"
 import { recorder } from "../support/recorder.js"
 import { standalone } from "../support/standalone.js"
 import { pem, serverTls } from "../support/tls.js"
 import { isLinux } from "../support/tools.js"
+import { until } from "../support/until.js"
 
 interface Answer {
   readonly status: number | undefined
@@ -215,7 +215,7 @@ describe("a node for production", () => {
         Effect.provide(layer),
         Effect.withClock(clock)
       )
-      while (!lines.at(-1)?.text.includes("the authority of --ca ended on 2119-12-31")) yield* Effect.sleep("1 millis")
+      yield* until(() => lines.at(-1)?.text.includes("the authority of --ca ended on 2119-12-31") === true)
       const count = (warning: string) => lines.filter(({ text }) => text.includes(warning)).length
       expect(count("the certificate of --cert ends on 2119-12-31")).toBe(14)
       expect(count("the authority of --ca ends on 2119-12-31")).toBe(14)
@@ -256,7 +256,7 @@ describe("a node for production", () => {
           answers = ""
           for (const token of tokens) socket.write(raw("ping", "{}", `Authorization: Bearer ${token}\r\n`))
           const found = () => answers.match(/(?<=HTTP\/1\.1 )\d+/g) ?? []
-          while (found().length < tokens.length) yield* Effect.sleep("5 millis")
+          yield* until(() => found().length >= tokens.length)
           return found()
         })
       expect(yield* statuses(["old", "new", "old"])).toEqual(["200", "200", "200"])

@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import * as Tls from "node:tls"
-import { Array as Arr, type Duration, Effect, FiberId, FiberSet, Option, Queue, Schedule, type Scope } from "effect"
+import { Array as Arr, type Duration, Effect, FiberId, FiberSet, Option, Queue, type Scope } from "effect"
 import { type Json, Ring } from "effect-ghostdb"
 import { hostFor } from "./host.js"
 import { freePort } from "./ports.js"
@@ -281,15 +281,6 @@ export const make = Effect.fnUntraced(function* (
     start: listen(port)
   }
 })
-
-/** Waits until a condition holds, checking it every millisecond; dies after a minute. */
-export const eventually = (what: string, holds: () => boolean): Effect.Effect<void> =>
-  Effect.sync(holds).pipe(
-    Effect.repeat({ until: (held) => held, schedule: Schedule.spaced("1 millis") }),
-    Effect.timeoutFail({ duration: "1 minute", onTimeout: () => new Error(`not within a minute: ${what}`) }),
-    Effect.orDie,
-    Effect.asVoid
-  )
 
 /** Points per node on the ring in the tests: enough for each node to own many keys, whatever its port. */
 export const replicas = 50

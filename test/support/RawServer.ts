@@ -93,16 +93,3 @@ export const echo: Serve = (request, socket) => void socket.write(http(request.b
 
 /** Never answers. */
 export const silent: Serve = () => undefined
-
-/** Lets the process read and write until the condition holds. The test's own time limit bounds the wait. */
-export const until = (condition: () => boolean): Effect.Effect<void> =>
-  Effect.async<void>((resume) => {
-    let turns = 0
-    const check = () => {
-      if (condition()) resume(Effect.void)
-      // After 100 turns, wait for a timer instead of keeping the processor busy.
-      else if (turns++ < 100) setImmediate(check)
-      else setTimeout(check, 1)
-    }
-    check()
-  })

@@ -10,6 +10,7 @@ import {
   type Topology
 } from "effect-ghostdb"
 import * as HostileServer from "./HostileServer.js"
+import { until } from "./until.js"
 
 export type Node = HostileServer.HostileServer
 
@@ -105,7 +106,7 @@ export const unharmed = <A, E>(
     const before = yield* Ref.get(rounds)
     yield* Effect.raceFirst(
       Fiber.join(fiber),
-      HostileServer.eventually("another round on the other node", () => Effect.runSync(Ref.get(rounds)) > before)
+      until("another round on the other node", () => Effect.runSync(Ref.get(rounds)) > before)
     )
     yield* Fiber.interrupt(fiber)
     assert.strictEqual(sound.connections().accepted, 1)

@@ -10,11 +10,12 @@ import type { StreamStart } from "../../src/cli/commands/ui/wire.js"
 import type { Snapshot } from "../../src/cli/reports/MonitorSnapshot.js"
 import { causes, sixStores, traffic } from "../cli/causes.js"
 import { fileOf, folder } from "../cli/scene.js"
-import { build, start, until } from "../cli/support.js"
+import { build, start } from "../cli/support.js"
 import { isInstalled } from "../redis/programs.js"
 import * as Servers from "../redis/servers.js"
 import { clientOf } from "../support/clients.js"
 import * as RawServer from "../support/RawServer.js"
+import { until } from "../support/until.js"
 
 const flags =
   "--no-sandbox --disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update --disable-sync"

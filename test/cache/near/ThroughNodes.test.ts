@@ -16,6 +16,7 @@ import {
 } from "effect-ghostdb"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
 import * as Clocks from "../../support/Clocks.js"
+import { until } from "../../support/until.js"
 
 const keys = Array.from({ length: 20 }, (_, i) => `key ${i * 7919}`)
 
@@ -51,11 +52,6 @@ const pass = (millis: number) =>
   Effect.gen(function* () {
     for (let left = millis; left > 0; left -= 100) yield* Effect.zipRight(turn, TestClock.adjust(Math.min(left, 100)))
     yield* turn
-  })
-
-const until = <E>(condition: Effect.Effect<boolean, E>) =>
-  Effect.gen(function* () {
-    while (!(yield* condition)) yield* turn
   })
 
 describe("a near cache that hears of writes from the nodes", () => {

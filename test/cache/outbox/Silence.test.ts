@@ -2,7 +2,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Silence from "../../../src/cache/outbox/apply/Silence.js"
 import * as Health from "../../../src/cache/outbox/check/Health.js"
-import { until } from "./support.js"
+import { until } from "../../support/until.js"
 
 it.live("a writer in a caller's way goes on waiting while Redis confirms one probe's removal after the other", () =>
   Effect.gen(function* () {

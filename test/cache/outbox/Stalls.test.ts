@@ -4,7 +4,7 @@ import { Deferred, Effect, Fiber } from "effect"
 import * as Stalls from "../../../src/cache/outbox/apply/Stalls.js"
 import * as Pool from "../../../src/cache/outbox/connection/Pool.js"
 import * as Session from "../../../src/cache/outbox/connection/Session.js"
-import { until } from "./support.js"
+import { until } from "../../support/until.js"
 
 /** A session whose query `hang` gets its connection's answer only with `answer`, and whose query `fail` fails. */
 const setUp = Effect.gen(function* () {

@@ -5,6 +5,7 @@ import { Duration, Effect, Fiber, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import {
   becomesHealthy,
   connect,
@@ -24,7 +25,6 @@ import {
   serverLayer,
   session,
   start,
-  until,
   value
 } from "./support.js"
 

@@ -6,6 +6,7 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../../support/Clocks.js"
 import * as CountingProxy from "../../support/CountingProxy.js"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import { pgClient, pgPool, promised, startIdle as startOnDriver } from "./drivers/support.js"
 import {
   drained,
@@ -19,7 +20,6 @@ import {
   session,
   startIdle,
   track,
-  until,
   value,
   withoutPeriods,
   withSingleWrites

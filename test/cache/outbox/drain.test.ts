@@ -7,6 +7,7 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
 import { recorder } from "../../support/recorder.js"
+import { until } from "../../support/until.js"
 import * as SilentProxy from "./SilentProxy.js"
 import {
   becomesHealthy,
@@ -33,7 +34,6 @@ import {
   session,
   start,
   startLogged,
-  until,
   users
 } from "./support.js"
 

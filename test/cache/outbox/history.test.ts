@@ -13,6 +13,7 @@ import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
 import * as Service from "../../../src/core/backend/Service.js"
 import * as CountingProxy from "../../support/CountingProxy.js"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import { create, entries, inService, isCached, members, role, serve, warm } from "./roles.js"
 import {
   connect,
@@ -24,7 +25,6 @@ import {
   run,
   Server,
   serverLayer,
-  until,
   value,
   withoutPeriods
 } from "./support.js"

@@ -4,11 +4,11 @@ import { Effect, Exit, Fiber, Logger, Option, Schema, Scope, TestClock } from "e
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Health from "../../../src/cache/outbox/check/Health.js"
 import * as Marks from "../../../src/cache/outbox/check/Marks.js"
-import * as RealTime from "../../../src/cache/outbox/connection/RealTime.js"
 import * as FailOpen from "../../../src/core/backend/FailOpen.js"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
 import * as Service from "../../../src/core/backend/Service.js"
 import { all, settle } from "../../support/cache.js"
+import { until } from "../../support/until.js"
 
 /** Two tables with two marks each. Only the first ever changes. */
 const findingsOf = (values: string, isReliable = true): ReadonlyArray<Marks.Finding> =>
@@ -32,11 +32,6 @@ const steps = ["compare", "invalidate", "record"] as const
 type Step = (typeof steps)[number]
 
 const store = GhostDB.store("entry", Schema.String, { ttl: "365 days", tags: (_, key) => [key] })
-
-const until = (condition: Effect.Effect<boolean>) =>
-  Effect.gen(function* () {
-    while (!(yield* condition)) yield* RealTime.sleep(5)
-  })
 
 /** A client of the cluster. `hits` names the tables whose entries it serves. */
 const reader = Effect.gen(function* () {

@@ -3,6 +3,7 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Array as Arr, Effect, Fiber, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import {
   count,
   hasSessions,
@@ -13,7 +14,6 @@ import {
   run,
   Server,
   session,
-  until,
   value
 } from "./support.js"
 

@@ -4,6 +4,7 @@ import { Effect, Fiber, Layer, Schema } from "effect"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import {
   count,
   drained,
@@ -20,7 +21,6 @@ import {
   session,
   start,
   track,
-  until,
   users,
   value
 } from "./support.js"

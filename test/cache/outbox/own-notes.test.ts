@@ -6,6 +6,7 @@ import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import {
   becomesHealthy,
   cached,
@@ -25,7 +26,6 @@ import {
   session,
   start,
   track,
-  until,
   users,
   value
 } from "./support.js"

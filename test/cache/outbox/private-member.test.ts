@@ -5,20 +5,9 @@ import { Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../support/postgres.js"
 import { recorder } from "../../support/recorder.js"
+import { until } from "../../support/until.js"
 import * as SilentProxy from "./SilentProxy.js"
-import {
-  count,
-  fill,
-  isolated,
-  isRemoved,
-  ofUsers,
-  run,
-  Server,
-  serverLayer,
-  session,
-  until,
-  users
-} from "./support.js"
+import { count, fill, isolated, isRemoved, ofUsers, run, Server, serverLayer, session, users } from "./support.js"
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a driver whose connections cannot be closed", (it) => {

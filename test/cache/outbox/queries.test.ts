@@ -10,6 +10,7 @@ import * as Pool from "../../../src/cache/outbox/connection/Pool.js"
 import * as Session from "../../../src/cache/outbox/connection/Session.js"
 import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import {
   cached,
   count,
@@ -25,7 +26,6 @@ import {
   run,
   serverLayer,
   session,
-  until,
   users,
   withoutPeriods
 } from "./support.js"

@@ -5,6 +5,7 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import * as Replicas from "../../../src/cache/outbox/apply/Replicas.js"
 import * as Health from "../../../src/cache/outbox/check/Health.js"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import * as SilentProxy from "./SilentProxy.js"
 import {
   becomesHealthy,
@@ -23,7 +24,6 @@ import {
   session,
   start,
   startLogged,
-  until,
   users,
   value
 } from "./support.js"

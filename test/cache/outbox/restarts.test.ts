@@ -11,8 +11,9 @@ import * as RedisServers from "../../redis/servers.js"
 import * as CountingProxy from "../../support/CountingProxy.js"
 import { freePort } from "../../support/ports.js"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import { items, pgClient, pgPool, promised, schema, startIdle, withCache } from "./drivers/support.js"
-import { isStarted, noPolls, until } from "./support.js"
+import { isStarted, noPolls } from "./support.js"
 
 const ids = [1, 2, 3]
 

@@ -2,7 +2,8 @@
 import { Effect, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { isStarted, noPolls, run, until, value } from "./support.js"
+import { until } from "../../support/until.js"
+import { isStarted, noPolls, run, value } from "./support.js"
 
 export const members = Outbox.table("members", { id: "integer" })
 

@@ -14,6 +14,7 @@ import * as Postgres from "../../support/postgres.js"
 import { recording } from "../../support/recordedSpans.js"
 import { recorder } from "../../support/recorder.js"
 import * as Series from "../../support/Series.js"
+import { poll } from "../../support/until.js"
 import { expectMisses, logOf, readersOf } from "./readers.js"
 import {
   connect,
@@ -170,7 +171,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           Logger.withMinimumLogLevel(LogLevel.All)
         )
         yield* Servers.call(redis, "echo", "the end")
-        yield* Servers.poll(
+        yield* poll(
           Effect.sync(() => commands.at(-1)),
           (last) => last === "echo the end"
         )

@@ -5,9 +5,10 @@ import { Effect, Layer } from "effect"
 import { TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import { logOf } from "./readers.js"
 import { create, entriesOf, inService, isCached, members, role, serve, warm } from "./roles.js"
-import { connect, isolated, ofUsers, run, Server, serverLayer, until, value, withSingleWrites } from "./support.js"
+import { connect, isolated, ofUsers, run, Server, serverLayer, value, withSingleWrites } from "./support.js"
 
 /** Runs effects as a program with a schema and a cache of its own. */
 const program = (name: string) =>

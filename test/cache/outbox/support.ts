@@ -9,6 +9,7 @@ import * as Service from "../../../src/core/backend/Service.js"
 import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
 import * as Series from "../../support/Series.js"
+import { until } from "../../support/until.js"
 
 export class Server extends Context.Tag("test/cache/outbox/Server")<Server, Postgres.Server>() {}
 
@@ -88,7 +89,10 @@ export const withSingleWrites = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
 
 /** Waits until reads of declared tables can hit. A start that takes over a second goes on after its layer is built. */
 export const isStarted = Effect.flatMap(GhostDB, (client) =>
-  until(Effect.sync(() => PendingRemovals.of(Service.backendOf(client).context).size === 0))
+  until(
+    "the layer has started",
+    Effect.sync(() => PendingRemovals.of(Service.backendOf(client).context).size === 0)
+  )
 )
 
 /** Migrates, and starts a layer that does nothing by itself once it has polled. So only a writer's wait applies notes. */
@@ -109,11 +113,8 @@ export const track = Effect.flatMap(SqlClient.SqlClient, (sql) =>
 export const inTransaction = <A, E, R>(body: Effect.Effect<A, E, R>) =>
   Effect.flatMap(SqlClient.SqlClient, (sql) => sql.withTransaction(body))
 
-/** Waits until a condition holds. Only the test's timeout ends a wait that is in vain. */
-export const until = <E, R>(condition: Effect.Effect<boolean, E, R>) =>
-  Effect.gen(function* () {
-    while (!(yield* condition)) yield* Effect.sleep(10)
-  })
+// The tests in `test/released` import it from here.
+export { until }
 
 export const notes = "ghostdb.ghostdb_outbox"
 
@@ -134,13 +135,19 @@ export const hasLost = Effect.map(value(`select is_called from ${notes}_last_los
 
 /** Waits until a session of the test's database meets a condition on `pg_stat_activity`. */
 export const hasSessions = (where: string) =>
-  until(Effect.map(count(`datname = current_database() and ${where}`, "pg_stat_activity"), (sessions) => sessions > 0))
+  until(
+    `a session has ${where}`,
+    Effect.map(count(`datname = current_database() and ${where}`, "pg_stat_activity"), (sessions) => sessions > 0)
+  )
 
 /** The condition on `pg_stat_activity` for a session that listens to the test's database. */
 export const listener = "datname = current_database() and query ilike 'listen%' and state = 'idle'"
 
 /** Waits until a layer listens. It begins in the background, and does not hear of earlier commits. */
-export const isListening = until(Effect.map(count(listener, "pg_stat_activity"), (sessions) => sessions === 1))
+export const isListening = until(
+  "one session listens",
+  Effect.map(count(listener, "pg_stat_activity"), (sessions) => sessions === 1)
+)
 
 /** Runs effects on a further session of the test's database, on this server or on its replica. */
 export const session = (server?: Postgres.Server, pool: Pool = { maxConnections: 1 }) =>
@@ -164,7 +171,10 @@ export const leaveOpen = (...statements: ReadonlyArray<string>) =>
 /** The messages of an error of the driver, which Effect 4 wraps once more. */
 export const messagesOf = ({ cause }: { readonly cause?: unknown }) => `${cause} ${(cause as Error).cause}`
 
-export const drained = until(Effect.map(count(), (notes) => notes === 0))
+export const drained = until(
+  "the outbox is empty",
+  Effect.map(count(), (notes) => notes === 0)
+)
 
 interface Texts<K> {
   readonly get: (key: K) => Effect.Effect<Option.Option<string>, unknown, GhostDB>
@@ -191,12 +201,23 @@ export const metric = (name: string, rule?: string, outcome?: string) =>
       )?.count ?? 0
   )
 
-export const postponed = (rule: string) => until(Effect.map(metric("notes", rule, "postponed"), (notes) => notes > 0))
+export const postponed = (rule: string) =>
+  until(
+    `the rule ${rule} postpones a note`,
+    Effect.map(metric("notes", rule, "postponed"), (notes) => notes > 0)
+  )
 
 export const becomesHealthy = (rule: string, isHealthy = true) =>
-  until(Effect.map(metric("healthy", rule), (healthy) => healthy === Number(isHealthy)))
+  until(
+    `the rule ${rule} is ${isHealthy ? "healthy" : "unhealthy"}`,
+    Effect.map(metric("healthy", rule), (healthy) => healthy === Number(isHealthy))
+  )
 
-export const isRemoved = (id: number) => until(Effect.map(cached(users, [id]), ({ length }) => length === 0))
+export const isRemoved = (id: number) =>
+  until(
+    `the entry of user ${id} is removed`,
+    Effect.map(cached(users, [id]), ({ length }) => length === 0)
+  )
 
 /** Which of the users 1 to 4 lose their entries by these statements, in one transaction. */
 export const invalidatedBy = (...statements: ReadonlyArray<string>) =>
@@ -233,6 +254,10 @@ export const startLogged = (rules: ReadonlyArray<Outbox.Rule>, options: Outbox.L
     Logger.defaultLogger,
     Logger.make(({ message }) => void lines.push(String(message)))
   )
-  const logs = (pattern: RegExp) => until(Effect.sync(() => lines.some((line) => pattern.test(line))))
+  const logs = (pattern: RegExp) =>
+    until(
+      `the log matches ${pattern}`,
+      Effect.sync(() => lines.some((line) => pattern.test(line)))
+    )
   return Effect.as(Effect.provide(start(rules, options), logger), logs)
 }

@@ -5,6 +5,7 @@ import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../../support/Clocks.js"
 import { isInstalled } from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import {
   becomesHealthy,
   cached,
@@ -15,7 +16,6 @@ import {
   run,
   serverLayer,
   start,
-  until,
   users
 } from "./support.js"
 

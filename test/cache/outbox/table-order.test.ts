@@ -9,8 +9,9 @@ import * as RedisPrograms from "../../redis/programs.js"
 import * as RedisServers from "../../redis/servers.js"
 import * as CountingProxy from "../../support/CountingProxy.js"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import { missedAfter, readersOf } from "./readers.js"
-import { count, inTransaction, isolated, run, serverLayer, startIdle, until, withSingleWrites } from "./support.js"
+import { count, inTransaction, isolated, run, serverLayer, startIdle, withSingleWrites } from "./support.js"
 
 const [a, b, c] = [Outbox.table("a"), Outbox.table("b"), Outbox.table("c")]
 

@@ -4,6 +4,7 @@ import { Effect, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { isInstalled } from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import {
   cached,
   count,
@@ -17,7 +18,6 @@ import {
   run,
   serverLayer,
   start,
-  until,
   users
 } from "./support.js"
 

@@ -9,6 +9,7 @@ import { CompiledQuery, Kysely, PostgresDialect } from "kysely"
 import pg from "pg"
 import * as Postgres from "../../support/postgres.js"
 import { recorder } from "../../support/recorder.js"
+import { until } from "../../support/until.js"
 import {
   cached,
   count,
@@ -27,7 +28,6 @@ import {
   serverLayer,
   start,
   track,
-  until,
   users,
   value
 } from "./support.js"

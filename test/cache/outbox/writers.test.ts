@@ -6,6 +6,7 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../support/postgres.js"
+import { until } from "../../support/until.js"
 import {
   becomesHealthy,
   cached,
@@ -27,7 +28,6 @@ import {
   session,
   start,
   startLogged,
-  until,
   users,
   value
 } from "./support.js"

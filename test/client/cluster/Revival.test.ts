@@ -4,6 +4,7 @@ import { GhostDB, TestCluster } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import * as HostileServer from "../../support/HostileServer.js"
 import { client, isLive, type Node, revivals, scene, topologyWhere } from "../../support/scene.js"
+import { until } from "../../support/until.js"
 
 describe.concurrent("revival", () => {
   it.scopedLive("keeps the node's entries", () =>
@@ -47,7 +48,7 @@ describe.concurrent("revival", () => {
         yield* hostile.behave("answers HTTP 500")
         yield* hostile.start
         const flushes = () => hostile.requests.filter(({ command }) => command === "flush").length
-        yield* HostileServer.eventually("the third flush", () => flushes() >= 3)
+        yield* until("the third flush", () => flushes() >= 3)
         assert.isFalse(isLive(hostile)(yield* topologyNow))
         yield* hostile.behave("answers as it should")
         yield* topologyWhere(isLive(hostile))
@@ -93,7 +94,7 @@ describe.concurrent("revival", () => {
             GhostDB.get(HostileServer.keysOf(nodes, node, 1)[0])
           )
         yield* die(first)
-        yield* HostileServer.eventually("the end of the schedule", () => ended)
+        yield* until("the end of the schedule", () => ended)
         yield* first.behave("answers as it should")
         assert.isFalse(isLive(first)(yield* topologyNow))
         yield* die(second)

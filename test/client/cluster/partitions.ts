@@ -151,13 +151,13 @@ const revive = 20
 /** A clock that moves only when it is told to. `TestClock` waits for a real timer at each step, which is too slow here. */
 const steppedClock = Effect.map(Deferred.make<void>(), (first) => {
   let [now, step] = [0, first]
-  const until = (end: number): Effect.Effect<void> =>
-    Effect.suspend(() => (now >= end ? Effect.void : Effect.zipRight(Deferred.await(step), until(end))))
+  const sleepUntil = (end: number): Effect.Effect<void> =>
+    Effect.suspend(() => (now >= end ? Effect.void : Effect.zipRight(Deferred.await(step), sleepUntil(end))))
   return {
     clock: Clocks.make({
       wall: () => now,
       monotonic: () => BigInt(now) * 1_000_000n,
-      sleep: (duration) => Effect.suspend(() => until(now + Duration.toMillis(duration)))
+      sleep: (duration) => Effect.suspend(() => sleepUntil(now + Duration.toMillis(duration)))
     }),
     /** Makes what follows happen later than what has happened. It wakes nobody. */
     tick: () => void now++,

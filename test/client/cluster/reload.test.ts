@@ -5,6 +5,7 @@ import { Array as Arr, Deferred, Effect, Fiber, Layer, Logger, Option, Schedule,
 import { GhostDB, GhostDBLive, type GhostDBOptions, type Topology } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import * as HostileServer from "../../support/HostileServer.js"
+import { until } from "../../support/until.js"
 
 type Node = HostileServer.HostileServer
 
@@ -148,7 +149,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
         const keys = HostileServer.keysOf([leaves, stays], leaves, 50)
         const from = leaves.requests.length
         const commands = yield* Effect.forEach(keys, (key) => Effect.fork(GhostDB.put(key, key)))
-        yield* HostileServer.eventually("all are in flight", () => leaves.requests.length === from + keys.length)
+        yield* until("all are in flight", () => leaves.requests.length === from + keys.length)
         yield* file.replace(textOf([stays]))
         yield* clusterOf([stays])
         assert.deepStrictEqual(
@@ -156,7 +157,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
           keys.map(() => "STORED")
         )
         assert.deepStrictEqual([...stays.values.keys()].sort(), [...keys].sort())
-        yield* HostileServer.eventually("the connection is closed", () => leaves.connections().open === 0)
+        yield* until("the connection is closed", () => leaves.connections().open === 0)
         assert.strictEqual(leaves.connections().accepted, 1)
       }).pipe(Effect.provide(client(file.path, { attemptTimeout: "10000 millis", deadline: "20000 millis" })))
     })

@@ -8,8 +8,8 @@ import { Effect, Layer, Schedule, Stream } from "effect"
 import { GhostDBLive, NodesFile } from "effect-ghostdb"
 import { watchLocal } from "../../../src/client/discovery/LocalFile.js"
 import { maxFileBytes } from "../../../src/client/discovery/SizeLimit.js"
-import { until } from "../../support/RawServer.js"
 import { recorder } from "../../support/recorder.js"
+import { until } from "../../support/until.js"
 
 const refusal = "it is over 4 MiB, which is too large for a nodes file"
 

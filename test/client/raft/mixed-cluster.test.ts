@@ -3,9 +3,9 @@ import { Effect, Either, Exit, Fiber, Option, Schedule, Stream, TestClock } from
 import { type Dialect, GhostDB, type KeyError, NodeServer, NoMoreServers, Ring, TestCluster } from "effect-ghostdb"
 import * as RaftGroup from "../../../src/server/RaftGroup.js"
 import { clientOf, topologyNow } from "../../support/clients.js"
-import * as HostileServer from "../../support/HostileServer.js"
 import { host } from "../../support/host.js"
 import { counted, inMemory, keys, logLines, replicas } from "../../support/raft.js"
+import { until } from "../../support/until.js"
 
 describe.concurrent("a mixed cluster", () => {
   const addresses = ["node-1", "node-2", "node-3", "node-4"]
@@ -162,7 +162,7 @@ describe.concurrent("a mixed cluster", () => {
       const raftGroup = yield* RaftGroup.make({ electionTime: "100 millis" })
       const servers = yield* NodeServer.cluster({ host, nodes: 3 })
       const client = clientOf(servers, { replicas, revive: Schedule.spaced("50 millis"), deadline: "2 seconds" })
-      const until = (placement: string) =>
+      const topologyWith = (placement: string) =>
         GhostDB.topology.pipe(
           Stream.filter((topology) => topology.placement === placement && topology.dead.length === 0),
           Stream.runHead,
@@ -190,10 +190,10 @@ describe.concurrent("a mixed cluster", () => {
         )
         for (const [i, server] of servers.entries()) {
           const before = ended
-          yield* HostileServer.eventually("the load goes on", () => ended > before + 200)
+          yield* until("the load goes on", () => ended > before + 200)
           yield* server.stop
           yield* NodeServer.make({ host, port: server.port, dialect: "raft", raftGroup })
-          expect((yield* until(i < 2 ? "mixed" : "replicated")).live).toHaveLength(3)
+          expect((yield* topologyWith(i < 2 ? "mixed" : "replicated")).live).toHaveLength(3)
         }
         expect(Exit.isInterrupted(yield* Fiber.interrupt(load))).toBe(true)
         expect(yield* GhostDB.flush).toBe("FLUSHED")

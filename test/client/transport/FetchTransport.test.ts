@@ -3,7 +3,8 @@ import { Cause, Clock, Effect, Exit, Fiber, Layer, TestClock } from "effect"
 import { Client, type Fault, FetchTransport, GhostDB, GhostDBConfig, NodeServer, Transport } from "effect-ghostdb"
 import { block } from "../../support/blocked.js"
 import * as Clocks from "../../support/Clocks.js"
-import { echo, http, listen, silent, until } from "../../support/RawServer.js"
+import { echo, http, listen, silent } from "../../support/RawServer.js"
+import { until } from "../../support/until.js"
 
 const attemptTimeout = 1000
 

@@ -4,7 +4,8 @@ import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import { describe, expect, it } from "@effect/vitest"
 import { Cause, Effect, Exit, Fiber, Layer } from "effect"
 import { GhostDBConfig, HttpClientTransport, Transport } from "effect-ghostdb"
-import { echo, http, listen, until } from "../../support/RawServer.js"
+import { echo, http, listen } from "../../support/RawServer.js"
+import { until } from "../../support/until.js"
 
 const clients = {
   fetch: FetchHttpClient.layer,

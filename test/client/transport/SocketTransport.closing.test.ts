@@ -2,7 +2,8 @@ import type * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { all, bodiesOf, closing, connect, numbers } from "../../support/posts.js"
-import { echo, http, listen, until } from "../../support/RawServer.js"
+import { echo, http, listen } from "../../support/RawServer.js"
+import { until } from "../../support/until.js"
 
 describe("a node that closes its connections", () => {
   const lastReplies = {

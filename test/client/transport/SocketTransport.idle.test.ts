@@ -2,7 +2,8 @@ import { describe, expect, it } from "@effect/vitest"
 import { Chunk, Effect, Fiber, TestClock } from "effect"
 import { GhostDBConfig, SocketTransport, Transport } from "effect-ghostdb"
 import { all, numbers } from "../../support/posts.js"
-import { echo, http, listen, until } from "../../support/RawServer.js"
+import { echo, http, listen } from "../../support/RawServer.js"
+import { until } from "../../support/until.js"
 
 /** After `attemptTimeout` and the delay of the check. */
 const late = 1100

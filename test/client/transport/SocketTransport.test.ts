@@ -4,7 +4,8 @@ import { describe, expect, it, vi } from "@effect/vitest"
 import { Chunk, Effect, Exit, Fiber, Redacted, Scope, TestClock } from "effect"
 import { mockedResolver } from "../../support/mockResolver.js"
 import { all, bodiesOf, closing, connect, numbers, outcome } from "../../support/posts.js"
-import { echo, http, listen, until } from "../../support/RawServer.js"
+import { echo, http, listen } from "../../support/RawServer.js"
+import { until } from "../../support/until.js"
 
 /** The writes to a port while the scope is open, and the most bytes that a socket to it has buffered after one. */
 const writesTo = (port: number) =>

@@ -2,8 +2,9 @@ import * as Net from "node:net"
 import { describe, expect, it, vi } from "@effect/vitest"
 import { Chunk, Effect, Fiber, Option, TestClock } from "effect"
 import { all, bodiesOf, closing, connect } from "../../support/posts.js"
-import { echo, http, listen, silent, until } from "../../support/RawServer.js"
+import { echo, http, listen, silent } from "../../support/RawServer.js"
 import { pem } from "../../support/tls.js"
+import { until } from "../../support/until.js"
 
 const attemptTimeout = 1000
 

@@ -8,7 +8,8 @@ import { withheld } from "../../../src/core/model/Wire.js"
 import { block, busy } from "../../support/blocked.js"
 import { all, closing, connect, numbers, outcome } from "../../support/posts.js"
 import { program } from "../../support/program.js"
-import { echo, http, listen, silent, until } from "../../support/RawServer.js"
+import { echo, http, listen, silent } from "../../support/RawServer.js"
+import { until } from "../../support/until.js"
 
 /** Replies that the test releases one by one, in the order of the requests. */
 const byHand = () => {

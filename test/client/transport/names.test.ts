@@ -1,12 +1,12 @@
 /** Trouble with the names of nodes stays the cache's own. `redis/names.test.ts` has the same for Redis. */
 import dns from "node:dns"
-import { setTimeout as sleep } from "node:timers/promises"
 import { describe, expect, it, vi } from "@effect/vitest"
 import { Effect, Layer, Logger, LogLevel, Schedule } from "effect"
 import { Client, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Lookups from "../../../src/client/transport/Lookups.js"
 import * as NameServer from "../../support/NameServer.js"
 import { isLinux } from "../../support/tools.js"
+import { until } from "../../support/until.js"
 
 const clientOf = (node: string, port: number) =>
   Layer.build(SocketTransport.layer).pipe(
@@ -21,11 +21,6 @@ const clientOf = (node: string, port: number) =>
 
 const eventually = <A, E>(command: Effect.Effect<A, E>) =>
   Effect.retry(Logger.withMinimumLogLevel(command, LogLevel.None), Schedule.spaced("20 millis"))
-
-const until = (holds: () => boolean) =>
-  Effect.promise(async () => {
-    while (!holds()) await sleep(10)
-  })
 
 const lookUp = (name: string) =>
   Effect.async<string>((resume) => dns.lookup(name, (_, found) => resume(Effect.succeed(found))))

@@ -3,7 +3,8 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, TestClock } from "effect"
 import * as Clocks from "../../support/Clocks.js"
 import { all, connect, numbers } from "../../support/posts.js"
-import { echo, http, listen, until } from "../../support/RawServer.js"
+import { echo, http, listen } from "../../support/RawServer.js"
+import { until } from "../../support/until.js"
 
 const attemptTimeout = 1000
 const pipelining = 256

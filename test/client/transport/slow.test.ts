@@ -6,7 +6,8 @@ import { Effect, Fiber, Layer, TestClock } from "effect"
 import { FetchTransport, GhostDBConfig, HttpClientTransport, Transport } from "effect-ghostdb"
 import { listening } from "../../support/listening.js"
 import { all, connect, outcome } from "../../support/posts.js"
-import { echo, http, listen, until } from "../../support/RawServer.js"
+import { echo, http, listen } from "../../support/RawServer.js"
+import { until } from "../../support/until.js"
 
 const attemptTimeout = 1000
 const part = "x".repeat(64 * 1024)

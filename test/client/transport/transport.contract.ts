@@ -7,7 +7,8 @@ import * as PostOnly from "../../../src/client/transport/PostOnly.js"
 import { withheld } from "../../../src/core/model/Wire.js"
 import * as Fibers from "../../../src/core/runtime/Fibers.js"
 import { mockedResolver } from "../../support/mockResolver.js"
-import { echo, http, listen, type Serve, silent, until } from "../../support/RawServer.js"
+import { echo, http, listen, type Serve, silent } from "../../support/RawServer.js"
+import { until } from "../../support/until.js"
 
 const attemptTimeout = 1000
 

@@ -1,8 +1,9 @@
 /** Redis under Sentinel and in a Cluster, and the troubles that such groups go through once each. */
 import { Effect, type Scope } from "effect"
 import * as Servers from "../../redis/servers.js"
+import { poll } from "../../support/until.js"
 
-const { call, idOf, inSync, kill, poll, until } = Servers
+const { call, idOf, inSync, kill, untilReply } = Servers
 
 type Server = Servers.Server
 type Step = Effect.Effect<unknown, unknown, Scope.Scope>
@@ -31,7 +32,7 @@ const timeout = 5000
 const fieldOf = (server: Server, field: string) =>
   Effect.map(call(server, "info"), (info) => new RegExp(`^${field}:(.*)`, "m").exec(String(info))?.[1] ?? "")
 
-const hasRole = (server: Server, role: "master" | "slave") => until(server, ["role"], new RegExp(`^${role}`))
+const hasRole = (server: Server, role: "master" | "slave") => untilReply(server, ["role"], new RegExp(`^${role}`))
 
 const freeze = ({ child }: Server, isReplaced: Step) =>
   Effect.suspend(() => {
@@ -73,7 +74,7 @@ export const underSentinel: Effect.Effect<Troubled, unknown, Scope.Scope> = Effe
   const settled = Effect.gen(function* () {
     for (const replica of replicas) yield* inSync(replica)
     for (const sentinel of sentinels) {
-      yield* until(sentinel, ["info", "sentinel"], new RegExp(`:${master.port},slaves=2,sentinels=3`))
+      yield* untilReply(sentinel, ["info", "sentinel"], new RegExp(`:${master.port},slaves=2,sentinels=3`))
     }
   })
   yield* settled

@@ -5,7 +5,8 @@ import { Effect, Fiber } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgBouncer from "../../../support/pgBouncer.js"
 import * as Postgres from "../../../support/postgres.js"
-import { Server, serverLayer, until } from "../support.js"
+import { until } from "../../../support/until.js"
+import { Server, serverLayer } from "../support.js"
 import {
   database,
   exec,

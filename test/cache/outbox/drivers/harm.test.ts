@@ -17,8 +17,9 @@ import { ofPostgresJs } from "../../../../src/cache/outbox/driver/PostgresJs.js"
 import * as RedisPrograms from "../../../redis/programs.js"
 import * as RedisServers from "../../../redis/servers.js"
 import * as Postgres from "../../../support/postgres.js"
+import { until } from "../../../support/until.js"
 import * as SilentProxy from "../SilentProxy.js"
-import { connect, Server, serverLayer, until } from "../support.js"
+import { connect, Server, serverLayer } from "../support.js"
 import {
   database,
   drivers,

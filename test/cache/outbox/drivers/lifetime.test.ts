@@ -8,7 +8,8 @@ import { Effect, Exit, Fiber, Layer, Scope } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
 import * as Postgres from "../../../support/postgres.js"
-import { connect, Server, serverLayer, until } from "../support.js"
+import { until } from "../../../support/until.js"
+import { connect, Server, serverLayer } from "../support.js"
 import {
   database,
   drivers,

@@ -21,7 +21,7 @@ export const ignore = () => {}
 /** An effect for an asynchronous function. Its failed assertions are defects. */
 export const promised = <A>(run: () => PromiseLike<A>) => Effect.promise(async () => run())
 
-const until = <A>(make: () => Promise<A>, end: (made: A) => Promise<unknown>) =>
+const scoped = <A>(make: () => Promise<A>, end: (made: A) => Promise<unknown>) =>
   Effect.acquireRelease(promised(make), (made) => promised(() => end(made)))
 
 let databases = 0
@@ -37,13 +37,13 @@ export const database = Effect.flatMap(Server, ({ url }) =>
 )
 
 export const pgPool = (url: string, options = {}) =>
-  until(
+  scoped(
     async () => new pg.Pool({ connectionString: url, max: 2, ...options }).on("error", ignore),
     (pool) => pool.end()
   )
 
 export const pgClient = (url: string) =>
-  until(
+  scoped(
     async () => {
       const client = new pg.Client(url).on("error", ignore)
       await client.connect()
@@ -53,7 +53,7 @@ export const pgClient = (url: string) =>
   )
 
 export const postgresJs = (url: string, options = {}) =>
-  until(
+  scoped(
     async () => postgres(url, { max: 2, onnotice: ignore, ...options }),
     (sql) => sql.end({ timeout: 0 })
   )

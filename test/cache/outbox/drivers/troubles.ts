@@ -3,7 +3,7 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { until } from "../support.js"
+import { until } from "../../../support/until.js"
 import { pgClient, pgPool, postgresJs, promised, startIdle } from "./support.js"
 
 export const rename = (id: number) => `update items set name = 'new' where id = ${id}`
