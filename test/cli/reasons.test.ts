@@ -148,6 +148,8 @@ it.each<readonly [Partial<ReportedStore>, RegExp]>([
   [{ reloads: 50, unchanged: 49 }, /^Reloads hardly ever found a new value: a longer TTL would do/],
   [{ reloads: 50, unchanged: 1 }, /^Reloads hardly ever found the same value/],
   [{ hits: 10, missReasons: { expired: 100 }, reloads: 99, unchanged: 99 }, /^Reloads hardly ever found a new value/],
+  [{ unchangedAfterInvalidation: 60 }, /found the same value: .* ignoredColumns/],
+  [{ unchangedAfterInvalidation: 40 }, /^$/],
   [{ audited: 9, outdated: 1 }, /^An invalidation is missing/],
   [{ audited: 9, failedAudits: 30 }, /^Most audits checked nothing/],
   [{ hits: 10 }, /^Most misses were in processes that report no reasons/],

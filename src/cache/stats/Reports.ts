@@ -57,6 +57,7 @@ const Numbers = Schema.Struct({
   savedMillis: Schema.Finite,
   reloads: Schema.Finite,
   unchanged: Schema.Finite,
+  unchangedAfterInvalidation: Schema.optional(Schema.Finite),
   audited: countOrNone,
   outdated: countOrNone,
   getHits: Schema.optional(Schema.Finite),

@@ -80,6 +80,7 @@ export const stores = Effect.fnUntraced(function* (options: {
   if (json) return yield* print(toJson({ stores: all }))
   if (reports.length === 0) return yield* new NegativeAnswer({ message: noReports(yield* underPrefix(connection)) })
   yield* printTable(columns, all.map(rowOf))
+  yield* printNote("\nSAVED is the load time that hits have avoided. It leaves out what hits, misses and writes cost.")
   yield* printMore(["STORE", "OF", "OUTCOMES"], all.flatMap(outcomesOf))
   yield* printMore(
     ["OF", "OUTCOME", "MEANING"],

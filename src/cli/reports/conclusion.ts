@@ -79,6 +79,11 @@ const fromMisses = (numbers: Numbers, reads: ReadonlyArray<Part>, loads: Readonl
   return first.count * stored > compared / 2 ? ofEntries.get(first.name) : undefined
 }
 
+const fromInvalidations = ({ loads, unchangedAfterInvalidation = 0 }: Numbers): string | undefined =>
+  unchangedAfterInvalidation >= enough && unchangedAfterInvalidation > loads / 2
+    ? "Most loads followed an invalidation and found the same value: look for wide or evicted tags, and columns for ignoredColumns"
+    : undefined
+
 const fromReloads = (numbers: Numbers, missesOften: boolean): string | undefined => {
   if (reloadsInVain(numbers)) return longerTtl
   return numbers.reloads >= enough && numbers.unchanged <= 0.1 * numbers.reloads && !missesOften
@@ -102,6 +107,7 @@ export const conclusionOf = (numbers: Numbers): string => {
   return (
     fromLoads(loads) ??
     (missesOften ? fromMisses(numbers, reads, loads) : undefined) ??
+    fromInvalidations(numbers) ??
     fromReloads(numbers, missesOften) ??
     fromAudits(numbers) ??
     ""

@@ -16,7 +16,7 @@ const summaryOf = (store: string, own: ReadonlyArray<ReportedStore>): StoreSumma
   const sumBy = (count: (one: ReportedStore) => number) => own.reduce((sum, one) => sum + count(one), 0)
   const sum = (name: Exclude<keyof ReportedStore, "store" | "missReasons" | "notStored">) =>
     sumBy((one) => one[name] ?? 0)
-  const ifReported = (name: "getHits" | "getMisses" | "failedAudits") =>
+  const ifReported = (name: "getHits" | "getMisses" | "failedAudits" | "unchangedAfterInvalidation") =>
     own.some((one) => one[name] !== undefined) ? sum(name) : null
   const [hits, misses] = [sum("hits"), sum("misses")]
   const numbers = {
@@ -28,6 +28,7 @@ const summaryOf = (store: string, own: ReadonlyArray<ReportedStore>): StoreSumma
     savedMillis: sum("savedMillis"),
     reloads: sum("reloads"),
     unchanged: sum("unchanged"),
+    unchangedAfterInvalidation: ifReported("unchangedAfterInvalidation") ?? undefined,
     audited: sum("audited"),
     outdated: sum("outdated"),
     hitRate: hits + misses === 0 ? null : hits / (hits + misses),

@@ -41,7 +41,7 @@ export interface CacheEvent {
   readonly store: string
   /** When it happened, in milliseconds since the epoch. */
   readonly at: number
-  /** Set for `Hit`, `Stale` and `NegativeHit`: the milliseconds that a load of this store takes on average. */
+  /** Set for `Hit`, `Stale` and `NegativeHit`: the mean time of this store's recent loads, in milliseconds. */
   readonly saved?: number | undefined
   /** Set for `Stored` and `NotStored`: the milliseconds that the load took, for all its keys together. */
   readonly took?: number | undefined

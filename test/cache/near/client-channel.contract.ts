@@ -3,6 +3,7 @@ import { expect } from "@effect/vitest"
 import { Context, Effect, Layer, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, NearCache } from "effect-ghostdb"
 import { inProcess } from "../../support/clusters.js"
+import { until } from "../../support/until.js"
 import { ofTenant } from "../../support/wrappers.js"
 
 /** This is the layer that the README shows. */
@@ -40,7 +41,7 @@ export const expectConsistent = (reader: GhostDBService, writer: GhostDBService)
         Effect.all([stats, read, stats]),
         ([before, , after]) => after.misses === before.misses
       )
-      const held = Effect.repeat(isFromMemory, { until: Boolean })
+      const held = until("a read from memory", isFromMemory)
 
       yield* Effect.zipRight(write(prices.put("tea", 1)), held)
       expect(yield* Effect.zipRight(write(prices.put("tea", 2)), read)).toBe(2)

@@ -291,6 +291,7 @@ const contract = <E>(
         const others = {
           loadMillis: expect.closeTo(1000),
           savedMillis: expect.closeTo(500),
+          unchangedAfterInvalidation: 1,
           getHits: 0,
           getMisses: 0,
           missReasons,

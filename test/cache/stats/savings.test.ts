@@ -1,0 +1,38 @@
+/** The statistics by which users judge what their stores gain. */
+import { expect, it } from "@effect/vitest"
+import { Effect, Layer, Schema, TestClock } from "effect"
+import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
+
+const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
+const stats = Effect.map(GhostDB.storeStats, ([first]) => first!)
+
+it.effect("a hit is no longer credited with an overload that has passed, and the total only grows", () =>
+  Effect.gen(function* () {
+    const read = (key: string, millis: number) => prices.getOrElse(key, Effect.as(TestClock.adjust(millis), 1))
+    yield* Effect.all([read("tea", 3000), read("tea", 0)])
+    expect((yield* stats).savedMillis).toBe(3000)
+
+    for (let key = 0; key < 10; key++) yield* read(`${key}`, 2)
+    yield* read("tea", 0)
+    expect(yield* stats).toMatchObject({ savedMillis: 3002, loadMillis: 3020 })
+  }).pipe(Effect.provide(GhostDBTest))
+)
+
+const clients: Record<string, Layer.Layer<GhostDB>> = {
+  "a client": GhostDBTest,
+  "a near cache": Layer.provide(NearCache.layer({ capacity: 100, consistent: true, shareValues: true }), GhostDBTest)
+}
+
+it.effect.each(Object.entries(clients))("%s counts the invalidations that changed no value", ([, client]) =>
+  Effect.gen(function* () {
+    const counts = yield* Effect.forEach([1, 2, 2, 3, 3], (price) =>
+      Effect.gen(function* () {
+        const read = prices.getOrElse("tea", Effect.succeed(price))
+        yield* Effect.all([prices.expireTags("prices"), read, read])
+        return (yield* stats).unchangedAfterInvalidation
+      })
+    )
+    expect(counts).toEqual([undefined, undefined, 1, 1, 2])
+    expect(yield* stats).toMatchObject({ reloads: 0, unchanged: 0 })
+  }).pipe(Effect.provide(client))
+)
