@@ -12,7 +12,7 @@ export interface ServerUrl {
   /** The parameter that `ioredis` would put before each key. */
   readonly keyPrefix: string | undefined
   /** Whether the URL has query parameters that are ignored, apart from `keyPrefix`. */
-  readonly hasOthers: boolean
+  readonly hasIgnoredParameters: boolean
 }
 
 export const expected = 'url must name a server, as "redis://localhost:6379" or "rediss://cache.example"'
@@ -50,6 +50,8 @@ export const parse = (url: unknown): Either.Either<ServerUrl, string> => {
     username: user === "" ? undefined : user,
     password: secret === "" ? undefined : secret,
     keyPrefix: searchParams.get("keyPrefix") ?? undefined,
-    hasOthers: [...searchParams].some(([name, value]) => (name === "db" ? value !== db : name !== "keyPrefix"))
+    hasIgnoredParameters: [...searchParams].some(([name, value]) =>
+      name === "db" ? value !== db : name !== "keyPrefix"
+    )
   })
 }

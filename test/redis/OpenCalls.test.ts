@@ -1,7 +1,7 @@
 /** The one timer that ends all commands of a Redis client which take too long. */
 import { setImmediate as turn } from "node:timers/promises"
 import { expect, it } from "@effect/vitest"
-import { Open, OpenCalls } from "../../src/redis/commands/OpenCalls.js"
+import { OpenCall, OpenCalls } from "../../src/redis/commands/OpenCalls.js"
 
 it("two timers that fire in one turn end no command before its deadline", async () => {
   const timers = new Map<() => void, number>()
@@ -15,7 +15,7 @@ it("two timers that fire in one turn end no command before its deadline", async 
     for (const [late, deadline] of [...timers]) if (deadline <= now && timers.delete(late)) late()
   }
   const expired: Array<number> = []
-  class Call extends Open {
+  class Call extends OpenCall {
     constructor(readonly deadline: number) {
       super()
     }

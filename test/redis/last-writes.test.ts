@@ -6,15 +6,15 @@ import * as Deadlines from "../../src/core/runtime/Deadlines.js"
 import * as Fibers from "../../src/core/runtime/Fibers.js"
 import type { OnReply } from "../../src/redis/connection/Connection.js"
 import { type RepairEnvironment, Repairs } from "../../src/redis/consistency/Repairs.js"
-import { contentOf, LastWrites, nothing } from "../../src/redis/servers/LastWrites.js"
+import { checksumOf, deletedChecksum, LastWrites } from "../../src/redis/servers/LastWrites.js"
 import type { Route } from "../../src/redis/servers/Server.js"
 
 it("knows what each key that was written should hold, whatever its letters and length", () => {
   const keys = ["", "a", "é", "日本", "😀", "line\nline", "\u0000", "x".repeat(100_000)]
   const many = Array.from({ length: 130_000 }, (_, i) => `k${i}`)
   const lastWrites = new LastWrites()
-  for (const key of [...keys, ...many]) lastWrites.add(key, contentOf("old"))
-  const content = new Map([...keys, ...many].map((key, i) => [key, i % 3 === 0 ? nothing : contentOf(`${i}`)]))
+  for (const key of [...keys, ...many]) lastWrites.add(key, checksumOf("old"))
+  const content = new Map([...keys, ...many].map((key, i) => [key, i % 3 === 0 ? deletedChecksum : checksumOf(`${i}`)]))
   for (const [key, one] of content) lastWrites.add(key, one)
   const found = lastWrites.take()
   expect(found.size).toBe(content.size)
@@ -24,9 +24,9 @@ it("knows what each key that was written should hold, whatever its letters and l
 
 it("tells texts apart, as strings or bytes", () => {
   const texts = ["", "1", "2", "é", "x".repeat(99), "x".repeat(100), "é".repeat(60), `${"x".repeat(50_000)}1`]
-  expect(new Set(texts.map(contentOf)).size).toBe(texts.length)
-  expect(texts.map((text) => contentOf(Buffer.from(text)))).toEqual(texts.map(contentOf))
-  expect(texts.map(contentOf)).not.toContain(nothing)
+  expect(new Set(texts.map(checksumOf)).size).toBe(texts.length)
+  expect(texts.map((text) => checksumOf(Buffer.from(text)))).toEqual(texts.map(checksumOf))
+  expect(texts.map(checksumOf)).not.toContain(deletedChecksum)
 })
 
 it("forgets the writes and the flush from before a time, and no write that has no date yet", () => {
@@ -34,7 +34,7 @@ it("forgets the writes and the flush from before a time, and no write that has n
   lastWrites.flush = { at: 4, repetitions: 0 }
   for (const time of [5, 10]) {
     lastWrites.add(`before ${time}`, 1)
-    expect([lastWrites.date(time), lastWrites.date(time + 1)]).toEqual([true, false])
+    expect([lastWrites.assignTimestamp(time), lastWrites.assignTimestamp(time + 1)]).toEqual([true, false])
   }
   lastWrites.add("undated", 1)
   lastWrites.forget(9)
@@ -71,7 +71,7 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     warn: (text, annotations) => seen.warnings.push({ text, ...annotations })
   })
   const writes = new LastWrites()
-  for (const key of keys) writes.add(key, contentOf("new"))
+  for (const key of keys) writes.add(key, checksumOf("new"))
   /** Replies until nothing more is asked, and gives the most requests that were open at a time. */
   const reply = (f: (key: string) => Parameters<OnReply>) => {
     let most = 0
@@ -90,7 +90,7 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     seen,
     settled,
     writes,
-    doubt: () => repairs.doubt({ name: "lossy", writes }),
+    doubt: () => repairs.scheduleRepair({ name: "lossy", writes }),
     /** Repairs a key as a command on it does. */
     command: (key: string) => repairs.repair(key, route as unknown as Route, () => {})
   }
@@ -107,7 +107,7 @@ it.scoped("checks each possibly lost write once, in batches of under 500 keys, a
     expect(seen).toMatchObject({ gets: 5000, removed: 2500, warnings: [{ node: "lossy", removed: 2500 }] })
     // A server may lose the repair, too.
     const known = settled.take()
-    expect([known.size, known.get("a0"), known.get("b0")]).toEqual([5000, contentOf("new"), nothing])
+    expect([known.size, known.get("a0"), known.get("b0")]).toEqual([5000, checksumOf("new"), deletedChecksum])
   })
 )
 
@@ -118,7 +118,7 @@ it.scoped("repairs the keys of a server that answers, while those of one that is
     doubt()
     reply(() => [undefined, "old"])
     yield* TestClock.adjust("1 hour")
-    expect([seen.gets, repairs.isDoubtful("a0"), repairs.isDoubtful("b0")]).toEqual([10, true, false])
+    expect([seen.gets, repairs.needsRepair("a0"), repairs.needsRepair("b0")]).toEqual([10, true, false])
     away.clear()
     repairs.resume()
     reply(() => [undefined, "old"])
@@ -135,7 +135,7 @@ it.scoped("gives a repair up that is refused 60 times, and logs that", () =>
       yield* TestClock.adjust("1 second")
     }
     expect(seen).toMatchObject({ gets: 60, warnings: [{ text: expect.stringContaining("refuses their repair") }] })
-    expect(repairs.isDoubtful("a")).toBe(true)
+    expect(repairs.needsRepair("a")).toBe(true)
     // The next failover begins anew.
     doubt()
     reply(() => [undefined, "old"])
@@ -162,7 +162,7 @@ describe("the repair of a key whose last write was the value new", () => {
     ...Object.fromEntries(
       ["new", "other"].map((held) => [
         `removes the value ${held} if another server may have lost the write of other`,
-        [({ doubt, writes }: Scene) => [writes.add("a", contentOf("other")), doubt()], held, true] as const
+        [({ doubt, writes }: Scene) => [writes.add("a", checksumOf("other")), doubt()], held, true] as const
       ])
     ),
     "keeps what was written after a command's own repair": [
@@ -184,7 +184,7 @@ describe("the repair of a key whose last write was the value new", () => {
           scene.reply(() => [undefined, holds])
           yield* TestClock.adjust("1 second")
         }
-        expect([scene.seen.removed > 0, scene.repairs.isDoubtful("a")]).toEqual([isRemoved, false])
+        expect([scene.seen.removed > 0, scene.repairs.needsRepair("a")]).toEqual([isRemoved, false])
       })
     )
   }

@@ -26,12 +26,12 @@ import * as CatchUp from "./apply/CatchUp.js"
 import * as Drain from "./apply/Drain.js"
 import * as Lanes from "./apply/Lanes.js"
 import * as Notes from "./apply/Notes.js"
+import * as Notifications from "./apply/Notifications.js"
 import * as OwnNotes from "./apply/OwnNotes.js"
 import * as QueryFunction from "./apply/QueryFunction.js"
 import * as Replicas from "./apply/Replicas.js"
-import * as Silence from "./apply/Silence.js"
 import * as Stalls from "./apply/Stalls.js"
-import * as Waking from "./apply/Waking.js"
+import * as UnresponsiveCache from "./apply/UnresponsiveCache.js"
 import * as Audits from "./audit/Audits.js"
 import * as Guard from "./check/Guard.js"
 import * as Health from "./check/Health.js"
@@ -43,7 +43,7 @@ import { clientTag } from "./connection/ClientTag.js"
 import * as Pool from "./connection/Pool.js"
 import * as RealTime from "./connection/RealTime.js"
 import * as Session from "./connection/Session.js"
-import * as SilentConnection from "./connection/SilentConnection.js"
+import * as UnresponsiveConnection from "./connection/UnresponsiveConnection.js"
 import type { Rows, Table, TableColumns, TableOptions } from "./declare/DeclaredTable.js"
 import * as DeclaredTable from "./declare/DeclaredTable.js"
 import type { Columns, Rule, RuleOptions } from "./declare/Rule.js"
@@ -249,7 +249,7 @@ const schemaOf = ({ schema }: OutboxOptions): string | undefined => {
   return schema
 }
 
-const firstOfEach = (rules: ReadonlyArray<Rule>) =>
+const uniqueByName = (rules: ReadonlyArray<Rule>) =>
   rules.filter(({ name }, at) => rules.findIndex((other) => other.name === name) === at)
 
 /**
@@ -261,7 +261,7 @@ const checkRules = (rules: ReadonlyArray<Rule>): ReadonlyArray<Rule> => {
   }
   const twice = rules.find(({ kinds, name }, at) => !kinds && rules.findIndex((other) => other.name === name) < at)
   if (twice !== undefined) throw illegal(`two rules have the name ${quoted(twice.name)}`)
-  return firstOfEach(rules)
+  return uniqueByName(rules)
 }
 
 /**
@@ -293,7 +293,7 @@ export const removal = (name: string, options: OutboxOptions = {}): string =>
   })
 
 const pollIntervalOf = ({ pollInterval }: LayerOptions | DriverOptions): number => {
-  if (pollInterval === undefined) return Waking.usualInterval
+  if (pollInterval === undefined) return Notifications.defaultPollInterval
   const millis = durationMillis("pollInterval", pollInterval)
   if (millis >= 1 && millis <= 3_600_000) return millis
   throw illegal(`pollInterval is between a millisecond and an hour, not ${shown(pollInterval)}`)
@@ -305,7 +305,7 @@ const trustsRestartsOf = ({ trustRestarts = false }: LayerOptions | DriverOption
 }
 
 /** For how many milliseconds the start of a layer with declared tables waits for the cache and for a backlog. */
-const longestStart = 1000
+const startupTimeout = 1000
 
 const known: { readonly [Name in keyof DriverOptions]-?: true } = {
   driver: true,
@@ -377,17 +377,17 @@ export const layer: {
       yield* primary.warnIfShared
       const names = rules.map(({ name }) => name)
       const read = Installation.reader(schema, rules, trustsRestarts)
-      const installation = yield* read(Session.patient(pool))
+      const installation = yield* read(Session.withoutTimeout(pool))
       if (installation.broken.length > 0) return yield* new NotMigrated({ rules: installation.broken })
       // Tables that differ only in their columns share a queue, and apply each other's notes.
-      const targets = firstOfEach(rules.map((rule) => DeclaredTable.ofQueue(rule, rules))).map((rule) => ({
+      const targets = uniqueByName(rules.map((rule) => DeclaredTable.ofQueue(rule, rules))).map((rule) => ({
         rule,
         backend: FailOpen.strict(Service.backendOf(rule.client ?? client))
       }))
       const queues = targets.map(({ rule }) => rule.name)
       // Rejected notes are tried again, since this process may have a version of their rule that can apply them.
-      yield* Session.patient(pool)(Notes.retryRejected(installation.schema), JSON.stringify(queues))
-      if (sql !== undefined) yield* SilentConnection.check(sql)
+      yield* Session.withoutTimeout(pool)(Notes.retryRejected(installation.schema), JSON.stringify(queues))
+      if (sql !== undefined) yield* UnresponsiveConnection.check(sql)
 
       const health = yield* Health.make(queues, pollInterval)
       const backend = FailOpen.strict(Service.backendOf(client))
@@ -399,30 +399,37 @@ export const layer: {
       // runs.
       const notesOf = (session: Session.Session) => {
         const byFunction = QueryFunction.make(session, watch.current)
-        return () => Notes.make(session, watch.current(), watch.roughStamp(), byFunction)
+        return () => Notes.make(session, watch.current(), watch.coarseVersion(), byFunction)
       }
       const shared = { targets, health, watch, notes: notesOf(query) }
       const replicas = databases.replicas.map((replica) => notesOf(Session.make(replica.pool)))
-      const lanes = Lanes.make({ ...shared, ask: Replicas.make(replicas, health, yield* Effect.scope) })
+      const lanes = Lanes.make({ ...shared, checkReplicas: Replicas.make(replicas, health, yield* Effect.scope) })
       const drain = yield* Drain.make({ lanes, health, pollInterval })
       for (const loop of [drain.run, watch.run, health.watch]) {
         // The loops are not traced, since each poll would be a trace of its own.
         yield* Fibers.forkScoped(Effect.withTracerEnabled(loop, false))
       }
-      const { leave, wake } = drain
+      const { requestRetry, wake } = drain
       const skipsUpdates = rules.some(({ ignoredColumns }) => ignoredColumns !== undefined)
       const applied = yield* AppliedNotes.make(shared.notes, health)
-      const waits = yield* CatchUp.make({ lanes, health, watch, leave, deleteApplied: applied.deleteNow, skipsUpdates })
+      const waits = yield* CatchUp.make({
+        lanes,
+        health,
+        watch,
+        requestRetry,
+        deleteApplied: applied.deleteNow,
+        skipsUpdates
+      })
       if (sql !== undefined) {
         const withoutNotes = skipsUpdates ? Effect.suspend(waits.fromNow) : Effect.void
-        yield* OwnNotes.start({ ...shared, sql, applied, leave, withoutNotes, hasReplicas: replicas.length > 0 })
+        yield* OwnNotes.start({ ...shared, sql, applied, requestRetry, withoutNotes, hasReplicas: replicas.length > 0 })
       }
-      const givingWay = yield* Silence.make(
+      const givingWay = yield* UnresponsiveCache.make(
         targets.map(({ backend }) => backend),
         health,
         yield* Stalls.make(query)
       )
-      const identity = () => LostCommits.identityOf(watch.current().signs)
+      const identity = () => LostCommits.identityOf(watch.current().serverInfo)
       const onWrite = yield* WrappedPools.make({ query, health, own: primary.backendPids, identity })
       yield* Outboxes.add({
         ...waits,
@@ -435,13 +442,13 @@ export const layer: {
         tables,
         cache
       })
-      const silent = () => watch.current().silent
-      yield* Waking.start({ sql, listen: options.listen, pollInterval, rules: names, silent, wake })
+      const withoutNotify = () => watch.current().withoutNotify
+      yield* Notifications.start({ sql, listen: options.listen, pollInterval, rules: names, withoutNotify, wake })
       if (installation.declared.size === 0) return
       // The start waits for the changes that were made while no process ran. Otherwise the first reads would get old
       // values, and a short program would end before it had applied those changes.
       const started = yield* Fibers.forkScoped(start(waits.all))
-      yield* Effect.exit(RealTime.joinWithin(started, longestStart))
+      yield* Effect.exit(RealTime.joinWithin(started, startupTimeout))
     })
   )
   // The options decide which error the pool has, and whether an SQL client is needed, as the signatures say.

@@ -5,16 +5,16 @@ import type * as Deadlines from "../../core/runtime/Deadlines.js"
  * A command that has not ended. Such commands form a circular list, because a `Set` with so much turnover delays
  * garbage collection.
  */
-export abstract class Open {
-  previous: Open = this
-  next: Open = this
+export abstract class OpenCall {
+  previous: OpenCall = this
+  next: OpenCall = this
   /** In milliseconds of the monotonic clock. */
   abstract readonly deadline: number
   abstract expire(): void
 }
 
 /** The sentinel node, at which the circular list begins and ends. */
-class RingStart extends Open {
+class ListHead extends OpenCall {
   readonly deadline = Infinity
   expire(): void {}
 }
@@ -25,13 +25,13 @@ class RingStart extends Open {
 const precision = 10
 
 export class OpenCalls {
-  private readonly start = new RingStart()
+  private readonly start = new ListHead()
   private wakesAt = Infinity
   private cancel = () => {}
 
   constructor(private readonly deadlines: Deadlines.Deadlines) {}
 
-  add(call: Open): void {
+  add(call: OpenCall): void {
     const last = this.start.previous
     call.previous = last
     call.next = this.start
@@ -40,7 +40,7 @@ export class OpenCalls {
     this.wake(call.deadline)
   }
 
-  delete(call: Open): void {
+  delete(call: OpenCall): void {
     call.previous.next = call.next
     call.next.previous = call.previous
     // A removed call may still be referenced, and must not keep its neighbours in memory.
@@ -58,13 +58,13 @@ export class OpenCalls {
     const at = precision * Math.ceil(deadline / precision)
     this.wakesAt = at
     // Replies that have arrived while the process was busy are read first. By then `wakesAt` may be another timer's.
-    this.cancel = this.deadlines.add(at, () => setImmediate(() => this.pass(at)))
+    this.cancel = this.deadlines.add(at, () => setImmediate(() => this.expireOverdue(at)))
   }
 
-  private pass(now: number): void {
+  private expireOverdue(now: number): void {
     this.wakesAt = Infinity
     let earliest = Infinity
-    const late: Array<Open> = []
+    const late: Array<OpenCall> = []
     for (let call = this.start.next; call !== this.start; call = call.next) {
       if (call.deadline <= now) late.push(call)
       else earliest = Math.min(earliest, call.deadline)

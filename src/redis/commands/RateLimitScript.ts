@@ -153,7 +153,7 @@ export const counter = (env: CallEnvironment): Counter => {
       const command: RedisRequest<CountReply | undefined> = {
         // The write is not recorded for a repair: other processes change the entry all the time, so there is nothing to
         // compare it with after a failover.
-        content: undefined,
+        checksum: undefined,
         send: (connection, key, onReply) =>
           counting.run(connection, key, [JSON.stringify(request)], (fault, reply) =>
             onReply(fault !== undefined && isForbidden(fault) ? undefined : fault, reply)

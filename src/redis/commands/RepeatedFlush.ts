@@ -32,7 +32,7 @@ export const make = Effect.fnUntraced(function* (
   env: CallEnvironment,
   context: ClientContext.ClientContext,
   warn: Warn
-): Effect.fn.Return<(server: Server, heirs: ReadonlyArray<Server>) => void> {
+): Effect.fn.Return<(server: Server, successors: ReadonlyArray<Server>) => void> {
   const runFork = Runtime.runFork(yield* Effect.runtime())
   /**
    * The servers on which a flush is being repeated, each with the number of that repetition. The number is kept here
@@ -57,22 +57,22 @@ export const make = Effect.fnUntraced(function* (
     }
   })
 
-  return (server, heirs) => {
+  return (server, successors) => {
     const repetitions = repetitionsOn(server)
     if (repetitions === undefined) return
-    for (const heir of heirs) {
+    for (const successor of successors) {
       if (repetitions === maxRepetitions) {
-        heir.writes.flush = undefined
-        warn(givenUp, { node: heir.name })
+        successor.writes.flush = undefined
+        warn(givenUp, { node: successor.name })
         continue
       }
-      heir.flushed(repetitions + 1)
-      warn(repeated, { node: heir.name })
-      const isRunning = running.has(heir)
-      running.set(heir, repetitions + 1)
+      successor.flushed(repetitions + 1)
+      warn(repeated, { node: successor.name })
+      const isRunning = running.has(successor)
+      running.set(successor, repetitions + 1)
       if (isRunning) continue
-      const ended = Effect.sync(() => running.delete(heir))
-      runFork(ClientContext.fork(context, Effect.ensuring(repeat(heir), ended)))
+      const ended = Effect.sync(() => running.delete(successor))
+      runFork(ClientContext.fork(context, Effect.ensuring(repeat(successor), ended)))
     }
   }
 })

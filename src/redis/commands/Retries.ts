@@ -1,7 +1,7 @@
 /** When a command that has failed is sent again, and when it gives up. */
 import type { Fault } from "../../core/model/GhostDBError.js"
 import type * as Deadlines from "../../core/runtime/Deadlines.js"
-import { isPassing, paused } from "../connection/Faults.js"
+import { isTransient, writesPaused } from "../connection/Faults.js"
 import { blockedFor } from "../connection/Timers.js"
 import type { Server } from "../servers/Server.js"
 import type { Servers } from "../servers/Servers.js"
@@ -43,11 +43,11 @@ export class Retries {
       : took - blockedFor(took - this.pause, settings.attemptTimeout)
     // Time in which the server pauses writes is not counted, because each planned failover has such a pause. A write
     // then waits as long as it would for a reply.
-    if (fault !== paused) this.spent += counted
+    if (fault !== writesPaused) this.spent += counted
     this.countedUntil = time
     const left = settings.attemptTimeout - this.spent
-    if (left <= 0) server.exhausted(fault)
-    if (!isPassing(fault) || server.isHopeless(fault) || left <= 0) {
+    if (left <= 0) server.onRetriesExhausted(fault)
+    if (!isTransient(fault) || server.failsFast(fault) || left <= 0) {
       fail(fault)
       return
     }

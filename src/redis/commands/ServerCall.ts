@@ -7,10 +7,10 @@ import type { Fault, NoMoreServers } from "../../core/model/GhostDBError.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { OnReply } from "../connection/Connection.js"
 import type { Route, Server } from "../servers/Server.js"
-import { type CallEnvironment, late, now, retriesOf } from "./Call.js"
+import { type CallEnvironment, deadlineExceeded, now, retriesOf } from "./Call.js"
 
 /** A command and its arguments. */
-type Wire = readonly [name: string, ...args: ReadonlyArray<string>]
+type RawCommand = readonly [name: string, ...args: ReadonlyArray<string>]
 
 /**
  * Calls `onTimeout` at the deadline, but only after the replies that arrived while the process was busy have been read.
@@ -35,7 +35,7 @@ export const ask = (
   env: CallEnvironment,
   server: Server | undefined,
   deadline: number,
-  commands: ReadonlyArray<Wire>
+  commands: ReadonlyArray<RawCommand>
 ): Effect.Effect<ReadonlyArray<unknown>, NoMoreServers> =>
   Fibers.withCaller((_, caller) =>
     Fibers.wait(caller, (resume) => {
@@ -48,13 +48,13 @@ export const ask = (
         cancel()
         resume(Effect.fail(noMoreServers([{ node: from?.name ?? env.servers.name, ...fault }])))
       }
-      const cancel = timeoutAt(env, deadline, () => fail(late))
+      const cancel = timeoutAt(env, deadline, () => fail(deadlineExceeded))
       commands.forEach(([name, ...args], at) => {
         const retries = retriesOf(env, startedAt)
         let route: Route
         const send = () => {
           if (open === 0) return
-          if (!Fibers.isWaiting(caller)) return fail(late)
+          if (!Fibers.isWaiting(caller)) return fail(deadlineExceeded)
           route = server ?? env.servers.route(args[0] ?? "")
           route.send(name, args, onReply)
         }
@@ -82,7 +82,7 @@ export const mastersOf = (env: CallEnvironment): Effect.Effect<ReadonlyArray<Ser
       const look = () => {
         const { masters } = env.servers
         if (masters.some(({ connection }) => connection !== undefined)) return resume(Effect.succeed(masters))
-        const server = masters.find(({ isAway }) => !isAway) ?? masters[0]
+        const server = masters.find(({ isUnreachable }) => !isUnreachable) ?? masters[0]
         const fail = (fault: Fault) => resume(Effect.fail(noMoreServers([{ node: server.name, ...fault }])))
         // The failure comes in a later turn, so that a caller who retries at once cannot starve the reconnection.
         retries.after(server.fault, server, look, (fault) => setImmediate(fail, fault))

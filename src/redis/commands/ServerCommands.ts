@@ -12,7 +12,7 @@ import { isForbidden } from "../connection/Faults.js"
 import type { Server } from "../servers/Server.js"
 import { type CallEnvironment, now } from "./Call.js"
 import * as Flush from "./Flush.js"
-import { serverOf } from "./Keys.js"
+import { spanAttributesOf } from "./Keys.js"
 import { Scans } from "./Scans.js"
 import { ask, mastersOf, onAll } from "./ServerCall.js"
 
@@ -30,7 +30,7 @@ const recorded = <A>(
       Effect.tap(() => Effect.sync(() => recorder.succeeded(undefined, seconds()))),
       Effect.tapError(({ _tag }) => Effect.sync(() => recorder.failed(_tag, seconds())))
     )
-    return env.isTraced(fiber) ? CommandSpan.one(serverOf(env), operation, {}, () => run) : run
+    return env.isTraced(fiber) ? CommandSpan.one(spanAttributesOf(env), operation, {}, () => run) : run
   })
 
 /** Counts the keys under the prefix in a server. */

@@ -14,18 +14,18 @@ type Reader = (result: Either.Either<Read, NoMoreServers>) => void
  * The callers that wait for each tag version in this turn of the event loop, by environment and key. Commands with
  * different timeouts have different environments, and so share no read.
  */
-const ofTurn = /* @__PURE__ */ new Map<CallEnvironment, Map<string, Array<Reader>>>()
+const readersThisTick = /* @__PURE__ */ new Map<CallEnvironment, Map<string, Array<Reader>>>()
 
-const endTurn = () => ofTurn.clear()
+const endTick = () => readersThisTick.clear()
 
 /**
  * Starts the read of a key. If the key is a tag version that this turn is reading already, the caller joins that read.
  */
 export const start: Start<Read> = (env, key, request, startedAt, caller, reader) => {
   if (!ReservedKeys.isTagVersion(key)) return startAlone(env, key, request, startedAt, caller, reader)
-  if (ofTurn.size === 0) process.nextTick(endTurn)
-  const byKey = ofTurn.get(env) ?? new Map<string, Array<Reader>>()
-  if (byKey.size === 0) ofTurn.set(env, byKey)
+  if (readersThisTick.size === 0) process.nextTick(endTick)
+  const byKey = readersThisTick.get(env) ?? new Map<string, Array<Reader>>()
+  if (byKey.size === 0) readersThisTick.set(env, byKey)
   if (byKey.get(key)?.push(reader) !== undefined) return
   const readers = [reader]
   byKey.set(key, readers)

@@ -2,7 +2,7 @@
  * The keys that this client writes while a flush is unfinished. They may lie behind the cursor of its scan, so the call
  * that continues the flush removes them by name.
  */
-export class Backlog {
+export class WritesDuringFlush {
   /** Each key maps to the sequence number of its last write. */
   private readonly keys = new Map<string, number>()
   private writes = 0

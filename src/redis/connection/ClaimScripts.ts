@@ -14,7 +14,7 @@ import { createHash } from "node:crypto"
 import type { OnReply, ServerConnection } from "./Connection.js"
 
 /** What the id of a claim begins with. */
-export const mark = "ghostdb-claim:"
+export const claimPrefix = "ghostdb-claim:"
 
 /**
  * The most loads that can hold one claim at a time. With more, the claim's list starts anew. Otherwise holders that
@@ -44,7 +44,7 @@ export class Script {
  * The Lua that sets `found` to what lies under the key, in a few characters: the id of a claim, or the hash of an
  * entry; nil for anything that this package has not written. {@link withoutOwnReads} relies on exactly these reads.
  */
-const look = `
+const inspectKey = `
 local key = KEYS[1]
 local kind = redis.call('TYPE', key).ok
 local found, text, left
@@ -54,7 +54,7 @@ if kind == 'string' then
   found = redis.sha1hex(text)
 elseif kind == 'list' then
   found = redis.call('LINDEX', key, 0)
-  if string.sub(found, 1, ${mark.length}) ~= '${mark}' then found = nil end
+  if string.sub(found, 1, ${claimPrefix.length}) ~= '${claimPrefix}' then found = nil end
 end
 `
 
@@ -64,13 +64,13 @@ end
  * Each run of the Lua in `look` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow it.
  */
 export const withoutOwnReads = (hits: number, misses: number, calls: (command: string) => number) => {
-  const [looks, lists, lifetimes] = [calls("type"), calls("lindex"), calls("pttl")]
+  const [typeCalls, lindexCalls, pttlCalls] = [calls("type"), calls("lindex"), calls("pttl")]
   // Other programs may send `GET` too, and those are real reads.
-  const entries = Math.min(calls("get"), lifetimes, looks)
-  const gets = Math.max(hits + misses - looks - lists - lifetimes - entries, 0)
-  const otherMisses = misses - Math.max(looks - lists - entries, 0)
+  const entries = Math.min(calls("get"), pttlCalls, typeCalls)
+  const gets = Math.max(hits + misses - typeCalls - lindexCalls - pttlCalls - entries, 0)
+  const otherMisses = misses - Math.max(typeCalls - lindexCalls - entries, 0)
   // The other calls of `PTTL` go with the gets of near caches, and are taken to miss as often as gets do.
-  const share = gets === 0 ? 0 : gets / (gets + lifetimes - entries)
+  const share = gets === 0 ? 0 : gets / (gets + pttlCalls - entries)
   return { gets, misses: Math.min(Math.max(Math.round(otherMisses * share), 0), gets) }
 }
 
@@ -79,7 +79,7 @@ export const withoutOwnReads = (hits: number, misses: number, calls: (command: s
  * of the entry. The arguments are a new id, a lifetime in milliseconds, and a third argument if the entry records its
  * own expiry. Such an entry is kept for at least that lifetime, because its expiry must not look like a write.
  */
-export const claim = new Script(`${look}
+export const claim = new Script(`${inspectKey}
 if kind == 'string' then
   if not string.find(string.sub(text, -40), '^[ \\t]+$') then
     text = text .. string.gsub(redis.sha1hex(ARGV[1]), '.', function(digit) return digit < '8' and ' ' or '\\t' end)
@@ -109,15 +109,15 @@ return 1`
  * Stores a loaded value if the key has not changed since `claim`. The arguments are the reply of `claim`, the value's
  * text, and its TTL in seconds, if any.
  */
-export const fill = new Script(`${look}
+export const fill = new Script(`${inspectKey}
 if found ~= ARGV[1] then return 0 end${store}`)
 
 /** Takes the reply of `claim` as its argument, and replies with 1 if the key has not changed since, or else with 0. */
-export const check = new Script(`${look}
+export const check = new Script(`${inspectKey}
 return found == ARGV[1] and 1 or 0`)
 
 /** Takes the arguments of {@link fill}, and stores the text if the key is empty or holds only a load's claim. */
-export const add = new Script(`${look}
+export const add = new Script(`${inspectKey}
 if kind ~= 'none' and (kind ~= 'list' or not found) then return 0 end${store}`)
 
 /**

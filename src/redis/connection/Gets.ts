@@ -3,11 +3,11 @@
  */
 import type { Fault } from "../../core/model/GhostDBError.js"
 import type { OnReply, ServerConnection } from "./Connection.js"
-import { isPassing, lacksCommand, refusalOf } from "./Faults.js"
+import { isTransient, lacksCommand, refusalOf } from "./Faults.js"
 
 type Sender = Pick<ServerConnection, "send">
 
-const ended: OnReply = () => {}
+const noop: OnReply = () => {}
 
 /** An `MGET` has at most this many keys, because the server serves nobody else meanwhile. */
 const maxGets = 128
@@ -26,37 +26,37 @@ const answer = (key: string, fault: Fault | undefined, value: unknown, onReply: 
  * Whether the server may have refused an `MGET` because of only some of its keys, such as a key outside the user's
  * rights.
  */
-const mayConcernSome = (fault: Fault): boolean =>
-  fault.reason === "BadReply" && !isPassing(fault) && !lacksCommand(fault)
+const mayBeKeySpecific = (fault: Fault): boolean =>
+  fault.reason === "BadReply" && !isTransient(fault) && !lacksCommand(fault)
 
 /** Gets some keys in one request. */
-export const mget = (to: Sender, keys: Array<string>, getters: Array<OnReply>): void =>
+export const mget = (to: Sender, keys: Array<string>, callbacks: Array<OnReply>): void =>
   to.send("mget", keys, (fault, values) => {
-    const isSplit = fault !== undefined && keys.length > 1 && mayConcernSome(fault)
+    const isSplit = fault !== undefined && keys.length > 1 && mayBeKeySpecific(fault)
     keys.forEach((key, i) => {
-      const onReply = getters[i] ?? ended
+      const onReply = callbacks[i] ?? noop
       if (isSplit) mget(to, [key], [onReply])
       else answer(key, fault, Array.isArray(values) ? values[i] : undefined, onReply)
     })
     // The callbacks are cleared: V8 may have taken the array for long-lived, and would then keep them all until the
     // next full garbage collection.
-    getters.fill(ended)
+    callbacks.fill(noop)
   })
 
 /** Collects the gets of one turn of the event loop, because one request for all of them is a fraction of the work. */
 export const batched = (to: Sender): ServerConnection["get"] => {
   let keys: Array<string> = []
-  let getters: Array<OnReply> = []
+  let callbacks: Array<OnReply> = []
   const post = () => {
     if (keys.length === 0) return
-    mget(to, keys, getters)
+    mget(to, keys, callbacks)
     keys = []
-    getters = []
+    callbacks = []
   }
   return (key, onReply) => {
     if (keys.length === 0) process.nextTick(post)
     keys.push(key)
-    getters.push(onReply)
+    callbacks.push(onReply)
     if (keys.length === maxGets) post()
   }
 }

@@ -14,7 +14,7 @@ const startupNodes = (client: Cluster): ReadonlyArray<ClusterNode> | undefined =
 }
 
 /** The nodes that a program's client was made with, or else those that it knows now. */
-export const firstNodesOf = (client: Cluster): ReadonlyArray<ClusterNode> =>
+export const startupNodesOf = (client: Cluster): ReadonlyArray<ClusterNode> =>
   startupNodes(client) ?? client.nodes().map(({ options: { host, port } }) => ({ host, port }))
 
 /** The database that a program's client has selected, if that is known. */

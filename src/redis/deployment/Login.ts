@@ -11,7 +11,7 @@ import * as Redacted from "effect/Redacted"
 import type { Fault } from "../../core/model/GhostDBError.js"
 import type { Credentials, Timeouts } from "../connection/Connection.js"
 import { faultOf, LoginError } from "../connection/Faults.js"
-import { countdown, later } from "../connection/Timers.js"
+import { later, stallTimer } from "../connection/Timers.js"
 import type { Renewed, Text } from "../RedisOptions.js"
 
 /** Runs an Effect, such as one that the user has given as `username` or `password`, and returns its promise. */
@@ -29,27 +29,27 @@ export interface Login {
 }
 
 /** A new connection waits at most this many milliseconds for fresh credentials, and then uses the last ones. */
-const maxPatience = 250
+const maxWait = 250
 
 /**
  * The outcome of a call for credentials is reused for at most this many milliseconds, which is less than the longest
  * pause between two attempts to connect.
  */
-const maxRest = 900
+const maxCooldown = 900
 
 /** An Effect that has missed its deadline is interrupted after this many more milliseconds. */
-const overtime = 60_000
+const interruptGrace = 60_000
 
 const unanswered = "the function that gives it has not returned"
 
 const failing = "GhostDB: the password for Redis cannot be renewed, so new connections try the last one"
 
-const isRenewed = (given: Given): given is Renewed => Effect.isEffect(given) || Predicate.isFunction(given)
+const isProvider = (given: Given): given is Renewed => Effect.isEffect(given) || Predicate.isFunction(given)
 
 const textOf = (text: Text | undefined) => (Redacted.isRedacted(text) ? Redacted.value(text) : text)
 
 const current = (given: Given): Effect.Effect<string | undefined, unknown> =>
-  isRenewed(given)
+  isProvider(given)
     ? Effect.map(
         Effect.isEffect(given) ? given : Effect.tryPromise({ try: async () => given(), catch: (error) => error }),
         textOf
@@ -81,7 +81,7 @@ class RenewedLogin implements Login {
   private failures = 0
   private readonly running = new Set<AbortController>()
   /** Until this time, a new connection reuses the outcome of the latest call for credentials, and makes no new call. */
-  private restsUntil = -Infinity
+  private cooldownUntil = -Infinity
   /** Whether a connection has had to wait for credentials since the function last answered. */
   private isNeeded = false
   /** Resolves the call that is under way with credentials. */
@@ -96,7 +96,7 @@ class RenewedLogin implements Login {
   readonly credentials = async (): Promise<Credentials> => {
     const { last } = this
     if (last === undefined) return this.renewed()
-    const prompt = this.isResting ? undefined : await this.ask().promptAnswer
+    const prompt = this.isCoolingDown ? undefined : await this.ask().promptAnswer
     const renew = async () => (this.last !== undefined && this.last !== last ? this.last.credentials : this.renewed())
     return prompt ?? { ...last.credentials, renew }
   }
@@ -110,20 +110,20 @@ class RenewedLogin implements Login {
     for (const interruption of this.running) interruption.abort()
   }
 
-  private get isResting(): boolean {
-    return performance.now() < this.restsUntil
+  private get isCoolingDown(): boolean {
+    return performance.now() < this.cooldownUntil
   }
 
   /** Waits for new credentials, since there are none yet or a server has refused the last ones. */
   private renewed(): Promise<Credentials> {
     this.isNeeded = true
-    return this.error !== undefined && this.isResting ? Promise.reject(this.error) : this.ask().answer
+    return this.error !== undefined && this.isCoolingDown ? Promise.reject(this.error) : this.ask().answer
   }
 
   /** Calls the function for credentials, or returns the call that is under way. */
   private ask(): Call {
     if (this.call !== undefined) return this.call
-    const after = (millis: number, f: () => void) => countdown(millis, () => this.call === call || undefined, f)()
+    const after = (millis: number, f: () => void) => stallTimer(millis, () => this.call === call || undefined, f)()
     const answer = new Promise<Credentials>((resolve, reject) => {
       const fail = (message: string) => this.call === call && reject(this.failed(message))
       this.answer = resolve
@@ -135,7 +135,7 @@ class RenewedLogin implements Login {
     })
     const promptAnswer = new Promise<Credentials | undefined>((resolve) => {
       answer.then(resolve, () => resolve(undefined))
-      after(Math.min(this.timeouts.attemptTimeout / 4, maxPatience), () => resolve(undefined))
+      after(Math.min(this.timeouts.attemptTimeout / 4, maxWait), () => resolve(undefined))
     })
     const call: Call = { answer, promptAnswer }
     this.call = call
@@ -145,7 +145,7 @@ class RenewedLogin implements Login {
   /** Runs the user's function or Effect for credentials once. */
   private start(onFailure: (detail: string) => void): void {
     const [askedAt, interruption] = [performance.now(), new AbortController()]
-    const cancel = later(this.timeouts.deadline + overtime, () => interruption.abort())
+    const cancel = later(this.timeouts.deadline + interruptGrace, () => interruption.abort())
     this.running.add(interruption)
     this.run(Effect.exit(this.given), { signal: interruption.signal })
       .then(
@@ -170,7 +170,7 @@ class RenewedLogin implements Login {
     }
     const now = performance.now()
     // The answer is reused for as long as the call took, so that a master's connection does not wait again.
-    this.restsUntil = now + Math.min(now - askedAt, maxRest)
+    this.cooldownUntil = now + Math.min(now - askedAt, maxCooldown)
     this.last = { credentials, askedAt }
     this.call = undefined
     this.error = undefined
@@ -187,7 +187,7 @@ class RenewedLogin implements Login {
     }
     // After the first failure the next call may start at once, so that a single failure does not fail the commands that
     // wait for a connection.
-    this.restsUntil = performance.now() + (this.failures++ === 0 ? 0 : maxRest)
+    this.cooldownUntil = performance.now() + (this.failures++ === 0 ? 0 : maxCooldown)
     this.call = undefined
     this.error = new LoginError(detail)
     return this.error
@@ -195,7 +195,7 @@ class RenewedLogin implements Login {
 }
 
 export const make = (username: Given, password: Given, timeouts: Timeouts, run: Run): Login =>
-  isRenewed(username) || isRenewed(password)
+  isProvider(username) || isProvider(password)
     ? new RenewedLogin(Effect.all({ username: current(username), password: current(password) }), timeouts, run)
     : {
         credentials: async () => ({ username: textOf(username), password: textOf(password) }),

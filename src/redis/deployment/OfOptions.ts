@@ -98,7 +98,7 @@ const ofUrls = (
     translate
   }
   if (sentinel !== undefined) {
-    const group = { name: sentinel, seeds, learns: true, translate }
+    const group = { name: sentinel, seeds, discoversPeers: true, translate }
     const source = Sentinels.source({ ...group, ...toSentinels(options, first, tls, login.credentials) })
     return { ...common, name: `redis://${sentinel}`, source }
   }

@@ -10,7 +10,7 @@ import type { Route, Server } from "./Server.js"
 export const slotCount = 16_384
 
 /** The remainders of CRC-16/XMODEM for each byte. */
-const remainders = /* @__PURE__ */ Uint16Array.from({ length: 256 }, (_, byte) => {
+const crcTable = /* @__PURE__ */ Uint16Array.from({ length: 256 }, (_, byte) => {
   let crc = byte << 8
   for (let bit = 0; bit < 8; bit++) crc = crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1
   return crc
@@ -22,7 +22,7 @@ export const slotOf = (key: string): number => {
   const close = open < 0 ? -1 : key.indexOf("}", open)
   let crc = 0
   for (const byte of Buffer.from(close > open + 1 ? key.slice(open + 1, close) : key)) {
-    crc = ((crc << 8) & 0xffff) ^ (remainders[(crc >> 8) ^ byte] ?? 0)
+    crc = ((crc << 8) & 0xffff) ^ (crcTable[(crc >> 8) ^ byte] ?? 0)
   }
   return crc % slotCount
 }
@@ -32,14 +32,20 @@ export const slotOf = (key: string): number => {
  * The detail begins with `ASK`, not with `NOPERM`, because the command itself is allowed, and is served once the slot
  * has moved.
  */
-const sentBack: Fault = {
+const askLoop: Fault = {
   reason: "BadReply",
   detail: "ASK: the servers redirect the command to each other: while a slot moves, the user needs the right +asking"
 }
 
-const unsettled: Fault = { reason: "BadReply", detail: "MOVED: the servers do not agree on who has the key's slot" }
+const slotOwnerConflict: Fault = {
+  reason: "BadReply",
+  detail: "MOVED: the servers do not agree on who has the key's slot"
+}
 
-const unnamed: Fault = { reason: "BadReply", detail: "MOVED: the key's server lacks a cluster-announce-hostname" }
+const missingHostname: Fault = {
+  reason: "BadReply",
+  detail: "MOVED: the key's server lacks a cluster-announce-hostname"
+}
 
 /**
  * The fault of a command whose slot has moved to a master that is not known yet. `cause` is why the query for the
@@ -47,7 +53,7 @@ const unnamed: Fault = { reason: "BadReply", detail: "MOVED: the key's server la
  */
 const undiscovered = (cause: Fault | undefined): Fault =>
   cause === undefined
-    ? unsettled
+    ? slotOwnerConflict
     : { reason: "Unreachable", detail: `the key's new master cannot be found: ${cause.detail}` }
 
 const ignore = () => {}
@@ -76,26 +82,26 @@ export class ClusterRoute implements Route {
   }
 
   send(name: string, args: Array<string | Buffer>, onReply: OnReply): void {
-    const go = (server: Server, isAsked: boolean, before: ReadonlyArray<Server>) => {
-      if (isAsked) server.send("asking", [], ignore)
+    const go = (server: Server, isAskRedirect: boolean, before: ReadonlyArray<Server>) => {
+      if (isAskRedirect) server.send("asking", [], ignore)
       server.send(name, args, (fault, reply) => {
         this.server = server
         if (!(fault instanceof Redirection)) return onReply(fault, reply)
-        const { host, isForGood, port, slot } = fault.target
+        const { host, isPermanent, port, slot } = fault.target
         if (host === unknownHost) {
           this.servers.refresh()
-          return onReply(unnamed, undefined)
+          return onReply(missingHostname, undefined)
         }
         const address = { host: host || (server.address?.host ?? ""), port }
-        const next = isForGood ? this.servers.moved(slot, address) : this.servers.importing(address)
+        const next = isPermanent ? this.servers.moved(slot, address) : this.servers.importing(address)
         const visited = [...before, server]
         if (next === undefined) return onReply(undiscovered(this.servers.discoveryFault), undefined)
-        if (!visited.includes(next)) return go(next, !isForGood, visited)
-        if (isAsked || !isForGood) return onReply(isAsked ? sentBack : unsettled, undefined)
+        if (!visited.includes(next)) return go(next, !isPermanent, visited)
+        if (isAskRedirect || !isPermanent) return onReply(isAskRedirect ? askLoop : slotOwnerConflict, undefined)
         // The servers redirect in a circle, so their connections are renewed. If an address always leads to the current
         // master, an open connection may still lead to the master from before a failover.
         for (const one of visited) one.renew()
-        onReply(unsettled, undefined)
+        onReply(slotOwnerConflict, undefined)
       })
     }
     go(this.master, false, [])

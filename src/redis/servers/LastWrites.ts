@@ -15,12 +15,12 @@ import { crc32 } from "../../core/ring/Ring.js"
 export const lossWindow = 20_000
 
 /** What a key holds after a write: the checksum of a text, or `nothing`. */
-export type Content = number
+export type Checksum = number
 
 /** The content of a key after a delete. */
-export const nothing: Content = 0
+export const deletedChecksum: Checksum = 0
 
-export const contentOf = (text: JsonText): Content =>
+export const checksumOf = (text: JsonText): Checksum =>
   // Short texts are hashed in JavaScript, since a native call costs as much as hashing a hundred characters.
   (typeof text === "string" && text.length < 100 ? crc32(text) : crc32OfBytes(text) | 0) || 1
 
@@ -48,9 +48,9 @@ class Chunk {
     return this.length + bytes <= this.bytes.length && this.until === Infinity
   }
 
-  add(key: string, content: Content): void {
+  add(key: string, checksum: Checksum): void {
     const { bytes } = this
-    const start = bytes.writeInt32LE(content, this.length)
+    const start = bytes.writeInt32LE(checksum, this.length)
     let at = start
     for (let i = 0; i < key.length; i++) {
       const code = key.charCodeAt(i)
@@ -65,7 +65,7 @@ class Chunk {
     this.length = at
   }
 
-  *[Symbol.iterator](): Iterator<readonly [key: string, content: Content]> {
+  *[Symbol.iterator](): Iterator<readonly [key: string, content: Checksum]> {
     for (let start = 0; start < this.length; ) {
       const next = this.bytes.indexOf(end, start + 4)
       yield [this.bytes.toString("utf8", start + 4, next), this.bytes.readInt32LE(start)]
@@ -89,18 +89,18 @@ export class LastWrites {
     return this.chunks.length === 0 && this.flush === undefined
   }
 
-  add(key: string, content: Content): void {
+  add(key: string, checksum: Checksum): void {
     const bytes = 4 + 3 * key.length + 1
     let last = this.chunks.at(-1)
     if (last === undefined || !last.hasRoomFor(bytes)) {
       last = new Chunk(bytes)
       this.chunks.push(last)
     }
-    last.add(key, content)
+    last.add(key, checksum)
   }
 
   /** Stamps the undated writes with the time `now`, and returns whether there were any. */
-  date(now: number): boolean {
+  assignTimestamp(now: number): boolean {
     const undated = this.chunks.filter(({ until }) => until === Infinity)
     for (const chunk of undated) chunk.until = now
     return undated.length > 0
@@ -113,9 +113,9 @@ export class LastWrites {
   }
 
   /** Clears the recorded writes, and returns the checksum that each key should hold according to its last write. */
-  take(): ReadonlyMap<string, Content> {
-    const contents = new Map<string, Content>()
-    for (const chunk of this.chunks.splice(0)) for (const [key, content] of chunk) contents.set(key, content)
-    return contents
+  take(): ReadonlyMap<string, Checksum> {
+    const checksums = new Map<string, Checksum>()
+    for (const chunk of this.chunks.splice(0)) for (const [key, checksum] of chunk) checksums.set(key, checksum)
+    return checksums
   }
 }

@@ -4,9 +4,9 @@
  * connection of its own finds out when writes work again.
  */
 import type { Fault } from "../../core/model/GhostDBError.js"
-import { mark } from "../connection/ClaimScripts.js"
+import { claimPrefix } from "../connection/ClaimScripts.js"
 import type { Connection } from "../connection/Connection.js"
-import { isDemoted, silent } from "../connection/Faults.js"
+import { isDemoted, replyTimedOut } from "../connection/Faults.js"
 import { later } from "../connection/Timers.js"
 
 export interface GateEnvironment {
@@ -37,11 +37,11 @@ export class WriteGate {
   /** Why writes are not sent; undefined while they are. */
   fault: Fault | undefined
   /** Whether writes have waited in vain, so that further ones fail at once. */
-  isHopeless = false
+  failsFast = false
   /** The key of the last write. The probe uses it, since it is in the server's slots and in the user's rights. */
   private key: string | Buffer | undefined
   /** Whether a write was attempted since the last probe. */
-  private isWanted = false
+  private hasWriteSinceProbe = false
   private cancelProbe = () => {}
   private cancelTimeout = () => {}
 
@@ -52,7 +52,7 @@ export class WriteGate {
     const key = keyOfWrite(name, args)
     if (key === undefined) return undefined
     this.key = key
-    this.isWanted = true
+    this.hasWriteSinceProbe = true
     return this.fault
   }
 
@@ -65,12 +65,12 @@ export class WriteGate {
    * Called when the server has a new connection. If writes are held back, it starts a probe. They wait up to `patience`
    * milliseconds for the probe to succeed, and then fail at once.
    */
-  check(patience: number): void {
+  check(maxWait: number): void {
     this.stop()
-    this.isHopeless = false
+    this.failsFast = false
     if (this.fault === undefined) return
-    this.cancelTimeout = this.env.after(patience, () => {
-      this.isHopeless = true
+    this.cancelTimeout = this.env.after(maxWait, () => {
+      this.failsFast = true
       this.env.changed()
     })
     this.probe()
@@ -95,22 +95,22 @@ export class WriteGate {
     const end = (fault: Fault | undefined) => {
       if (isOver) return
       cancel()
-      if (fault === silent) return this.probe()
+      if (fault === replyTimedOut) return this.probe()
       // Any failure but `READONLY` opens the gate, so that a probe that cannot work holds back no writes.
       if (fault === undefined || !isDemoted(fault)) return this.open()
-      const pause = this.isHopeless ? (this.isWanted ? pauses.failing : pauses.idle) : pauses.waiting
+      const pause = this.failsFast ? (this.hasWriteSinceProbe ? pauses.failing : pauses.idle) : pauses.waiting
       this.fault = fault
-      this.isWanted = false
+      this.hasWriteSinceProbe = false
       this.cancelProbe = later(pause, () => this.probe())
     }
-    const probe = this.env.connect(() => probe.send("lrem", [this.key ?? "", "1", mark], end), end)
+    const probe = this.env.connect(() => probe.send("lrem", [this.key ?? "", "1", claimPrefix], end), end)
     this.cancelProbe = cancel
   }
 
   private open(): void {
     this.cancelTimeout()
     this.fault = undefined
-    this.isHopeless = false
+    this.failsFast = false
     this.env.changed()
   }
 }

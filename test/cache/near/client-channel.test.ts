@@ -102,7 +102,7 @@ describe("over a client that cannot confirm, it warns once and never answers", (
       const node = yield* CacheNode.make({})
       const transport = FakeTransport.layer(
         (_, command, body) => Effect.sync(() => node.unsafeHandle(command, body.includes('"Writes"') ? "{}" : body, 0)),
-        { isInProcess: true, isolatesCallers }
+        { isolatesCallers }
       )
       const db = yield* Effect.provide(Client.make({ nodes: ["node"] }), transport)
       yield* inProcess(db)(check(reason, [1, 1, 1, 2]))

@@ -32,7 +32,7 @@ it("a writer's part of a cursor keeps every id from the writer's bound on", () =
 it("after a query that has seen all notes, a cursor covers those notes and what may still commit", () => {
   for (const snapshot of snapshots) {
     const isWrong = (found: ReadonlyArray<number>) =>
-      wrongIn(Cursor.only(snapshot, found), (id) => found.includes(id) || mayCommit(snapshot, id)).length > 0
+      wrongIn(Cursor.fromSnapshot(snapshot, found), (id) => found.includes(id) || mayCommit(snapshot, id)).length > 0
     expect(subsetsOf(ids).filter(isWrong), JSON.stringify(snapshot)).toEqual([])
   }
 })

@@ -5,7 +5,7 @@ import * as Search from "../../../src/cache/outbox/apply/Search.js"
 
 it.effect("a survey of no lanes leaves a cursor from which a glance can start", () =>
   Effect.gen(function* () {
-    const moment = { snapshot: { next: 700, running: [] }, roughStamp: "" }
+    const moment = { snapshot: { next: 700, running: [] }, coarseVersion: "" }
     const notes: Pick<Notes.Notes, "heads"> = { heads: () => Effect.succeed({ ...moment, heads: [] }) }
     const settings = {
       notes: notes as Notes.Notes,
@@ -14,6 +14,6 @@ it.effect("a survey of no lanes leaves a cursor from which a glance can start", 
       window: undefined,
       isLeased: false
     }
-    expect((yield* Search.survey(settings)).cursors.ofAll).toEqual({ from: 700, open: [] })
+    expect((yield* Search.searchPerLane(settings)).cursors.ofAll).toEqual({ from: 700, open: [] })
   })
 )

@@ -27,14 +27,14 @@ const schema = run(
   "create table other.todos (id int, label text)"
 )
 
-const noter = Names.noter("ghostdb", todos.name)
+const noter = Names.triggerFunction("ghostdb", todos.name)
 const trigger = `"${Names.trigger("update", todos.name)}"`
 const migration = Outbox.migration(rules)
 
 /** A reader that has read the installation once, with the statements that it sends from then on. */
 const prepared = Effect.gen(function* () {
   yield* Effect.zipRight(schema, run(migration))
-  const send = Session.patient(Pool.ofClient(yield* SqlClient.SqlClient))
+  const send = Session.withoutTimeout(Pool.ofClient(yield* SqlClient.SqlClient))
   const sent: Array<string> = []
   const query: LostCommits.Query<unknown> = (text, ...parameters) => {
     sent.push(text)
@@ -52,8 +52,8 @@ const findingsOf = ({
   horizon,
   lastLoss,
   now,
-  roughStamp,
-  stamp,
+  coarseVersion,
+  exactVersion,
   ...rest
 }: Installation.Installation) => ({
   ...rest,
@@ -72,7 +72,7 @@ const changes: ReadonlyArray<ReadonlyArray<string>> = [
   [`create or replace function ${noter} returns trigger language plpgsql as 'begin return null; end'`],
   [migration],
   [`alter function ${noter} set schema other`],
-  [`alter function ${Names.noter("other", todos.name)} set schema ghostdb`],
+  [`alter function ${Names.triggerFunction("other", todos.name)} set schema ghostdb`],
   [`drop function ${noter} cascade`],
   [migration],
   [Outbox.migration(rules, { listen: true })],
@@ -117,7 +117,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           const [now, name] = [yield* read, statements.join("; ").slice(0, 100)]
           assert.deepStrictEqual(findingsOf(now), findingsOf(yield* afresh), name)
           assert.notDeepEqual(findingsOf(now), findingsOf(before), name)
-          if (now.stamp !== before.stamp) assert.notStrictEqual(now.roughStamp, before.roughStamp, name)
+          if (now.exactVersion !== before.exactVersion)
+            assert.notStrictEqual(now.coarseVersion, before.coarseVersion, name)
           before = now
         }
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
@@ -147,7 +148,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("keeps nothing of a change that came and went between its two queries", () =>
       Effect.gen(function* () {
         yield* Effect.zipRight(schema, run(migration))
-        const send = Session.patient(Pool.ofClient(yield* SqlClient.SqlClient))
+        const send = Session.withoutTimeout(Pool.ofClient(yield* SqlClient.SqlClient))
         const reader = Installation.reader(undefined, rules)
         // Only the inspection has a parameter.
         const meanwhile: LostCommits.Query<unknown> = (text, ...parameters) =>

@@ -126,10 +126,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) =>
               Effect.tapError(connection.run<Row>(text, parameters), () => Effect.sync(() => failures++))
           }))
-          const installation = yield* Installation.reader(undefined, rules)(Session.patient(pool))
+          const installation = yield* Installation.reader(undefined, rules)(Session.withoutTimeout(pool))
           // The query evaluates the stamp after it has taken its snapshot, and before it locks a note.
           const stamp = "pg_advisory_xact_lock_shared(1)::text"
-          const { glance, remove, snapshot } = Notes.make(Session.make(pool), installation, stamp, (_, __, sendText) =>
+          const { peek, remove, snapshot } = Notes.make(Session.make(pool), installation, stamp, (_, __, sendText) =>
             sendText()
           )
           yield* Effect.zipRight(snapshot(), run(insert(1), insert(2)))
@@ -139,7 +139,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           )
           const [{ seen, taken }] = yield* Effect.all(
             [
-              glance(["users"], Cursor.start, { since: 0, before: undefined, isLeased: true }),
+              peek(["users"], Cursor.start, { since: 0, before: undefined, isLeased: true }),
               Effect.zipRight(hasSessions("wait_event = 'advisory'"), commit)
             ],
             { concurrency: 2 }

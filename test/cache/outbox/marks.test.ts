@@ -11,7 +11,7 @@ import { all, settle } from "../../support/cache.js"
 import { until } from "../../support/until.js"
 
 /** Two tables with two marks each. Only the first ever changes. */
-const findingsOf = (values: string, isReliable = true): ReadonlyArray<Marks.Finding> =>
+const findingsOf = (values: string, isReliable = true): ReadonlyArray<Marks.TableState> =>
   Object.entries({ first: values, second: "aa" }).map(([table, values]) => ({
     tags: [ReservedKeys.tag(table)],
     marks: [...values].map((value, at) => ({ key: ReservedKeys.ofOutbox(`${table} ${at}`), value })),
@@ -47,7 +47,7 @@ const reader = Effect.gen(function* () {
 })
 
 /** A process whose marks work until `close`. Each of their requests first runs the effect that `ahead` has for its step. */
-const layerOf = (findings: ReadonlyArray<Marks.Finding>) =>
+const layerOf = (tableStates: ReadonlyArray<Marks.TableState>) =>
   Effect.gen(function* () {
     const { backend, hits } = yield* reader
     const ahead = new Map<Step, Effect.Effect<void>>()
@@ -66,7 +66,7 @@ const layerOf = (findings: ReadonlyArray<Marks.Finding>) =>
     }
     const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
     const health = yield* Health.make([], 200)
-    const marks = yield* Scope.extend(Marks.make({ backend: watched, health, findings }), scope)
+    const marks = yield* Scope.extend(Marks.make({ backend: watched, health, tableStates }), scope)
     return { ...marks, ahead, done, hits, close: Scope.close(scope, Exit.void) }
   })
 
@@ -79,7 +79,7 @@ const running = Effect.gen(function* () {
 })
 
 /** The entries that are left after a process has started with these findings. */
-const leftBy = (findings: ReadonlyArray<Marks.Finding>) =>
+const leftBy = (findings: ReadonlyArray<Marks.TableState>) =>
   Effect.flatMap(layerOf(findings), ({ close, hits, start }) =>
     Effect.zipRight(Effect.zipRight(start(Effect.void), close), hits)
   )

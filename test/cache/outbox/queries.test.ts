@@ -132,9 +132,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const rules = [ofUsers("first"), ofUsers("second")]
         yield* run(Outbox.migration(rules), "insert into users values (1)")
         const pool = Pool.ofClient(yield* SqlClient.SqlClient)
-        const installation = yield* Installation.reader(undefined, rules)(Session.patient(pool))
+        const installation = yield* Installation.reader(undefined, rules)(Session.withoutTimeout(pool))
         // The query evaluates the stamp after it has taken its snapshot, and before it locks a note.
-        const { glance } = Notes.make(
+        const { peek } = Notes.make(
           Session.make(pool),
           installation,
           "pg_advisory_xact_lock_shared(1)::text",
@@ -145,7 +145,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           `update ${notes} set postponed = 1 where rule = 'first'`
         )
         const wanted = { since: 0, before: undefined, isLeased: true }
-        const glancing = yield* Effect.fork(glance(["first", "second"], Cursor.start, wanted))
+        const glancing = yield* Effect.fork(peek(["first", "second"], Cursor.start, wanted))
         yield* Effect.zipRight(hasSessions("wait_event = 'advisory'"), commit)
         const { seen, taken } = yield* Fiber.join(glancing)
         assert.deepStrictEqual([seen?.map(({ postponed }) => postponed), taken], [[null, null], []])
@@ -264,8 +264,8 @@ it.live("no query is sent bare while the table of notes gives no answer, althoug
         sent.push(text) === 1 ? Effect.never : Effect.succeed([{ level: "read committed" } as never])
       )
     const query = Session.make(Effect.succeed({ run, abandon: () => "interrupt" }))
-    assert.strictEqual((yield* Effect.flip(query.bare("notes")))._tag, "NoAnswer")
-    yield* Effect.all([query("catalog"), query.bare("notes"), query.bare("notes")])
+    assert.strictEqual((yield* Effect.flip(query.autocommit("notes")))._tag, "NoAnswer")
+    yield* Effect.all([query("catalog"), query.autocommit("notes"), query.autocommit("notes")])
     const kinds = sent.map((text) => text.split(" ")[0]).filter((kind) => kind !== "select" && kind !== "rollback")
     assert.strictEqual(kinds.join(" "), "notes begin catalog commit begin notes commit notes")
   })

@@ -66,7 +66,7 @@ const resolve = ({ rows, target }: Change) => {
   const all = read.flatMap(({ entries }) => (Either.isRight(entries) ? [entries.right] : []))
   const keys = Batch.distinctKeys(all.flatMap(({ keys }) => keys))
   const named = Batch.distinctKeys(all.flatMap(({ tags }) => tags))
-  return { ...target, read, keys, tags: target.rule.kinds === undefined ? named : TableTags.fewer(named) }
+  return { ...target, read, keys, tags: target.rule.kinds === undefined ? named : TableTags.collapse(named) }
 }
 
 type Resolved = ReturnType<typeof resolve>

@@ -19,7 +19,7 @@ import { inOrder } from "./Apply.js"
 import type { Lanes } from "./Lanes.js"
 
 /** A run gives up after this many milliseconds without progress. */
-const patience = 5000
+const progressTimeout = 5000
 
 /**
  * The first and the longest pause while notes wait for another process or a replica, in milliseconds. The pause doubles
@@ -31,14 +31,14 @@ const [firstPause, longestPause] = [2, 50]
  * For how many milliseconds a catch-up for transactions waits for the previous one before it starts anyway. The
  * previous one may have a large change to apply.
  */
-const longestTurn = 100
+const maxWaitForPrevious = 100
 
 export interface Settings {
   readonly lanes: Lanes
   readonly health: Health
   readonly watch: Watch
   /** Tells the loop that drains the outbox that it has notes to retry. */
-  readonly leave: Effect.Effect<unknown>
+  readonly requestRetry: Effect.Effect<unknown>
   /** Deletes the notes that tracked transactions have applied. */
   readonly deleteApplied: Effect.Effect<void>
   /**
@@ -52,63 +52,64 @@ export interface Settings {
  * Applies what the transactions from the id `since` on have committed so far. It waits for replicas only if
  * `isThorough`. If it gives up, it returns the reason.
  */
-const catchUp = ({ deleteApplied, lanes, leave, skipsUpdates }: Settings, since: number, isThorough: boolean) =>
+const catchUp = ({ deleteApplied, lanes, requestRetry, skipsUpdates }: Settings, since: number, waitsForAll: boolean) =>
   Effect.gen(function* () {
-    let includesEarlier = skipsUpdates && !isThorough && !lanes.isBehind()
-    const look = (before?: number) =>
-      lanes.look({ since: includesEarlier ? 0 : since, before, awaitsReplicas: isThorough })
+    let includesEarlier = skipsUpdates && !waitsForAll && !lanes.isBehind()
+    const find = (before?: number) =>
+      lanes.find({ since: includesEarlier ? 0 : since, before, awaitsReplicas: waitsForAll })
     yield* deleteApplied
-    let first = yield* look()
-    let [sight, firstAt] = [first, RealTime.now()]
-    let [progressAt, pause, places] = [firstAt, firstPause, ""]
+    let first = yield* find()
+    let [searchResult, firstAt] = [first, RealTime.now()]
+    let [progressAt, pause, positions] = [firstAt, firstPause, ""]
     while (true) {
       // After a move of the outbox or a failover, the notes have other positions in their queues, so the run starts
       // over.
-      if (sight.stamp !== first.stamp || sight.next < since) {
-        if (sight.next < since) since = 0
-        first = yield* look()
-        sight = first
+      if (searchResult.exactVersion !== first.exactVersion || searchResult.next < since) {
+        if (searchResult.next < since) since = 0
+        first = yield* find()
+        searchResult = first
         firstAt = RealTime.now()
       }
-      const { settled } = sight
-      if (settled.hasPostponed) yield* leave
-      else if (sight.found.length === 0 && !settled.isContested) return undefined
+      const { settled } = searchResult
+      if (settled.hasPostponed) yield* requestRetry
+      else if (searchResult.found.length === 0 && !settled.isContested) return undefined
 
       // If the position of a lane's first note changes, other processes are making progress. Postponed notes are left
       // out, since their positions change with each attempt.
-      const now = sight.found.map(({ lane, place }) => (lane.isPostponed ? "" : place)).join()
+      const now = searchResult.found.map(({ lane, position }) => (lane.isPostponed ? "" : position)).join()
       let { hasProgressed } = settled
       let outage = settled.outage?.message
       // Postponed notes are tried too, since the process that postponed them may be the only one that cannot reach the
       // cache. But they may wait for a node that is down, which ends this catch-up. So unless `isThorough`, they are
       // tried only when no new notes are left.
-      const fresh = sight.found.filter(({ lane }) => !lane.isPostponed)
-      const wanted = isThorough || fresh.length === 0 ? sight.found : fresh
+      const fresh = searchResult.found.filter(({ lane }) => !lane.isPostponed)
+      const wanted = waitsForAll || fresh.length === 0 ? searchResult.found : fresh
       // Many notes may be those of earlier transactions, so the run first looks again without these.
-      const mayBeBacklog: boolean = includesEarlier && sight.needsWork
+      const mayBeBacklog: boolean = includesEarlier && searchResult.needsWork
       includesEarlier &&= !mayBeBacklog
-      yield* inOrder(sight.needsWork && !mayBeBacklog && outage === undefined ? wanted : [], (found) =>
+      yield* inOrder(searchResult.needsWork && !mayBeBacklog && outage === undefined ? wanted : [], (found) =>
         Effect.gen(function* () {
-          const worked = yield* lanes.work(found, first.next)
-          if (worked.hasPostponed) yield* leave
+          const worked = yield* lanes.processBatch(found, first.next)
+          if (worked.hasPostponed) yield* requestRetry
           hasProgressed ||= worked.hasProgressed
           outage ??= worked.outage?.message
           return worked.outage === undefined
         })
       )
       if (outage !== undefined) return `the cache cannot be reached: ${outage}`
-      if (hasProgressed || now !== places) progressAt = RealTime.now()
-      else if (RealTime.now() - progressAt > patience) {
-        return `notes have got no further for ${patience / 1000} seconds, as when a replica lacks them`
+      if (hasProgressed || now !== positions) progressAt = RealTime.now()
+      else if (RealTime.now() - progressAt > progressTimeout) {
+        return `notes have got no further for ${progressTimeout / 1000} seconds, as when a replica lacks them`
       }
-      places = now
+      positions = now
       if (!hasProgressed) yield* RealTime.sleep(pause)
       pause = hasProgressed ? firstPause : Math.min(2 * pause, longestPause)
 
       const elapsed = (RealTime.now() - firstAt) / 1000
-      sight = yield* look(first.next)
+      searchResult = yield* find(first.next)
       // COMPAT(0.2.0, data): That release's notes name no transactions, so only their age tells which notes came later.
-      if (!sight.hasPlaces) sight = { ...sight, found: sight.found.filter(({ age }) => age >= elapsed) }
+      if (!searchResult.hasPositions)
+        searchResult = { ...searchResult, found: searchResult.found.filter(({ age }) => age >= elapsed) }
     }
   })
 
@@ -118,26 +119,26 @@ const catchUp = ({ deleteApplied, lanes, leave, skipsUpdates }: Settings, since:
  */
 export const make = (settings: Settings): Effect.Effect<Omit<Outboxes.Outbox, "clients">, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const { health, lanes, leave, watch } = settings
+    const { health, lanes, requestRetry, watch } = settings
     const message = "a writer has not waited for its notes, which are left to the next poll"
 
     /**
      * Starts a fiber that runs one `catchUp` after the other. It returns a function by which a writer joins the next
      * one, for the transactions from the id `since` on.
      */
-    const runner = (isThorough: boolean) =>
+    const runner = (waitsForAll: boolean) =>
       Effect.gen(function* () {
         const isWanted = yield* Effect.makeLatch(false)
         const prepare = Effect.map(Deferred.make<string | undefined>(), (result) => ({ since: Infinity, result }))
         const unfinished = new Set<Deferred.Deferred<string | undefined>>()
         let next = yield* prepare
         const run = ({ result, since }: typeof next) =>
-          catchUp(settings, since, isThorough).pipe(
+          catchUp(settings, since, waitsForAll).pipe(
             Effect.tap((reason) => (reason === undefined ? Effect.void : health.warn(message, reason))),
             Effect.catchAllCause((cause) =>
               Effect.as(health.failed(message, cause), "a query has failed, and the log says why")
             ),
-            Effect.tap((reason) => (reason === undefined ? Effect.void : leave)),
+            Effect.tap((reason) => (reason === undefined ? Effect.void : requestRetry)),
             Effect.flatMap((reason) => {
               ReadGroups.restartAll()
               return Deferred.succeed(result, reason)
@@ -156,8 +157,8 @@ export const make = (settings: Settings): Effect.Effect<Omit<Outboxes.Outbox, "c
           next = following
           unfinished.add(current.result)
           const running = yield* Fibers.forkScoped(run(current))
-          if (isThorough) yield* Deferred.await(current.result)
-          else yield* Effect.exit(RealTime.joinWithin(running, longestTurn))
+          if (waitsForAll) yield* Deferred.await(current.result)
+          else yield* Effect.exit(RealTime.joinWithin(running, maxWaitForPrevious))
         }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
         return (since: number): Outboxes.Wait =>

@@ -9,14 +9,14 @@ import type { Snapshot } from "./Cursor.js"
 const spacing = 500
 
 /** How many snapshots are kept. They reach back further than the lag that raises the alarm. */
-const most = 120
+const maxSnapshots = 120
 
 /** Snapshots with the times at which they were asked for, the oldest first. */
 export type History = ReadonlyArray<Snapshot & { readonly at: number }>
 
 export const add = (history: History, snapshot: Snapshot, at: number): History => {
   const isDense = at - (history.at(-2)?.at ?? -Infinity) < spacing
-  return [...(isDense ? history.slice(0, -1) : history.slice(1 - most)), { ...snapshot, at }]
+  return [...(isDense ? history.slice(0, -1) : history.slice(1 - maxSnapshots)), { ...snapshot, at }]
 }
 
 const isOpen = ({ next, running }: Snapshot, xid: number) => xid >= next || running.includes(xid)

@@ -24,42 +24,42 @@ export interface Snapshot {
 }
 
 /** The highest transaction id that a cursor can cover. */
-export const last = Number.MAX_SAFE_INTEGER
+export const maxXid = Number.MAX_SAFE_INTEGER
 
 export const start: Cursor = { from: 0, open: [] }
 
 /** The part of a cursor from the transaction id `place` on. */
-export const since = ({ from, open }: Cursor, place: number): Cursor => ({
-  from: Math.max(from, place),
-  open: open.filter((other) => other >= place)
+export const since = ({ from, open }: Cursor, position: number): Cursor => ({
+  from: Math.max(from, position),
+  open: open.filter((other) => other >= position)
 })
 
 export const equals = (one: Cursor, other: Cursor): boolean =>
   one.from === other.from && one.open.join() === other.open.join()
 
 export const rangesOf = ({ from, open }: Cursor): ReadonlyArray<readonly [low: number, high: number]> => [
-  ...open.map((place) => [place, place] as const),
-  [from, last]
+  ...open.map((position) => [position, position] as const),
+  [from, maxXid]
 ]
 
 /**
  * The cursor after a query that has seen all notes. It covers the transactions that had not ended, and the ids in
  * `found`, at which the query saw notes.
  */
-export const only = ({ next, running }: Snapshot, found: ReadonlyArray<number>): Cursor => ({
+export const fromSnapshot = ({ next, running }: Snapshot, found: ReadonlyArray<number>): Cursor => ({
   from: next,
-  open: [...new Set([...found, ...running])].filter((place) => place < next)
+  open: [...new Set([...found, ...running])].filter((position) => position < next)
 })
 
 /**
  * A cursor that covers all the given cursors, of which there may be none, and all ids from the snapshot's `next` on.
  */
 export const union = ({ next }: Snapshot, cursors: ReadonlyArray<Cursor>): Cursor =>
-  only(
+  fromSnapshot(
     { next: Math.min(next, ...cursors.map(({ from }) => from)), running: [] },
     cursors.flatMap(({ open }) => open)
   )
 
 /** The cursor after a poll. For each of the cursor's ranges that had notes, `found` has the position of the first. */
 export const advance = (cursor: Cursor, { next, running }: Snapshot, found: ReadonlyArray<number>): Cursor =>
-  only({ next: Math.min(next, ...found.filter((place) => place >= cursor.from)), running }, found)
+  fromSnapshot({ next: Math.min(next, ...found.filter((position) => position >= cursor.from)), running }, found)

@@ -9,7 +9,7 @@ import type * as Scope from "effect/Scope"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import type { Health } from "../check/Health.js"
 import * as Cursor from "./Cursor.js"
-import type { Found, Lane, Lanes } from "./Lanes.js"
+import type { Lane, Lanes, PendingLane } from "./Lanes.js"
 
 /**
  * The pause after a failure or a batch without progress, in milliseconds. It is also the longest pause while notes
@@ -40,7 +40,7 @@ export interface Drain {
   /** Wakes the loop, because there may be new notes. */
   readonly wake: Effect.Effect<unknown>
   /** Tells the loop that it has notes to retry, so that it does not wait for a long `pollInterval`. */
-  readonly leave: Effect.Effect<unknown>
+  readonly requestRetry: Effect.Effect<unknown>
 }
 
 export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<Drain> =>
@@ -71,12 +71,12 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
      * Takes and applies one batch of a lane, and a second batch if notes had to wait for earlier rules. After a full
      * batch, the next poll comes at once.
      */
-    const work = (found: Found) =>
+    const work = (found: PendingLane) =>
       Effect.gen(function* () {
-        let worked = yield* lanes.work(found)
-        if (worked.isHeld && !(worked.isFull && worked.hasProgressed)) {
+        let worked = yield* lanes.processBatch(found)
+        if (worked.isBlocked && !(worked.isFull && worked.hasProgressed)) {
           yield* afterEarlier(found.lane)
-          worked = yield* lanes.work(found)
+          worked = yield* lanes.processBatch(found)
         }
         if (worked.hasPostponed && !worked.hasProgressed) yield* Effect.sleep(retryDelay)
         return worked.hasProgressed && worked.isFull
@@ -95,7 +95,7 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
      * Takes and applies the notes of all lanes at once, when they are few. If a cache hangs meanwhile, the next poll
      * gives each lane a fiber, which takes these notes when their leases have ended.
      */
-    const takeAll = lanes.look({ since: 0, before: Cursor.last, awaitsReplicas: true }).pipe(
+    const takeAll = lanes.find({ since: 0, before: Cursor.maxXid, awaitsReplicas: true }).pipe(
       Effect.catchAllCause((cause) => health.failed("notes cannot be drained", cause)),
       Effect.map(() => {
         isTakingAll = false
@@ -104,7 +104,7 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
 
     const poll = (isSweep: boolean) =>
       Effect.gen(function* () {
-        const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.look()
+        const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.find()
         if (isSweep) failedSweeps = 0
         if (found.length > 1 && !needsWork && !isTakingAll && busy.size === 0) {
           isTakingAll = true
@@ -148,5 +148,5 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
         if (!hasMore && rest > 0) yield* Effect.sleep(rest)
       }
     })
-    return { run, wake: wake.open, leave: isWaiting.open }
+    return { run, wake: wake.open, requestRetry: isWaiting.open }
   })

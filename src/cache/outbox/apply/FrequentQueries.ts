@@ -2,23 +2,23 @@
  * The texts of the queries that each poll and each waiting writer sends: the glances, and the delete. `QueryFunction.ts`
  * installs the same texts in the database. All parameters are texts.
  */
-import { hasLevel, isFit, levelColumn } from "../connection/Session.js"
+import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
-import * as Glance from "./Glance.js"
 import { batchSize, leased } from "./Leases.js"
+import * as Peek from "./Peek.js"
 
 /** What a query's text depends on. */
-export interface Form {
+export interface QueryVariant {
   readonly schema: string
   /** The expression of `Stamps.ofServer`. */
-  readonly roughStamp: string
+  readonly coarseVersion: string
   /** Whether a glance's cursor may have single transactions. */
   readonly hasOpen: boolean
   readonly isRepeatableRead: boolean
 }
 
 /** A query that takes notes without a lease fetches a note's rows only if the note has at most this many. */
-const mostRowsUnleased = 100
+const maxRowsUnleased = 100
 
 /**
  * The condition that no transaction has locked, changed or deleted a note since the query's snapshot. `xmax` names the
@@ -33,27 +33,31 @@ const isUntouched = `(note.xmax = '0' or (
  * process has just leased or deleted. The query would be repeated, but PostgreSQL would log an error for many writes.
  * So such a note is skipped before the lock.
  */
-const lockable = ({ isRepeatableRead }: Form, condition: string) =>
+const lockable = ({ isRepeatableRead }: QueryVariant, condition: string) =>
   isRepeatableRead ? `${condition} and ${isUntouched}` : condition
 
-const notesOf = ({ schema }: Form) => `${Names.notes(schema)} as note`
+const notesOf = ({ schema }: QueryVariant) => `${Names.notes(schema)} as note`
 
 /** The columns that tell which transactions had ended, and whether the outbox is still the same. */
-export const moment = (roughStamp: string): string =>
-  `txid_current_snapshot()::text as snapshot, ${roughStamp} as rough_stamp`
+export const snapshotColumns = (coarseVersion: string): string =>
+  `txid_current_snapshot()::text as snapshot, ${coarseVersion} as rough_stamp`
 
-const glanced = ({ roughStamp }: Form, columns: string) => `select ${levelColumn}, ${moment(roughStamp)}, ${columns}`
+const peekSelect = ({ coarseVersion }: QueryVariant, columns: string) =>
+  `select ${levelColumn}, ${snapshotColumns(coarseVersion)}, ${columns}`
 
-const reading = (form: Form, fields: string) =>
-  glanced(form, `array_to_json(array(${Glance.query(notesOf(form), form.hasOpen, fields, hasLevel)}))::text as seen`)
+const reading = (variant: QueryVariant, fields: string) =>
+  peekSelect(
+    variant,
+    `array_to_json(array(${Peek.query(notesOf(variant), variant.hasOpen, fields, isNotSerializable)}))::text as seen`
+  )
 
 /** Reads the notes of all rules, with their ages. */
-const poll = (form: Form): string => reading(form, Glance.json({ age: Glance.age }))
+const poll = (variant: QueryVariant): string => reading(variant, Peek.json({ age: Peek.age }))
 
 /** Reads the notes of all rules, with the content of those that a waiting writer may take without a lease. */
-const wait = (form: Form): string => {
-  const isFree = `postponed is null and due <= now() and size <= ${mostRowsUnleased}`
-  return reading(form, Glance.json({ content: `case when ${isFree} then ${Glance.content} end` }))
+const wait = (variant: QueryVariant): string => {
+  const isFree = `postponed is null and due <= now() and size <= ${maxRowsUnleased}`
+  return reading(variant, Peek.json({ content: `case when ${isFree} then ${Peek.content} end` }))
 }
 
 /**
@@ -62,35 +66,35 @@ const wait = (form: Form): string => {
  * `ctid`. For a list of `ctid`s, it would scan a table of up to forty pages. If another process has changed a note since
  * the snapshot, the note has a new `ctid`, and no note of its transaction is taken.
  */
-const lease = (form: Form): string => {
-  const notes = notesOf(form)
-  const columns = `${Glance.json({})} as fields, note.ctid as address, xid as writer, size as weight,
-    postponed is null as is_new, xid >= $3::text::bigint and xid < $4::text::bigint and ${Glance.isOwn} as is_wanted`
+const lease = (variant: QueryVariant): string => {
+  const notes = notesOf(variant)
+  const columns = `${Peek.json({})} as fields, note.ctid as address, xid as writer, size as weight,
+    postponed is null as is_new, xid >= $3::text::bigint and xid < $4::text::bigint and ${Peek.isOwn} as is_wanted`
   return `with seen as materialized (
       select *, case when is_wanted and is_new then
-        (select ctid from ${notes} where ${lockable(form, "ctid = address and due <= now()")} for update skip locked) end as locked
-      from (${Glance.query(notes, form.hasOpen, columns, `(select ${isFit})`)}) as glance
+        (select ctid from ${notes} where ${lockable(variant, "ctid = address and due <= now()")} for update skip locked) end as locked
+      from (${Peek.query(notes, variant.hasOpen, columns, `(select ${isNotSerializableWithSettings})`)}) as glance
     ), taken as (
-      update ${notes} set ${leased} from seen where ${hasLevel} and ctid = locked and weight = weight + 0
+      update ${notes} set ${leased} from seen where ${isNotSerializable} and ctid = locked and weight = weight + 0
         and writer <> all (array(select writer from seen where is_wanted and locked is distinct from address))
-        and (select count(*) <= ${Glance.most} and sum(weight) filter (where is_wanted) <= ${batchSize} from seen)
-      returning ${Glance.json({ content: Glance.content })} as fields
-    ) ${glanced(form, "array_to_json(array(select fields from seen))::text as seen, array_to_json(array(select fields from taken))::text as taken")}`
+        and (select count(*) <= ${Peek.maxNotes} and sum(weight) filter (where is_wanted) <= ${batchSize} from seen)
+      returning ${Peek.json({ content: Peek.content })} as fields
+    ) ${peekSelect(variant, "array_to_json(array(select fields from seen))::text as seen, array_to_json(array(select fields from taken))::text as taken")}`
 }
 
 /** Deletes the notes in the JSON array `$1`, and counts them. */
-const remove = (form: Form): string => {
-  const notes = notesOf(form)
-  const isMeant = `coalesce(note.noted = given.noted, note.rule = given.rule and note.data = given.data)
+const remove = (variant: QueryVariant): string => {
+  const notes = notesOf(variant)
+  const matchesGiven = `coalesce(note.noted = given.noted, note.rule = given.rule and note.data = given.data)
     and (is_unleased is null or due <= now())`
   return `with found as materialized (
       select address from jsonb_to_recordset($1::text::jsonb)
           as given (id bigint, noted timestamptz, rule text, data jsonb, is_unleased boolean),
-        lateral (select note.ctid as address ${Glance.byId(notes, "given.id", "given.id", lockable(form, isMeant))}
+        lateral (select note.ctid as address ${Peek.byId(notes, "given.id", "given.id", lockable(variant, matchesGiven))}
           limit 1 for update of note skip locked) as one
       where given.id = given.id + 0
-    ), gone as (delete from ${notes} using found where ${hasLevel} and ctid = address returning true)
-    select ${levelColumn}, ${isFit}::text as is_fit, count(*)::text as gone from gone`
+    ), gone as (delete from ${notes} using found where ${isNotSerializable} and ctid = address returning true)
+    select ${levelColumn}, ${isNotSerializableWithSettings}::text as is_fit, count(*)::text as gone from gone`
 }
 
 export const texts = { wait, remove, lease, poll }

@@ -21,7 +21,7 @@ import { type Settled, settle } from "./Settle.js"
 export interface Settings {
   readonly targets: ReadonlyArray<Target>
   readonly notes: () => Notes.Notes
-  readonly ask: Replicas.Ask
+  readonly checkReplicas: Replicas.CheckReplicas
   readonly health: Health
   readonly watch: Watch
 }
@@ -36,21 +36,21 @@ export interface Lane extends Notes.Queue {
  * A lane that has notes. `place` is the position of its first note, which is a transaction id. `age` is the seconds
  * since the commit of the oldest note that was seen.
  */
-export interface Found {
+export interface PendingLane {
   readonly lane: Lane
-  readonly place: number
+  readonly position: number
   readonly age: number
 }
 
-export interface Sight {
+export interface SearchResult {
   /** The lanes that have notes, in the order of the rules. */
-  readonly found: ReadonlyArray<Found>
+  readonly found: ReadonlyArray<PendingLane>
   /** No transaction with this id or a higher id had ended when `look` ran its query. */
   readonly next: number
   /** A text that changes when the outbox may have been moved or replaced, which gives its notes other positions. */
-  readonly stamp: string
+  readonly exactVersion: string
   /** COMPAT(0.2.0, data): False for that release's table, whose notes name no transactions. */
-  readonly hasPlaces: boolean
+  readonly hasPositions: boolean
   /**
    * The outcome for the notes that `look` has itself taken and applied for a writer. They are not counted in `found`.
    */
@@ -64,11 +64,11 @@ export interface Sight {
   readonly isPartial: boolean
 }
 
-export interface Worked extends Settled {
+export interface BatchResult extends Settled {
   /** Whether more notes are likely to wait. */
   readonly isFull: boolean
   /** Whether some notes wait for the notes of an earlier rule. */
-  readonly isHeld: boolean
+  readonly isBlocked: boolean
 }
 
 export interface Lanes {
@@ -76,11 +76,11 @@ export interface Lanes {
    * Finds the lanes that have notes. A `window` names the transactions that a writer waits for. If their notes are few,
    * the look also takes and applies them, and reports only the rest.
    */
-  readonly look: (window?: Search.Window) => Query<Sight>
+  readonly find: (window?: Search.Window) => Query<SearchResult>
   /** Takes and applies one batch of a lane's notes. With `before`, it takes only those of lower transaction ids. */
-  readonly work: (found: Found, before?: number) => Query<Worked>
+  readonly processBatch: (found: PendingLane, before?: number) => Query<BatchResult>
   /** A `look` from the start of the queues, which finds notes behind the cursors. If it fails, the cursors stay. */
-  readonly sweep: Query<Sight>
+  readonly sweep: Query<SearchResult>
   /** A lower bound for the ids of all transactions that begin after this call. */
   readonly horizon: () => number
   /** Whether a look at all transactions may have to step over many notes. */
@@ -100,15 +100,15 @@ const idle: Settled = { hasProgressed: false, hasPostponed: false, isContested: 
 
 interface State {
   /** Identifies the installation and the set of lanes for which the cursors are valid. Each reset makes a new object. */
-  readonly subject: { readonly text: string }
+  readonly cursorScope: { readonly text: string }
   readonly cursors: Search.Cursors
   /** Whether the cursors begin at the notes of a certain time, and not at the start. They then serve only polls. */
   readonly isPartial: boolean
 }
 
-const startOf = (text: string): State => ({ subject: { text }, cursors: Search.start, isPartial: false })
+const startOf = (text: string): State => ({ cursorScope: { text }, cursors: Search.start, isPartial: false })
 
-export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes => {
+export const make = ({ checkReplicas, health, notes, targets, watch }: Settings): Lanes => {
   const all = targets.flatMap((target, at) => {
     const earlier = targets.slice(0, at).map(({ rule }) => rule.name)
     return [false, true].map((isPostponed): Lane => ({ target, rule: target.rule.name, isPostponed, earlier }))
@@ -119,28 +119,30 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
   let busyUntil = -Infinity
 
   const settleTaken = (taken: Search.Result["taken"]) => {
-    const shares = targets
+    const batches = targets
       .map((target) => ({ target, taken: taken.filter(({ rule }) => rule === target.rule.name) }))
       .filter(({ taken }) => taken.length > 0)
-    return shares.length === 0 ? Effect.succeed(idle) : settle({ notes: notes(), ask, health }, shares, true)
+    return batches.length === 0
+      ? Effect.succeed(idle)
+      : settle({ notes: notes(), checkReplicas, health }, batches, true)
   }
 
-  const look = (window: Search.Window | undefined, isSweep = false): Query<Sight> =>
+  const find = (window: Search.Window | undefined, isSweep = false): Query<SearchResult> =>
     Effect.gen(function* () {
       yield* watch.used
-      const { broken, layout, roughStamp, shared, stamp } = watch.current()
+      const { broken, layout, coarseVersion, shared, exactVersion } = watch.current()
       // The queues to skip. If a declared table's triggers are broken and another table writes to the same queue, the
       // notes there belong to another program.
       const foreign = broken.filter((name) => shared.has(name) && Names.queue(name) !== name).map(Names.queue)
       const lanes = all.filter(({ rule }) => !foreign.includes(rule))
-      const subject = [stamp, ...foreign].join()
-      if (state.subject.text !== subject) state = startOf(subject)
+      const cursorScope = [exactVersion, ...foreign].join()
+      if (state.cursorScope.text !== cursorScope) state = startOf(cursorScope)
       const [before, least] = [state, horizon]
       const isPartial = before.isPartial && !isSweep && window === undefined
       const from = isSweep || (before.isPartial && !isPartial) ? Search.start : before.cursors
       const clock = yield* Effect.clock
       const askedAt = Fibers.now(clock)
-      const search = layout.hasTransactions ? Search.search : Search.survey
+      const search = layout.hasTransactions ? Search.search : Search.searchPerLane
       // A window with `before` belongs to a writer's second look, or to a poll that takes all notes at once. Both lease
       // the notes that they take.
       const isLeased = askedAt < busyUntil || window?.before !== undefined
@@ -148,12 +150,12 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
 
       // A changed stamp or a refused query may mean that a migration has moved or replaced the outbox. After any other
       // failure, a further query would only make writers wait as long again.
-      if (Either.isRight(result) ? result.right.roughStamp !== roughStamp : hasCode(result.left, sqlState)) {
-        yield* watch.follow
-        if (watch.current().stamp !== stamp) {
+      if (Either.isRight(result) ? result.right.coarseVersion !== coarseVersion : hasCode(result.left, sqlState)) {
+        yield* watch.checkIfChanged
+        if (watch.current().exactVersion !== exactVersion) {
           // The taken notes are settled first, since the next look would otherwise wait for their leases.
           if (Either.isRight(result)) yield* settleTaken(result.right.taken)
-          return yield* look(window, isSweep)
+          return yield* find(window, isSweep)
         }
       }
       if (Either.isLeft(result)) {
@@ -166,31 +168,33 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
       // Transaction ids have gone backwards, as after a failover, so the cursors and the snapshots are reset.
       if (snapshot.next < least) {
         yield* watch.check
-        state = startOf(subject)
+        state = startOf(cursorScope)
         horizon = snapshot.next
         history = []
-        return yield* look(window, isSweep)
+        return yield* find(window, isSweep)
       }
 
       if (isBusy && window !== undefined) busyUntil = askedAt + busyTime
       horizon = Math.max(horizon, snapshot.next)
       // The new cursors must undo neither a reset nor what a sweep has found meanwhile.
-      const isCurrent = isSweep ? state.subject === before.subject : state === before
+      const isCurrent = isSweep ? state.cursorScope === before.cursorScope : state === before
       if (isCurrent && cursors !== from) state = { ...state, cursors, isPartial }
       const ageOf = ({ age, xid }: Notes.Head) =>
         Math.min(age, (Fibers.now(clock) - CommitTimes.notBefore(history, snapshot, xid)) / 1000)
       const found = lanes.flatMap((lane) => {
         const heads = headsOf(lane)
         if (heads.length === 0) return []
-        return [{ lane, place: Math.min(...heads.map(({ place }) => place)), age: Math.max(...heads.map(ageOf)) }]
+        return [
+          { lane, position: Math.min(...heads.map(({ position }) => position)), age: Math.max(...heads.map(ageOf)) }
+        ]
       })
       history = CommitTimes.add(history, snapshot, askedAt)
       const settled = yield* settleTaken(taken)
       return {
         found,
         next: snapshot.next,
-        stamp,
-        hasPlaces: layout.hasTransactions,
+        exactVersion,
+        hasPositions: layout.hasTransactions,
         settled,
         needsWork: needsWork || isPartial,
         isPartial
@@ -198,20 +202,24 @@ export const make = ({ ask, health, notes, targets, watch }: Settings): Lanes =>
     })
 
   return {
-    look,
-    work: ({ lane, place }, before) =>
+    find,
+    processBatch: ({ lane, position }, before) =>
       Effect.gen(function* () {
         const table = notes()
-        const { isHeld, taken } = yield* table.take(lane, place, before)
+        const { isBlocked, taken } = yield* table.take(lane, position, before)
         return {
           ...(taken.length === 0
             ? idle
-            : yield* settle({ notes: table, ask, health }, [{ target: lane.target, taken }], !lane.isPostponed)),
+            : yield* settle(
+                { notes: table, checkReplicas, health },
+                [{ target: lane.target, taken }],
+                !lane.isPostponed
+              )),
           isFull: taken.reduce((sum, { rows }) => sum + rows.length, 0) >= batchSize,
-          isHeld: isHeld || (lane.isPostponed && taken.some(({ isEarly }) => isEarly))
+          isBlocked: isBlocked || (lane.isPostponed && taken.some(({ isOutOfOrder }) => isOutOfOrder))
         }
       }),
-    sweep: look(undefined, true),
+    sweep: find(undefined, true),
     horizon: () => horizon,
     isBehind: () => state.cursors.isBehind
   }

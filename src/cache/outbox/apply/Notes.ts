@@ -5,8 +5,8 @@ import { levelColumn, type Query, type Session } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
 import * as Cursor from "./Cursor.js"
 import * as FrequentQueries from "./FrequentQueries.js"
-import * as Glance from "./Glance.js"
 import { batchSize, leased } from "./Leases.js"
+import * as Peek from "./Peek.js"
 import type * as QueryFunction from "./QueryFunction.js"
 
 export interface Key {
@@ -40,7 +40,7 @@ export interface Queue {
 }
 
 /** The new state of a note that stays in the table. With an error it is set aside, and otherwise it is postponed. */
-export interface Kept extends Key {
+export interface NoteUpdate extends Key {
   /** The rows that are left, if they are fewer than before. */
   readonly rows: ReadonlyArray<string> | undefined
   readonly replicas: string | null
@@ -51,13 +51,13 @@ export interface Kept extends Key {
  * The first note in one of a cursor's ranges: its position in the queue, its transaction's id, and its age in seconds.
  */
 export interface Head {
-  readonly place: number
+  readonly position: number
   readonly xid: number
   readonly age: number
 }
 
 /** The part of a queue that a cursor covers. With `before`, only the notes of transactions with a lower id count. */
-export interface Part extends Queue {
+export interface QueueRange extends Queue {
   readonly cursor: Cursor.Cursor
   readonly before?: number | undefined
   /** If this is given, a postponed note counts only if its transaction has at least this id and no replica lacks it. */
@@ -65,7 +65,7 @@ export interface Part extends Queue {
 }
 
 /** The transactions whose ids are at least `since`, and less than `before` if that is given. */
-export interface Span {
+export interface XidRange {
   readonly since: number
   readonly before: number | undefined
 }
@@ -74,24 +74,24 @@ export interface Span {
  * The transactions whose notes a writer wants to take, and whether it leases them. A lease adds about half to the time
  * that the database needs for the query.
  */
-export interface Wanted extends Span {
+export interface TakeRequest extends XidRange {
   readonly isLeased: boolean
 }
 
-export interface Moment {
+export interface VersionedSnapshot {
   readonly snapshot: Cursor.Snapshot
   /** The value of `Stamps.ofServer` in that snapshot, which changes when a migration alters the outbox. */
-  readonly roughStamp: string
+  readonly coarseVersion: string
 }
 
-export interface Glanced extends Moment {
+export interface PeekResult extends VersionedSnapshot {
   /** The notes that the query has found, or undefined if they were too many or it may have missed some. */
-  readonly seen: ReadonlyArray<Glance.Seen> | undefined
+  readonly seen: ReadonlyArray<Peek.PeekedNote> | undefined
   /** The notes that the glance has taken. It takes all notes of a transaction or none, which keeps the rules' order. */
   readonly taken: ReadonlyArray<Taken & { readonly rule: string }>
 }
 
-export interface Heads extends Moment {
+export interface Heads extends VersionedSnapshot {
   /** For each given part of a queue, the first note in each of its cursor's ranges. */
   readonly heads: ReadonlyArray<ReadonlyArray<Head>>
 }
@@ -103,7 +103,7 @@ export interface Taken extends Note {
    * Whether the note's transaction has a postponed note of an earlier rule, after which this note must be applied
    * again.
    */
-  readonly isEarly: boolean
+  readonly isOutOfOrder: boolean
   /** Whether the note was taken without a lease, so that another process may take it too. */
   readonly isUnleased?: boolean
 }
@@ -111,19 +111,23 @@ export interface Taken extends Note {
 export interface Batch {
   readonly taken: ReadonlyArray<Taken>
   /** Some notes were left alone, because their transactions still have new notes of earlier rules. */
-  readonly isHeld: boolean
+  readonly isBlocked: boolean
 }
 
 export interface Notes {
   /** Asks only which transactions have ended. */
   readonly snapshot: () => Query<Cursor.Snapshot>
   /**
-   * Reads these rules' notes from the transactions that `cursor` covers, if there are at most `Glance.most`. The same
+   * Reads these rules' notes from the transactions that `cursor` covers, if there are at most `Peek.most`. The same
    * query takes the `wanted` notes that are neither postponed nor leased, unless together they exceed `batchSize` rows.
    */
-  readonly glance: (rules: ReadonlyArray<string>, cursor: Cursor.Cursor, wanted: Wanted | undefined) => Query<Glanced>
+  readonly peek: (
+    rules: ReadonlyArray<string>,
+    cursor: Cursor.Cursor,
+    wanted: TakeRequest | undefined
+  ) => Query<PeekResult>
   /** Finds the first notes of each part, however many notes there are. */
-  readonly heads: (parts: ReadonlyArray<Part>) => Query<Heads>
+  readonly heads: (parts: ReadonlyArray<QueueRange>) => Query<Heads>
   /**
    * Leases the next batch of a queue's notes, from the position `from` on. With `before`, only the notes of
    * transactions with a lower id count. `earlier` names the rules that come before the queue's rule.
@@ -143,7 +147,7 @@ export interface Notes {
    * it.
    */
   readonly remove: (keys: ReadonlyArray<(Key | Own) & Pick<Taken, "isUnleased">>) => Query<number>
-  readonly keep: (notes: ReadonlyArray<Kept>) => Query<unknown>
+  readonly keep: (notes: ReadonlyArray<NoteUpdate>) => Query<unknown>
 }
 
 export const rowsOf = (data: unknown): ReadonlyArray<string> =>
@@ -210,22 +214,22 @@ const noEarlierNotes = `
 
 type Row<Column extends string> = Readonly<Partial<Record<Column | "snapshot" | "rough_stamp", string | null>>>
 
-const momentOf = (row: Row<never> | undefined): Moment => {
+const versionedSnapshotOf = (row: Row<never> | undefined): VersionedSnapshot => {
   const [, next, running] = (row?.snapshot ?? "").split(":")
   return {
     snapshot: { next: Number(next), running: running ? running.split(",").map(Number) : [] },
-    roughStamp: row?.rough_stamp ?? ""
+    coarseVersion: row?.rough_stamp ?? ""
   }
 }
 
-export const isIn = ({ before = Cursor.last, since }: Span, { xid }: Glance.Seen): boolean =>
+export const isIn = ({ before = Cursor.maxXid, since }: XidRange, { xid }: Peek.PeekedNote): boolean =>
   xid >= since && xid < before
 
-export const exceedBatch = (some: ReadonlyArray<Glance.Seen>): boolean =>
+export const exceedBatch = (some: ReadonlyArray<Peek.PeekedNote>): boolean =>
   some.reduce((rows, { size }) => rows + size, 0) > batchSize
 
 /** Chooses the notes that a writer takes without a lease, by the same rules as the query `lease`. */
-const takeable = (seen: ReadonlyArray<Glance.Seen>, span: Span) => {
+const takeable = (seen: ReadonlyArray<Peek.PeekedNote>, span: XidRange) => {
   const wanted = seen.filter((note) => isIn(span, note))
   const held = new Set(wanted.flatMap(({ content, xid }) => (content ? [] : xid)))
   return exceedBatch(wanted) ? [] : wanted.filter(({ xid }) => !held.has(xid))
@@ -235,63 +239,65 @@ const takeable = (seen: ReadonlyArray<Glance.Seen>, span: Span) => {
 export const make = (
   query: Session,
   { layout, schema }: Pick<Installation, "schema" | "layout">,
-  roughStamp: string,
+  coarseVersion: string,
   byFunction: QueryFunction.Run
 ): Notes => {
   const notes = `${Names.notes(schema)} as note`
   const { hasTransactions, postpone, queue, replicas, size, xid } = layout
   const whole = `${key}, data::text, ${replicas} as replicas`
-  const moment = FrequentQueries.moment(roughStamp)
+  const moment = FrequentQueries.snapshotColumns(coarseVersion)
   // A note that another process has locked is left to it, so that two processes never wait for each other.
   const unlocked = `note.ctid = any (array(select ctid from ${notes} where ${isGiven} for update skip locked))`
 
   const frequent = (name: FrequentQueries.Name, hasOpen: boolean, ...parameters: ReadonlyArray<string>) =>
     byFunction<Row<"seen" | "taken" | "gone">>(name, parameters, () => {
-      const form = { schema, roughStamp, hasOpen, isRepeatableRead: query.isRepeatableRead() }
-      return query.bare(FrequentQueries.texts[name](form), ...parameters)
+      const form = { schema, coarseVersion, hasOpen, isRepeatableRead: query.isRepeatableRead() }
+      return query.autocommit(FrequentQueries.texts[name](form), ...parameters)
     })
 
-  const sendGlance = (rules: ReadonlyArray<string>, cursor: Cursor.Cursor, wanted: Wanted | undefined) => {
-    const common = [cursor.open.length > 0, Glance.rangesOf(cursor), JSON.stringify(rules)] as const
-    if (wanted?.isLeased) return frequent("lease", ...common, `${wanted.since}`, `${wanted.before ?? Cursor.last}`)
+  const sendPeek = (rules: ReadonlyArray<string>, cursor: Cursor.Cursor, wanted: TakeRequest | undefined) => {
+    const common = [cursor.open.length > 0, Peek.rangesOf(cursor), JSON.stringify(rules)] as const
+    if (wanted?.isLeased) return frequent("lease", ...common, `${wanted.since}`, `${wanted.before ?? Cursor.maxXid}`)
     return frequent(wanted === undefined ? "poll" : "wait", ...common)
   }
 
   return {
     snapshot: () =>
       Effect.map(
-        query.bare<Row<never>>(`select ${levelColumn}, txid_current_snapshot()::text as snapshot`),
-        ([row]) => momentOf(row).snapshot
+        query.autocommit<Row<never>>(`select ${levelColumn}, txid_current_snapshot()::text as snapshot`),
+        ([row]) => versionedSnapshotOf(row).snapshot
       ),
-    glance: (rules, cursor, wanted) =>
-      sendGlance(rules, cursor, wanted).pipe(
+    peek: (rules, cursor, wanted) =>
+      sendPeek(rules, cursor, wanted).pipe(
         Effect.map(([row]) => {
-          const [moment, all] = [momentOf(row), Glance.seenOf(row?.seen)]
-          const isWhole = all.length <= Glance.most && Glance.reaches(cursor, moment.snapshot)
+          const [moment, all] = [versionedSnapshotOf(row), Peek.parseNotes(row?.seen)]
+          const isWhole = all.length <= Peek.maxNotes && Peek.reaches(cursor, moment.snapshot)
           const seen = all.filter(({ rule }) => rules.includes(rule))
           const isUnleased = wanted?.isLeased === false
-          const taken = isUnleased && isWhole ? takeable(seen, wanted) : Glance.seenOf(row?.taken)
+          const taken = isUnleased && isWhole ? takeable(seen, wanted) : Peek.parseNotes(row?.taken)
           return {
             ...moment,
             seen: isWhole ? seen : undefined,
             taken: taken.flatMap(({ content, replicas, rule, xid }) =>
-              content ? { ...noteOf({ ...content, replicas }), xid: `${xid}`, rule, isEarly: false, isUnleased } : []
+              content
+                ? { ...noteOf({ ...content, replicas }), xid: `${xid}`, rule, isOutOfOrder: false, isUnleased }
+                : []
             )
           }
         })
       ),
     heads: (parts) => {
       const head = (isPostponed: boolean) => {
-        const { filter, headFilter, headOrder, place } = queue(isPostponed, {
+        const { filter, headFilter, headOrder, position } = queue(isPostponed, {
           low: "low",
           high: "high",
           before: "before"
         })
-        return `(select ${place} as place, ${xid} as xid, noted from ${notes}
+        return `(select ${position} as place, ${xid} as xid, noted from ${notes}
           where is_postponed = ${isPostponed} and rule = name and error is null and ${filter} and ${headFilter}
           order by ${headOrder} limit 1)`
       }
-      const ranges = parts.flatMap(({ before = Cursor.last, cursor, isPostponed, rule: name, since }, part) =>
+      const ranges = parts.flatMap(({ before = Cursor.maxXid, cursor, isPostponed, rule: name, since }, part) =>
         Cursor.rangesOf(cursor).map(([low, high]) => ({
           part,
           name,
@@ -312,16 +318,16 @@ export const make = (
         Effect.map(([row]) => {
           const found: ReadonlyArray<readonly [number, number, number, number]> = JSON.parse(row?.heads ?? "[]")
           return {
-            ...momentOf(row),
+            ...versionedSnapshotOf(row),
             heads: parts.map((_, at) =>
-              found.flatMap(([part, place, xid, age]) => (part === at ? [{ place, xid, age }] : []))
+              found.flatMap(([part, position, xid, age]) => (part === at ? [{ position, xid, age }] : []))
             )
           }
         })
       )
     },
-    take: ({ earlier, isPostponed, rule }, from, before = Cursor.last) => {
-      const { filter, order } = queue(isPostponed, { low: `${from}`, high: `${Cursor.last}`, before: `${before}` })
+    take: ({ earlier, isPostponed, rule }, from, before = Cursor.maxXid) => {
+      const { filter, order } = queue(isPostponed, { low: `${from}`, high: `${Cursor.maxXid}`, before: `${before}` })
       // If no note is taken, the query still returns one row, with a null `id`, to report `is_held`.
       return query<(Stored | { readonly id: null }) & Record<"xid" | "is_early" | "is_held", string>>(
         `with next as (
@@ -342,15 +348,15 @@ export const make = (
       ).pipe(
         Effect.map((rows) => ({
           taken: rows.flatMap((row) =>
-            row.id === null ? [] : [{ ...noteOf(row), xid: row.xid, isEarly: row.is_early === "true" }]
+            row.id === null ? [] : [{ ...noteOf(row), xid: row.xid, isOutOfOrder: row.is_early === "true" }]
           ),
-          isHeld: rows[0]?.is_held === "true"
+          isBlocked: rows[0]?.is_held === "true"
         }))
       )
     },
     writtenBy: (xid, rule) => {
-      const from = (place: string) =>
-        `select ${key}, size::text from ${notes} where rule = $2 and error is null and xid = $1::text::bigint and ${place}`
+      const from = (position: string) =>
+        `select ${key}, size::text from ${notes} where rule = $2 and error is null and xid = $1::text::bigint and ${position}`
       return query(`${from("postponed is null")} union all ${from("postponed > $1::text::bigint")}`, xid, rule)
     },
     read: (keys) =>

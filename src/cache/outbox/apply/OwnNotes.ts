@@ -29,7 +29,7 @@ export interface Settings {
   /** If this is true, applied notes are not deleted, so that they are applied again when the replicas have them. */
   readonly hasReplicas: boolean
   /** Tells the loop that drains the outbox that it has notes to retry. */
-  readonly leave: Effect.Effect<unknown>
+  readonly requestRetry: Effect.Effect<unknown>
   /** Runs after a transaction that has written, and has left no note. */
   readonly withoutNotes: Effect.Effect<unknown>
 }
@@ -55,30 +55,32 @@ const changeOf = (target: Target, own: ReadonlyArray<OwnNote>): OwnChange => ({
 type Step = (isFinal: boolean) => Effect.Effect<boolean, unknown>
 
 /** An outbox layer that takes part in the query which reads a transaction's list of notes before its commit. */
-interface Follower {
+interface CommitListener {
   /**
    * The schemas that the layer's outbox may be in. A migration may have moved the outbox since the layer last looked.
    */
-  readonly homes: ReadonlyArray<string>
+  readonly candidateSchemas: ReadonlyArray<string>
   readonly apply: (lists: ReadonlyMap<string, string>, xid: string, isCommitted: boolean) => Effect.Effect<void>
 }
 
 /** The outbox layers on each SQL client. They share one query before each commit. */
-const followers = /* @__PURE__ */ new WeakMap<SqlClient.SqlClient, Set<Follower>>()
+const commitListeners = /* @__PURE__ */ new WeakMap<SqlClient.SqlClient, Set<CommitListener>>()
 
-const follow = (sql: SqlClient.SqlClient, follower: Follower) =>
+const addCommitListener = (sql: SqlClient.SqlClient, listener: CommitListener) =>
   Effect.gen(function* () {
-    const all = followers.get(sql) ?? new Set()
-    followers.set(sql, all)
+    const all = commitListeners.get(sql) ?? new Set()
+    commitListeners.set(sql, all)
     yield* Effect.acquireRelease(
-      Effect.sync(() => all.add(follower)),
-      () => Effect.sync(() => all.delete(follower))
+      Effect.sync(() => all.add(listener)),
+      () => Effect.sync(() => all.delete(listener))
     )
     const step = Effect.gen(function* () {
       const current = [...all]
-      if (current[0] !== follower) return undefined
-      const homes = [...new Set(current.flatMap(({ homes }) => homes))]
-      const settings = homes.map((home, at) => `current_setting('${Names.ownNotes(home)}', true) as list${at}`)
+      if (current[0] !== listener) return undefined
+      const candidateSchemas = [...new Set(current.flatMap(({ candidateSchemas }) => candidateSchemas))]
+      const settings = candidateSchemas.map(
+        (candidateSchema, at) => `current_setting('${Names.notesSetting(candidateSchema)}', true) as list${at}`
+      )
       const [row] = yield* sql
         .withoutTransforms()
         .unsafe<Readonly<Record<string, string | null>>>(
@@ -86,7 +88,7 @@ const follow = (sql: SqlClient.SqlClient, follower: Follower) =>
         ).unprepared
       const xid = row?.xid
       if (!xid) return undefined
-      const lists = new Map(homes.map((home, at) => [home, row[`list${at}`] ?? ""]))
+      const lists = new Map(candidateSchemas.map((candidateSchema, at) => [candidateSchema, row[`list${at}`] ?? ""]))
       return (isCommitted: boolean) =>
         Effect.forEach(current, ({ apply }) => apply(lists, xid, isCommitted), { discard: true })
     })
@@ -120,11 +122,11 @@ const batchesOf = (notes: ReadonlyArray<Notes.Key & { readonly size: string }>) 
  */
 export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const { applied, hasReplicas, health, leave, notes, sql, targets, watch, withoutNotes } = settings
+    const { applied, hasReplicas, health, requestRetry, notes, sql, targets, watch, withoutNotes } = settings
 
     const giveUp = (cause: Cause.Cause<unknown>) =>
       Effect.as(
-        Effect.zipRight(health.failed("a transaction's own notes are left to the next poll", cause), leave),
+        Effect.zipRight(health.failed("a transaction's own notes are left to the next poll", cause), requestRetry),
         false
       )
 
@@ -137,7 +139,7 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
         const { outage, rejected, waiting } = yield* applying
         const done = own.filter(({ rows }) => isFinal && rows.every((row) => !waiting.has(row) && !rejected.has(row)))
         if (done.length > 0) yield* applied.add(done.map(({ key }) => key))
-        if (done.length < own.length) yield* leave
+        if (done.length < own.length) yield* requestRetry
         yield* health.count(target.rule.name, "applied", done.flatMap(({ rows }) => rows).length)
         return outage === undefined
       })
@@ -180,10 +182,15 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
      * Applies the notes of a transaction that has ended. If its commit has failed, the notes stay, since the commit may
      * still happen.
      */
-    const applyOwn: Follower["apply"] = (lists, xid, isCommitted) =>
+    const applyOwn: CommitListener["apply"] = (lists, xid, isCommitted) =>
       Effect.gen(function* () {
         yield* watch.used
-        if (watch.homes.some((home) => home !== watch.current().schema && lists.get(home))) yield* watch.follow
+        if (
+          watch.candidateSchemas.some(
+            (candidateSchema) => candidateSchema !== watch.current().schema && lists.get(candidateSchema)
+          )
+        )
+          yield* watch.checkIfChanged
         const list = lists.get(watch.current().schema)
         if (!list) return isCommitted ? yield* withoutNotes : undefined
         const steps = list.startsWith(tooMany) ? targets.map((target) => fromTable(xid, target)) : yield* fromList(list)
@@ -192,5 +199,5 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
         )
         if (list.startsWith(tooMany)) ReadGroups.restartAll()
       }).pipe(Effect.catchAllCause(giveUp), Effect.asVoid)
-    yield* follow(sql, { homes: watch.homes, apply: applyOwn })
+    yield* addCommitListener(sql, { candidateSchemas: watch.candidateSchemas, apply: applyOwn })
   })

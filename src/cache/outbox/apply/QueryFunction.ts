@@ -4,12 +4,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Sha256 from "../../keys/Sha256.js"
+import * as CatalogVersions from "../check/CatalogVersions.js"
 import type { Installation } from "../check/Installation.js"
-import * as Stamps from "../check/Stamps.js"
 import { isRefusal } from "../connection/Pool.js"
 import { levelColumn, type Query, type Session } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
-import { body, literal, qualified } from "../declare/Quote.js"
+import { dollarQuoted, literal, qualified } from "../declare/Quote.js"
 import * as FrequentQueries from "./FrequentQueries.js"
 
 /** The function takes the parameters of a query, and then its name. */
@@ -20,7 +20,7 @@ const signature = "(text, text, text, text, text)"
  * settings keep a plan that was made for an empty table from scanning a backlog.
  */
 const definitionIn = (schema: string) => {
-  const form = { schema, roughStamp: Stamps.ofServer(schema, true), hasOpen: true }
+  const form = { schema, coarseVersion: CatalogVersions.coarseWithStartTime(schema, true), hasOpen: true }
   const branches = Object.entries(FrequentQueries.texts).map(([name, textOf]) => {
     const [usual, repeatable] = [false, true].map((isRepeatableRead) => textOf({ ...form, isRepeatableRead }))
     const isSpecial = `$5 = '${name}' and current_setting('transaction_isolation') = 'repeatable read'`
@@ -29,7 +29,7 @@ const definitionIn = (schema: string) => {
   })
   return `${signature} returns text language plpgsql
       set plan_cache_mode = force_generic_plan set enable_seqscan = off set enable_bitmapscan = off set jit = off
-      as ${body(`declare\n  answer record;\nbegin case${branches.join("")}\n  end case;\n  return to_json(answer);\nend`)}`
+      as ${dollarQuoted(`declare\n  answer record;\nbegin case${branches.join("")}\n  end case;\n  return to_json(answer);\nend`)}`
 }
 
 /**
@@ -38,7 +38,7 @@ const definitionIn = (schema: string) => {
  */
 const nameIn = (schema: string) =>
   Names.queryFunctionPrefix +
-  Sha256.hex(definitionIn(Names.isDefault(schema) ? Names.unknownSchema : schema)).slice(0, 8)
+  Sha256.hex(definitionIn(Names.isDefault(schema) ? Names.schemaPlaceholder : schema)).slice(0, 8)
 
 /** The PL/pgSQL that creates the function if it is missing, and goes on without it if that is refused. */
 export const create = (schema: string): string => {
@@ -65,14 +65,15 @@ export const make = (session: Session, installation: () => Installation): Run =>
   /** The catalog's fingerprint when a call was refused and its text worked. The next call waits for another one. */
   let refusedAt: string | undefined
   return (query, [first = "", second = "", third = "", fourth = ""], sendText) => {
-    const { fingerprint, queryFunctions, schema, signs } = installation()
+    const { fingerprint, queryFunctions, schema, serverInfo } = installation()
     const name = names.get(schema) ?? nameIn(schema)
     names.set(schema, name)
     // The function asks for the server's start time, which the server may refuse.
-    if (!queryFunctions.includes(name) || signs.startedAt === undefined || fingerprint === refusedAt) return sendText()
+    if (!queryFunctions.includes(name) || serverInfo.startedAt === undefined || fingerprint === refusedAt)
+      return sendText()
     const call = `${qualified(schema, name)}($1::text, $2::text, $3::text, $4::text, '${query}'::text)`
     return session
-      .bare<{ readonly answer: string }>(`select ${levelColumn}, ${call} as answer`, first, second, third, fourth)
+      .autocommit<{ readonly answer: string }>(`select ${levelColumn}, ${call} as answer`, first, second, third, fourth)
       .pipe(
         Effect.map((rows) => rows.map(({ answer }) => JSON.parse(answer))),
         Effect.catchIf(isRefusal, () =>

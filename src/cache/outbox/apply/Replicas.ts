@@ -15,13 +15,13 @@ import type { Key, Notes } from "./Notes.js"
  * For how many milliseconds a new note waits for a replica's answer. Readers of the primary need the invalidation at
  * once.
  */
-const patience = 100
+const urgentTimeout = 100
 
 /**
  * Asks the replicas which of these notes they have. The resulting function gives a note one digit for each replica: 1
  * if the replica has it. With `isUrgent`, a replica that does not answer within `patience` counts as lacking them all.
  */
-export type Ask = (keys: ReadonlyArray<Key>, isUrgent: boolean) => Effect.Effect<(key: Key) => string>
+export type CheckReplicas = (keys: ReadonlyArray<Key>, isUrgent: boolean) => Effect.Effect<(key: Key) => string>
 
 const textOf = ({ id, noted }: Key) => `${id} ${noted}`
 
@@ -31,7 +31,7 @@ const nothing: ReadonlySet<string> = new Set()
  * Makes the function that asks one replica. A replica whose last answer is overdue or has failed is suspect: it gets
  * one query at a time, and callers wait for it no longer than `patience`.
  */
-const askerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
+const checkerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
   let isSuspect = false
   let running = 0
   return (keys: ReadonlyArray<Key>, isUrgent: boolean): Effect.Effect<ReadonlySet<string>> =>
@@ -53,17 +53,17 @@ const askerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
           Fibers.forkIn(scope)
         )
       if (!isUrgent && !wasSuspect) return yield* Fiber.join(answer)
-      const present = yield* RealTime.joinWithin(answer, patience)
+      const present = yield* RealTime.joinWithin(answer, urgentTimeout)
       if (Option.isNone(present) && running > 1) isSuspect = true
       return Option.getOrElse(present, () => nothing)
     })
 }
 
-export const make = (replicas: ReadonlyArray<() => Notes>, health: Health, scope: Scope.Scope): Ask => {
-  const askers = replicas.map((replica) => askerOf(replica, health, scope))
+export const make = (replicas: ReadonlyArray<() => Notes>, health: Health, scope: Scope.Scope): CheckReplicas => {
+  const checkers = replicas.map((replica) => checkerOf(replica, health, scope))
   return (keys, isUrgent) =>
     Effect.map(
-      Effect.forEach(askers, (ask) => ask(keys, isUrgent), { concurrency: "unbounded" }),
+      Effect.forEach(checkers, (ask) => ask(keys, isUrgent), { concurrency: "unbounded" }),
       (answers) => (key) => answers.map((present) => (present.has(textOf(key)) ? "1" : "0")).join("")
     )
 }

@@ -6,11 +6,11 @@
 import * as Effect from "effect/Effect"
 import type { Query } from "../connection/Session.js"
 import * as Cursor from "./Cursor.js"
-import type { Seen } from "./Glance.js"
 import * as Notes from "./Notes.js"
+import type { PeekedNote } from "./Peek.js"
 
 /** The notes that a writer waits for. */
-export interface Window extends Notes.Span {
+export interface Window extends Notes.XidRange {
   /** Whether the writer also waits for notes that have been applied, but stay until a replica has them. */
   readonly awaitsReplicas: boolean
 }
@@ -33,14 +33,14 @@ export interface Cursors {
    * transaction had ended since the search before it. Until a transaction ends, neither the notes nor the catalog can
    * change, so a poll first asks only for a snapshot.
    */
-  readonly still?: Notes.Moment | undefined
+  readonly idleSnapshot?: Notes.VersionedSnapshot | undefined
 }
 
 export const start: Cursors = { ofAll: Cursor.start, ofLane: () => Cursor.start, isBehind: true }
 
 /** The cursors of the transactions from this id on. */
-export const startingAt = (place: number): Cursors => {
-  const cursor = Cursor.since(Cursor.start, place)
+export const startingAt = (position: number): Cursors => {
+  const cursor = Cursor.since(Cursor.start, position)
   return { ofAll: cursor, ofLane: () => cursor, isBehind: true }
 }
 
@@ -54,7 +54,7 @@ export interface Settings {
   readonly isLeased: boolean
 }
 
-export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
+export interface Result extends Notes.VersionedSnapshot, Pick<Notes.PeekResult, "taken"> {
   /** The first notes of a lane, among those that were not taken. */
   readonly headsOf: (lane: Notes.Queue) => ReadonlyArray<Notes.Head>
   /**
@@ -68,21 +68,21 @@ export interface Result extends Notes.Moment, Pick<Notes.Glanced, "taken"> {
   readonly cursors: Cursors
 }
 
-const placesOf = (heads: ReadonlyArray<Notes.Head>) => heads.map(({ place }) => place)
+const positionsOf = (heads: ReadonlyArray<Notes.Head>) => heads.map(({ position }) => position)
 
 const headsAmong =
-  (seen: ReadonlyArray<Seen>): Result["headsOf"] =>
+  (seen: ReadonlyArray<PeekedNote>): Result["headsOf"] =>
   (lane) =>
     seen
       .filter(({ postponed, rule }) => rule === lane.rule && (postponed !== null) === lane.isPostponed)
-      .map(({ age = 0, postponed, xid }) => ({ place: postponed ?? xid, xid, age }))
+      .map(({ age = 0, postponed, xid }) => ({ position: postponed ?? xid, xid, age }))
 
 /**
  * Asks each lane for its first notes.
  *
  * COMPAT(0.2.0, data): Its table has no transaction ids, so a layer that finds it always surveys.
  */
-export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Result> => {
+export const searchPerLane = ({ cursors, lanes, notes, window }: Settings): Query<Result> => {
   const { awaitsReplicas = true, before, since = 0 } = window ?? {}
   const parts = lanes.map((lane) => ({
     ...lane,
@@ -97,7 +97,7 @@ export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Resul
     if (!awaitsReplicas || since > 0 || before !== undefined) return result
 
     const advanced = (lane: Notes.Queue) =>
-      Cursor.advance(cursors.ofLane(lane), moment.snapshot, placesOf(headsOf(lane)))
+      Cursor.advance(cursors.ofLane(lane), moment.snapshot, positionsOf(headsOf(lane)))
     const next = new Map(lanes.map((lane) => [lane, advanced(lane)]))
     // `ofAll` cannot move past a postponed note, whose position in its queue is not the id of the transaction that
     // wrote it. Nor can it move past a restored note whose transaction id this server has not reached.
@@ -113,30 +113,30 @@ export const survey = ({ cursors, lanes, notes, window }: Settings): Query<Resul
 export const search = (settings: Settings): Query<Result> =>
   Effect.gen(function* () {
     const { cursors, isLeased, lanes, notes, window } = settings
-    if (window === undefined && cursors.isBehind) return yield* survey(settings)
-    const still = window === undefined ? cursors.still : undefined
-    if (still !== undefined && Cursor.equals(Cursor.only(yield* notes.snapshot(), []), cursors.ofAll)) {
-      return { ...still, taken: [], headsOf: () => [], needsWork: false, isBusy: false, cursors }
+    if (window === undefined && cursors.isBehind) return yield* searchPerLane(settings)
+    const idleSnapshot = window === undefined ? cursors.idleSnapshot : undefined
+    if (idleSnapshot !== undefined && Cursor.equals(Cursor.fromSnapshot(yield* notes.snapshot(), []), cursors.ofAll)) {
+      return { ...idleSnapshot, taken: [], headsOf: () => [], needsWork: false, isBusy: false, cursors }
     }
     const { awaitsReplicas = true, before, since = 0 } = window ?? {}
     const rules = [...new Set(lanes.map(({ rule }) => rule))]
     const cursor = Cursor.since(cursors.ofAll, since)
-    const { seen, ...glanced } = yield* notes.glance(rules, cursor, window && { since, before, isLeased })
-    const { snapshot, taken } = glanced
-    if (seen === undefined) return { ...(yield* survey(settings)), taken }
+    const { seen, ...peeked } = yield* notes.peek(rules, cursor, window && { since, before, isLeased })
+    const { snapshot, taken } = peeked
+    if (seen === undefined) return { ...(yield* searchPerLane(settings)), taken }
 
     const awaited = seen.filter((note) => Notes.isIn({ since, before }, note))
-    const isTaken = ({ xid }: Seen) => taken.some((note) => Number(note.xid) === xid)
+    const isTaken = ({ xid }: PeekedNote) => taken.some((note) => Number(note.xid) === xid)
     const writers = seen.map(({ xid }) => xid)
-    const ofAll = Cursor.only(snapshot, writers)
+    const ofAll = Cursor.fromSnapshot(snapshot, writers)
     const next: Cursors = {
       ofAll,
-      still: seen.length === 0 && Cursor.equals(ofAll, cursors.ofAll) ? glanced : undefined,
-      ofLane: (lane) => Cursor.advance(Cursor.start, snapshot, placesOf(headsAmong(seen)(lane))),
+      idleSnapshot: seen.length === 0 && Cursor.equals(ofAll, cursors.ofAll) ? peeked : undefined,
+      ofLane: (lane) => Cursor.advance(Cursor.start, snapshot, positionsOf(headsAmong(seen)(lane))),
       isBehind: false
     }
     return {
-      ...glanced,
+      ...peeked,
       headsOf: headsAmong(
         awaited.filter((note) => !isTaken(note) && (awaitsReplicas || !note.replicas?.includes("0")))
       ),

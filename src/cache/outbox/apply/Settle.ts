@@ -5,7 +5,7 @@ import { quoted } from "../../../core/model/shown.js"
 import type { Health } from "../check/Health.js"
 import type { Query } from "../connection/Session.js"
 import { inOrder, prepare, type Target } from "./Apply.js"
-import type { Kept, Note, Notes, Taken } from "./Notes.js"
+import type { Note, Notes, NoteUpdate, Taken } from "./Notes.js"
 import type * as Replicas from "./Replicas.js"
 
 /**
@@ -13,9 +13,9 @@ import type * as Replicas from "./Replicas.js"
  * `before` is null if the note has never been applied. A note is applied again only when a further replica has got it,
  * or when it waits for neither a replica nor an earlier rule any more. Applying it more often would only cost loads.
  */
-const isWanted = ({ isEarly, replicas: before }: Taken, now: string) =>
+const shouldApply = ({ isOutOfOrder, replicas: before }: Taken, now: string) =>
   before === null ||
-  (!isEarly && !now.includes("0")) ||
+  (!isOutOfOrder && !now.includes("0")) ||
   [...now].some((digit, at) => digit === "1" && before[at] !== "1")
 
 /** A digit for each replica: 1 if the replica has the note now, or had it when the note was applied before. */
@@ -33,7 +33,7 @@ export interface Settled {
 }
 
 /** The taken notes of one rule. */
-export interface Share {
+export interface RuleBatch {
   readonly target: Target
   readonly taken: ReadonlyArray<Taken>
 }
@@ -43,36 +43,40 @@ export interface Share {
  * are done. With `isUrgent`, it waits only briefly for the replicas to say which notes they have.
  */
 export const settle = (
-  { ask, health, notes }: { readonly notes: Notes; readonly ask: Replicas.Ask; readonly health: Health },
-  shares: ReadonlyArray<Share>,
+  {
+    checkReplicas,
+    health,
+    notes
+  }: { readonly notes: Notes; readonly checkReplicas: Replicas.CheckReplicas; readonly health: Health },
+  batches: ReadonlyArray<RuleBatch>,
   isUrgent: boolean
 ): Query<Settled> =>
   Effect.gen(function* () {
-    const present = yield* ask(
-      shares.flatMap(({ taken }) => taken),
+    const present = yield* checkReplicas(
+      batches.flatMap(({ taken }) => taken),
       isUrgent
     )
     const done: Array<Taken> = []
-    const kept: Array<Kept> = []
+    const kept: Array<NoteUpdate> = []
     const reports: Array<Effect.Effect<void>> = []
     /** The ids of the transactions of which this call has postponed a note. */
     const unfinished = new Set<string>()
     let hasProgressed = false
     let firstOutage: NoMoreServers | undefined
 
-    const changes = shares.map((share) => {
-      const wanted = new Set(share.taken.filter((note) => isWanted(note, present(note))))
-      return { ...share, wanted, rows: [...wanted].flatMap(({ rows }) => rows) }
+    const changes = batches.map((batch) => {
+      const wanted = new Set(batch.taken.filter((note) => shouldApply(note, present(note))))
+      return { ...batch, wanted, rows: [...wanted].flatMap(({ rows }) => rows) }
     })
     yield* inOrder(yield* prepare(changes), ([{ taken, target, wanted }, apply], isInOrder) =>
       Effect.gen(function* () {
         const { name } = target.rule
-        const early = new Set(taken.filter((note) => note.isEarly || !isInOrder || unfinished.has(note.xid)))
+        const outOfOrder = new Set(taken.filter((note) => note.isOutOfOrder || !isInOrder || unfinished.has(note.xid)))
         const { outage, rejected, waiting } = yield* apply
 
         const counts = { applied: 0, postponed: 0, rejected: 0 }
         for (const note of taken) {
-          const isFinal = wanted.has(note) && !early.has(note) && !merged(note, present(note)).includes("0")
+          const isFinal = wanted.has(note) && !outOfOrder.has(note) && !merged(note, present(note)).includes("0")
           const isApplied = wanted.has(note) && !note.rows.some((row) => waiting.has(row))
           const left = isFinal ? note.rows.filter((row) => waiting.has(row) || rejected.has(row)) : note.rows
           const error = isFinal && isApplied ? rejected.get(left[0] ?? "") : undefined

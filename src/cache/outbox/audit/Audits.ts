@@ -10,14 +10,14 @@ import type { Pool } from "../connection/Pool.js"
 import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
 import * as Callers from "../driver/Callers.js"
-import * as ClockWords from "./ClockWords.js"
 import * as ColumnsRead from "./ColumnsRead.js"
 import * as Replay from "./Replay.js"
 import * as RowsRead from "./RowsRead.js"
 import * as TablesRead from "./TablesRead.js"
+import * as TimeFunctions from "./TimeFunctions.js"
 import * as Transformer from "./Transformer.js"
 
-const blind =
+const noAsyncTrackingWarning =
   "GhostDB: the audit cannot follow promises in this runtime, so it may miss the tables of a query through Outbox.driver. Run the tests on Bun, on Deno, or on Node.js 20.16 or newer"
 
 /**
@@ -36,11 +36,11 @@ export const layer = <R>(
       const replay = Replay.make(pool)
       yield* UndeclaredTables.watch(context, {
         observe: (load, onStatement) =>
-          Callers.observe(Transformer.observe(load, onStatement), warnOnce(context, blind)),
+          Callers.observe(Transformer.observe(load, onStatement), warnOnce(context, noAsyncTrackingWarning)),
         ask: TablesRead.make(pool, tables.map(Names.table)),
         rows: { tables: tables.map(Names.table), ask: RowsRead.make(replay, tables) },
         askColumns: ColumnsRead.make(replay, tables),
-        clockIn: ClockWords.firstOf,
+        clockIn: TimeFunctions.firstOf,
         hasTables: tables.length > 0,
         stores: rules.flatMap(({ store }) => store ?? [])
       })

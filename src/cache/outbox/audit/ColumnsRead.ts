@@ -18,12 +18,12 @@ const marked = (column: string) =>
   `case when current_setting('${marker}', true) is null then r.${identifier(column)} end as ${identifier(column)}`
 
 /** The codes by which PostgreSQL refuses a query's text, and not the role that has sent it. */
-const isOfText = /^42(?!501)/
+const invalidQueryCodes = /^42(?!501)/
 
 /** The message with which PostgreSQL has refused a query. It is empty if there is a plan, and undefined after any other failure. */
 const refusalOf = (plan: Either.Either<unknown, Failure>) => {
   if (Either.isRight(plan)) return ""
-  return hasCode(plan.left, isOfText) ? String(driverErrorOf(plan.left)) : undefined
+  return hasCode(plan.left, invalidQueryCodes) ? String(driverErrorOf(plan.left)) : undefined
 }
 
 /**

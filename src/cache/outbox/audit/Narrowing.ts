@@ -30,7 +30,7 @@ const orders = 8
  * Whether the results on the named rows are certainly others than those on all rows. If the latter differ among
  * themselves, as with `random()`, only the number of rows can tell.
  */
-const areApart = (whole: ReadonlyArray<string>, narrow: ReadonlyArray<string>): boolean => {
+const certainlyDiffer = (whole: ReadonlyArray<string>, narrow: ReadonlyArray<string>): boolean => {
   const mark = new Set(whole).size === 1 ? (digest: string) => digest : countOf
   const marks = new Set(whole.map(mark))
   return marks.size === 1 && !narrow.some((digest) => marks.has(mark(digest)))
@@ -40,14 +40,14 @@ const areApart = (whole: ReadonlyArray<string>, narrow: ReadonlyArray<string>): 
 const zones = ["Etc/GMT+12", "Etc/GMT-14"]
 
 /** A row without its instants, whose texts differ between time zones. */
-const withoutInstants = `regexp_replace(ghostdb_row, ${literal("\\d{4}-\\d\\d-\\d\\d[ T][\\d:.]+[+-][\\d:]+")}, '', 'g')`
+const withoutTimestamps = `regexp_replace(ghostdb_row, ${literal("\\d{4}-\\d\\d-\\d\\d[ T][\\d:.]+[+-][\\d:]+")}, '', 'g')`
 
 /**
  * Whether a query finds the same rows in every time zone. The application's sessions may have another than this one, and
  * the load has named the rows that it has found there.
  */
 const ignoresZone = Effect.fnUntraced(function* (evaluate: Evaluate, query: string) {
-  const thrice = Array.from({ length: 3 }, () => digest(query, withoutInstants))
+  const thrice = Array.from({ length: 3 }, () => digest(query, withoutTimestamps))
   const results = yield* Effect.forEach([undefined, ...zones], (zone) => evaluate(thrice, zone))
   if (results.includes(undefined)) return false
   const all = results.flatMap((digests) => digests ?? [])
@@ -62,30 +62,33 @@ const dependsOnOthers = Effect.fnUntraced(function* (
   text: string,
   table: Shadows.Table,
   {
-    hidable,
+    shadowable,
     seed,
     tables
-  }: { hidable: ReadonlyArray<Shadows.Table>; seed: number; tables: ReadonlyArray<Shadows.Table> }
+  }: { shadowable: ReadonlyArray<Shadows.Table>; seed: number; tables: ReadonlyArray<Shadows.Table> }
 ) {
-  const narrowed: ReadonlyArray<Shadows.Seen> =
+  const narrowed: ReadonlyArray<Shadows.VisibleRows> =
     Shadows.referrersOf(table, tables).length > 0 ? ["declared", "referred"] : ["declared"]
   const whole: Array<string> = []
   const narrow: Array<string> = []
   for (let order = 0; order <= orders; order++) {
-    const isReordered = (other: Shadows.Table) => order > 0 && hidable.includes(other) && other.name !== table.name
-    const seeing = (rows: Shadows.Seen) =>
-      Shadows.over(text, {
+    const isReordered = (other: Shadows.Table) => order > 0 && shadowable.includes(other) && other.name !== table.name
+    const seeing = (rows: Shadows.VisibleRows) =>
+      Shadows.withRows(text, {
         tables,
-        seen: (other) => (other === table ? rows : isReordered(other) ? "all" : undefined),
+        visibleRows: (other) => (other === table ? rows : isReordered(other) ? "all" : undefined),
         seed: order > 0 ? seed * orders + order : undefined
       })
     // The query as it was sent is compared too, in case the rewriting has changed its meaning.
-    const controls = [seeing("all"), ...(order > 0 ? [] : [Shadows.over(text, { tables, seen: () => undefined })])]
+    const controls = [
+      seeing("all"),
+      ...(order > 0 ? [] : [Shadows.withRows(text, { tables, visibleRows: () => undefined })])
+    ]
     const digests = yield* evaluate([...controls, ...narrowed.map(seeing)].map((query) => digest(query, sortedWords)))
     if (digests === undefined) return false
     whole.push(...digests.slice(0, controls.length))
     narrow.push(...digests.slice(controls.length))
-    if (!areApart(whole, narrow)) return false
+    if (!certainlyDiffer(whole, narrow)) return false
   }
   return true
 })
@@ -103,23 +106,28 @@ export const tablesOf = Effect.fnUntraced(function* (
   const compare = (hidden: ReadonlyArray<Shadows.Table>) =>
     evaluate(
       [[], hidden].map((some) =>
-        digest(Shadows.over(text, { tables, seen: (table) => (some.includes(table) ? "declared" : undefined) }))
+        digest(
+          Shadows.withRows(text, { tables, visibleRows: (table) => (some.includes(table) ? "declared" : undefined) })
+        )
       )
     )
   const narrowed = tables.filter(({ where }) => where !== undefined)
   if (narrowed.length === 0) return []
   const first = yield* compare(narrowed)
-  const hasTwins = new Set(narrowed.map(({ name }) => name)).size < narrowed.length
-  if (first !== undefined && first[0] === first[1] && !hasTwins) return []
+  const hasDuplicateNames = new Set(narrowed.map(({ name }) => name)).size < narrowed.length
+  if (first !== undefined && first[0] === first[1] && !hasDuplicateNames) return []
   // A table cannot be hidden if the query groups by its primary key, or reads its system columns.
-  const [hidable, suspects]: [Array<Shadows.Table>, Array<Shadows.Table>] = [[], []]
+  const [shadowable, suspects]: [Array<Shadows.Table>, Array<Shadows.Table>] = [[], []]
   for (const table of tables) {
     const alone = tables.length === 1 ? first : yield* compare([table])
     if (alone === undefined) continue
-    hidable.push(table)
+    shadowable.push(table)
     if (table.where !== undefined && alone[0] !== alone[1]) suspects.push(table)
   }
-  if (suspects.length === 0 || !(yield* ignoresZone(evaluate, Shadows.over(text, { tables, seen: () => undefined }))))
+  if (
+    suspects.length === 0 ||
+    !(yield* ignoresZone(evaluate, Shadows.withRows(text, { tables, visibleRows: () => undefined })))
+  )
     return []
-  return yield* Effect.filter(suspects, (table) => dependsOnOthers(evaluate, text, table, { hidable, seed, tables }))
+  return yield* Effect.filter(suspects, (table) => dependsOnOthers(evaluate, text, table, { shadowable, seed, tables }))
 })

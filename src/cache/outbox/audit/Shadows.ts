@@ -80,7 +80,7 @@ const isDeclared = (where: TableTags.Values): string =>
     return [
       `coalesce(${text}, ${literal(TableTags.ofNull)}) = any (array[${values.map(literal).join(", ")}]::text[])`,
       // The cut may have split the last character.
-      ...values.filter(TableTags.mayBeCut).map((value) => `starts_with(${text}, ${literal(value.slice(0, -2))})`)
+      ...values.filter(TableTags.mayBeTruncated).map((value) => `starts_with(${text}, ${literal(value.slice(0, -2))})`)
     ].join(" or ")
   }).join(" or ")
 
@@ -93,7 +93,7 @@ const isDeclared = (where: TableTags.Values): string =>
  *   key keeps such a row from vanishing unnoticed, so a load need not name it if it only relies on its being there.
  *   The row also keeps its own foreign keys that are `NOT NULL`, since a further join finds a row whatever they are.
  */
-export type Seen = "all" | "declared" | "referred"
+export type VisibleRows = "all" | "declared" | "referred"
 
 /** The foreign keys by which these tables refer to a table. */
 export const referrersOf = (table: Relation, tables: ReadonlyArray<Relation>) =>
@@ -101,11 +101,11 @@ export const referrersOf = (table: Relation, tables: ReadonlyArray<Relation>) =>
     tables.filter((from) => from.oid === oid).map((from) => ({ from, pairs }))
   )
 
-const rowsOf = (table: Table, seen: Seen, tables: ReadonlyArray<Table>): string => {
+const rowsOf = (table: Table, visibleRows: VisibleRows, tables: ReadonlyArray<Table>): string => {
   const from = `from ${qualified(table.schema, table.name)} as r`
   if (table.where === undefined) return `select * ${from}`
-  const declared = `((select ${seen === "all"}) or ${isDeclared(table.where)})`
-  const referrers = seen === "referred" ? referrersOf(table, tables) : []
+  const declared = `((select ${visibleRows === "all"}) or ${isDeclared(table.where)})`
+  const referrers = visibleRows === "referred" ? referrersOf(table, tables) : []
   if (referrers.length === 0) return `select * ${from} where ${declared}`
   const onward = tables.flatMap((other) =>
     referrersOf(other, [table]).flatMap(({ pairs }) => pairs.map(([own]) => own))
@@ -128,13 +128,13 @@ export interface Options {
   /** The declared tables that the query names. */
   readonly tables: ReadonlyArray<Table>
   /** Which rows of a table the query sees. A table without an answer is not hidden. */
-  readonly seen: (table: Table) => Seen | undefined
+  readonly visibleRows: (table: Table) => VisibleRows | undefined
   /** If this is given, the hidden tables have their rows in an order that it determines. */
   readonly seed?: number | undefined
 }
 
 /** Gives a query for the rows of `text`, each as the one column `ghostdb_row`, in which queries stand in for tables. */
-const hiding = (text: string, replacements: ReadonlyArray<readonly [Relation, query: string]>) => {
+const shadowTables = (text: string, replacements: ReadonlyArray<readonly [Relation, query: string]>) => {
   const shadows = new Map<string, string>()
   for (const [table, query] of replacements) {
     const name = identifier(table.name)
@@ -147,15 +147,15 @@ const hiding = (text: string, replacements: ReadonlyArray<readonly [Relation, qu
 }
 
 /** Rewrites a query so that it sees only some rows of its tables. */
-export const over = (text: string, { seed, seen, tables }: Options): string => {
+export const withRows = (text: string, { seed, visibleRows, tables }: Options): string => {
   const order = seed === undefined ? "" : ` order by md5(r.ctid::text || '${seed}')`
   const replacements = tables.flatMap((table) => {
-    const rows = seen(table)
+    const rows = visibleRows(table)
     return rows === undefined ? [] : [[table, rowsOf(table, rows, tables) + order] as const]
   })
-  return hiding(text, replacements)
+  return shadowTables(text, replacements)
 }
 
 /** Rewrites a query so that a table has these columns, which are expressions of its row `r`. */
 export const withColumns = (text: string, table: Relation, columns: ReadonlyArray<string>): string =>
-  hiding(text, [[table, `select ${columns.join(", ")} from ${qualified(table.schema, table.name)} as r`]])
+  shadowTables(text, [[table, `select ${columns.join(", ")} from ${qualified(table.schema, table.name)} as r`]])

@@ -8,7 +8,7 @@ import * as Predicate from "effect/Predicate"
 import type { Answer, Database, Statements } from "../../audit/UndeclaredTables.js"
 import { type Connection, driverErrorOf, type Failure, type Pool } from "../connection/Pool.js"
 import * as RealTime from "../connection/RealTime.js"
-import * as KeptAnswers from "./KeptAnswers.js"
+import * as TablesReadCache from "./TablesReadCache.js"
 
 /**
  * The time limits in milliseconds, for one statement and for all statements of a load together. A statement that
@@ -101,7 +101,7 @@ const inTransaction = (
  * the load's tables, by their quoted names.
  */
 export const make = (pool: Pool, listed: ReadonlyArray<string>): Database["ask"] => {
-  const kept = KeptAnswers.make()
+  const kept = TablesReadCache.make()
   return Effect.fnUntraced(function* (statements, declared) {
     const without = (reason: string): Answer => ({
       tables: [],

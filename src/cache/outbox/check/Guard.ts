@@ -61,14 +61,15 @@ const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
  * If restarts are trusted, the last recovery is a third mark. The server forgets it at a clean restart, which must
  * change nothing, so the mark is then left out.
  */
-const findingsOf = (
+const tableStatesOf = (
   rules: ReadonlyArray<Rule>,
   installation: Installation,
   trustsRestarts: boolean
-): ReadonlyArray<Marks.Finding> => {
-  const { declared, file, lastLoss, signs } = installation
-  const history = `${trustsRestarts ? LostCommits.lineageOf(signs) : LostCommits.identityOf(signs)} ${file}`
-  const recovery = trustsRestarts && signs.recovery !== undefined ? [hash([signs.recovery, signs.startedAt])] : []
+): ReadonlyArray<Marks.TableState> => {
+  const { declared, file, lastLoss, serverInfo } = installation
+  const history = `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
+  const recovery =
+    trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
   const members = new Map<string, ReadonlyArray<string>>()
   for (const { name } of rules) {
     const all = [...(members.get(Names.queue(name)) ?? []), declared.get(name)?.members ?? ""]
@@ -94,7 +95,7 @@ const findingsOf = (
 
 const changeOf = (earlier: Installation, later: Installation, trustsRestarts: boolean): Marks.Change => {
   // An old copy has the marks of a trusted restart, but has lower transaction ids until writes have caught up.
-  if (trustsRestarts && earlier.signs.startedAt !== later.signs.startedAt && later.horizon < earlier.horizon)
+  if (trustsRestarts && earlier.serverInfo.startedAt !== later.serverInfo.startedAt && later.horizon < earlier.horizon)
     return "rewound"
   return LostCommits.isSuccessor(earlier, later) ? "in place" : "moved"
 }
@@ -102,7 +103,7 @@ const changeOf = (earlier: Installation, later: Installation, trustsRestarts: bo
 /**
  * The warnings about columns that seem to hold secrets. A column gets one warning, however many declarations name it.
  */
-const ofExposed = (rules: ReadonlyArray<Rule>) =>
+const exposedSecretWarnings = (rules: ReadonlyArray<Rule>) =>
   new Set(
     rules.flatMap((rule) =>
       [...(rule.kinds ?? [])]
@@ -120,7 +121,7 @@ const withoutLineage =
 /** Logs what the user should change. */
 const advise = (rules: ReadonlyArray<Rule>, { declared }: Installation) =>
   Effect.gen(function* () {
-    for (const warning of ofExposed(rules)) yield* Effect.logWarning(warning)
+    for (const warning of exposedSecretWarnings(rules)) yield* Effect.logWarning(warning)
     const own = new Set(rules.map(({ name }) => name))
     for (const rule of rules) {
       const { exact = [], rules: installed = [] } = declared.get(rule.name) ?? {}
@@ -139,7 +140,7 @@ const advise = (rules: ReadonlyArray<Rule>, { declared }: Installation) =>
     }
   })
 
-const ofMissing = (rule: Rule, column: string) =>
+const missingColumnWarning = (rule: Rule, column: string) =>
   `GhostDB outbox: ${Names.table(rule)} has no column ${quoted(column)}. Remove or rename it in ignoredColumns, or the next Outbox.migration fails`
 
 /**
@@ -153,7 +154,7 @@ const warnOfChanges = (rules: ReadonlyArray<Rule>, { declared, shared }: Install
     const missing = declared.get(rule.name)?.missing.filter((column) => !known.includes(column)) ?? []
     return [
       ...(others ? [SharedQueues.warning(rule, others)] : []),
-      ...missing.map((column) => ofMissing(rule, column))
+      ...missing.map((column) => missingColumnWarning(rule, column))
     ]
   })
   return Effect.forEach(warnings, (warning) => Effect.logWarning(warning))
@@ -171,17 +172,17 @@ export const make = ({
     const rules = all.filter(({ kinds }) => kinds !== undefined)
     yield* advise(rules, installation)
     yield* warnOfChanges(all, installation)
-    const { system, timeline } = installation.signs
+    const { system, timeline } = installation.serverInfo
     if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
     let [latest, tables] = [installation, tablesOf(rules, installation)]
-    const findings = findingsOf(rules, installation, trustsRestarts)
-    const { start, update } = yield* Marks.make({ backend, health, findings })
+    const tableStates = tableStatesOf(rules, installation, trustsRestarts)
+    const { start, update } = yield* Marks.make({ backend, health, tableStates })
     const onChecked = (checked: Installation) =>
       Effect.suspend(() => {
         const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
         latest = checked
         tables = tablesOf(rules, checked)
-        return Effect.zipRight(warned, update(findingsOf(rules, checked, trustsRestarts), change))
+        return Effect.zipRight(warned, update(tableStatesOf(rules, checked, trustsRestarts), change))
       })
     return { start, tables: () => tables, onChecked }
   })

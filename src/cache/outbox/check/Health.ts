@@ -15,7 +15,7 @@ import type { Installation } from "./Installation.js"
 export const checkInterval = 5000
 
 /** A rule whose lag exceeds this many milliseconds is unhealthy. */
-const longestLag = 5000
+const maxLag = 5000
 
 /** For how many milliseconds a note that is lost or set aside keeps the alarm on, so that a scrape sees it. */
 const alarmTime = 60_000
@@ -24,7 +24,7 @@ const alarmTime = 60_000
  * A process still reports a lost note from up to this many milliseconds ago, since no process may have been running
  * when the note was lost.
  */
-const lossMemory = 86_400_000
+const lossReportWindow = 86_400_000
 
 export interface Health {
   /** Records that a poll has ended. `ages` has the age of each rule's oldest note, in seconds. */
@@ -83,16 +83,15 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
      */
     const publish = (at: number) =>
       Effect.gen(function* () {
-        const mayBeWell = !isUnhealthy()
+        const mayBeHealthy = !isUnhealthy()
         for (const [rule, { healthy, lag }] of metrics) {
           const age = poll.ages.get(rule)
           const millis = Math.max(0, at - poll.at + (age === undefined ? -pollInterval : age * 1000))
           const isInstalled = !check.broken.includes(rule) && at - check.at < pollInterval + 6 * checkInterval
-          const isWell = mayBeWell && millis <= longestLag && isInstalled && at >= (alarmEnds.get(rule) ?? -Infinity)
+          const isHealthy = mayBeHealthy && millis <= maxLag && isInstalled && at >= (alarmEnds.get(rule) ?? -Infinity)
           yield* Metric.update(lag, millis / 1000)
-          yield* Metric.update(healthy, isWell ? 1 : 0)
-          if (millis > longestLag)
-            yield* warn(`the rule ${quoted(rule)} is late`, `${Math.round(millis / 1000)} seconds`)
+          yield* Metric.update(healthy, isHealthy ? 1 : 0)
+          if (millis > maxLag) yield* warn(`the rule ${quoted(rule)} is late`, `${Math.round(millis / 1000)} seconds`)
         }
       })
 
@@ -117,7 +116,7 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
           for (const [release, some] of Object.entries(outdated)) {
             yield* warn(`${release} has installed triggers for ${names(some)}`, "run the SQL of Outbox.migration")
           }
-          if (lastLoss !== undefined && lastLoss.at !== reportedLoss && lastLoss.age < lossMemory) {
+          if (lastLoss !== undefined && lastLoss.at !== reportedLoss && lastLoss.age < lossReportWindow) {
             reportedLoss = lastLoss.at
             // A running process raises the alarm for the full time, since with a long `pollInterval` it may learn of a
             // loss long after it.

@@ -45,7 +45,7 @@ export interface Inspection {
   /** The names of the rules whose triggers are out of date, by the release that has installed them. */
   readonly outdated: Readonly<Record<string, ReadonlyArray<string>>>
   /** The names of the rules whose triggers work and send no `NOTIFY`. */
-  readonly silent: ReadonlyArray<string>
+  readonly withoutNotify: ReadonlyArray<string>
   /** The declared tables, by the names of their rules. */
   readonly declared: ReadonlyMap<string, Declared>
   /** The names of the database's functions that may write, in the form that `WriteDetection.mayWrite` takes. */
@@ -65,7 +65,7 @@ const rowOf = (rule: Rule) => ({
   former_name: Names.functions(rule.name)[1],
   columns: rule.columns,
   ignored: rule.ignoredColumns,
-  marks: TriggerFunction.marksOf(rule),
+  marks: TriggerFunction.sourceFragmentsOf(rule),
   of_row: Names.trigger("row", rule.name),
   of_truncate: Names.trigger("truncate", rule.name),
   of_update: Names.trigger("update", rule.name),
@@ -92,15 +92,16 @@ interface State {
  * A query for the {@link State} of each rule. A rule works if its table has its columns, its function notes them, and
  * each write fires a trigger. `Triggers.ts` explains the letters of `tgenabled`.
  */
-const statesIn = (home: string) => {
+const statesIn = (schemaOid: string) => {
   // `|| ''` copies the function's source, so that PostgreSQL unpacks it only once.
   const lookUp = (name: string) =>
-    `left join lateral (select oid, prosrc || '' from pg_proc where proname = ${name} and pronamespace = ${home} and pronargs = 0 offset 0)`
+    `left join lateral (select oid, prosrc || '' from pg_proc where proname = ${name} and pronamespace = ${schemaOid} and pronargs = 0 offset 0)`
   const notesColumns = (source: string) =>
     `${source} is not null and not exists (select from unnest(marks) as mark where strpos(${source}, mark) = 0)`
   const count = (names: string, states: string) =>
     `(select count(*) from pg_trigger where tgrelid = member and tgfoid = noter and tgname = ${names} and tgenabled in (${states}))`
-  const notifies = (noter: string, source: string) => `tgfoid = ${noter} and strpos(${source}, 'pg_notify(') > 0`
+  const notifies = (triggerFunction: string, source: string) =>
+    `tgfoid = ${triggerFunction} and strpos(${source}, 'pg_notify(') > 0`
   const installedBy = Compat.installedBy({
     table: "root",
     source: "source",
@@ -113,7 +114,7 @@ const statesIn = (home: string) => {
       columns <@ array(select attname from pg_attribute where attrelid = root and attgenerated <> 'v') and (
         ${notesColumns("source")} and (
           select bool_or(member = root and on_truncate) and bool_and(on_replicated or not is_subscribed)
-            and (bool_and(on_rows) or ${Triggers.canPack("root")}
+            and (bool_and(on_rows) or ${Triggers.canUseStatementTriggers("root")}
             and bool_or(member = root and on_statements) and bool_and(on_rows or on_statements and on_replicated))
           from (${Triggers.membersOf("root")}) as members, lateral (select
             ${count("of_row", "'O', 'A'")} = 1 as on_rows, ${count("of_row", "'R', 'A'")} = 1 as on_replicated,
@@ -127,7 +128,7 @@ const statesIn = (home: string) => {
     ) as notifies, (
       select json_build_object('exact', array(
           select column_name from jsonb_to_recordset(kinds) as declared (column_name name, kind text)
-          where ${ColumnKinds.holds("root", "column_name", "kind")}),
+          where ${ColumnKinds.hasKind("root", "column_name", "kind")}),
         'missing', array(select unnest(ignored) except select attname from pg_attribute where attrelid = root),
         'triggers', md5(string_agg(oid || ':' || xmin, ' ' order by oid)), 'members', md5(array_agg(distinct tgrelid)::text))
       from pg_trigger where tgfoid = noter and tgrelid = any (array(${Triggers.membersOf("root")})) having kinds is not null
@@ -140,9 +141,9 @@ const statesIn = (home: string) => {
  * An expression for `queryFunctions`. Anybody may have made a function in `public`, and it would run with the layer's
  * rights. So its owner must have those already, or own the table of notes, whose triggers would run with them too.
  */
-const callableIn = (home: string) => `array_to_json(array(
+const callableIn = (schemaOid: string) => `array_to_json(array(
     select proname from pg_proc join pg_class on relnamespace = pronamespace and relname = 'ghostdb_outbox'
-    where pronamespace = ${home} and ${Names.isQueryFunction} and has_function_privilege(pg_proc.oid, 'execute')
+    where pronamespace = ${schemaOid} and ${Names.isQueryFunction} and has_function_privilege(pg_proc.oid, 'execute')
       and (pg_has_role(proowner, relowner, 'member') or pg_has_role(proowner, current_user, 'member'))))::text`
 
 type Row = Readonly<Record<"fingerprint" | "functions" | "callable" | "installed" | "states", string>>
@@ -155,12 +156,12 @@ export const run = <E>(
 ): Effect.Effect<Inspection, E> =>
   Effect.gen(function* () {
     const names = rules.map(({ name }) => name)
-    const home = `(select oid from pg_namespace where nspname = ${literal(schema)})`
+    const schemaOid = `(select oid from pg_namespace where nspname = ${literal(schema)})`
     const [row] = yield* query<Row>(
       `with given as materialized (${given})
        select ${Fingerprint.of("select root::oid from given")} as fingerprint, ${WriteDetection.functions} as functions,
-         ${SharedQueues.installed(home, names)}::text as installed, ${callableIn(home)} as callable,
-         (select json_agg(state)::text from (${statesIn(home)}) as state) as states`,
+         ${SharedQueues.installed(schemaOid, names)}::text as installed, ${callableIn(schemaOid)} as callable,
+         (select json_agg(state)::text from (${statesIn(schemaOid)}) as state) as states`,
       JSON.stringify(rules.map(rowOf))
     )
     const states: ReadonlyArray<State> = JSON.parse(row?.states ?? "[]")
@@ -185,7 +186,7 @@ export const run = <E>(
       broken: names.filter((name) => !working.has(name)),
       shared: new Map(rules.map((rule) => [rule.name, othersOf(rule)] as const).filter(([, { length }]) => length > 0)),
       outdated,
-      silent: states.filter(({ notifies, works }) => works && !notifies).map(({ name }) => name),
+      withoutNotify: states.filter(({ notifies, works }) => works && !notifies).map(({ name }) => name),
       declared: new Map(
         states.flatMap(({ declared, name, root }) =>
           declared ? [[name, { ...declared, rules: rulesOn(root, name) }]] : []

@@ -8,16 +8,16 @@ import { array, literal } from "../declare/Quote.js"
 import type { Rule } from "../declare/Rule.js"
 import * as Compat from "../install/Compat.js"
 import * as NoteColumns from "../install/NoteColumns.js"
+import * as CatalogVersions from "./CatalogVersions.js"
 import * as Fingerprint from "./Fingerprint.js"
 import * as Inspection from "./Inspection.js"
 import * as LostCommits from "./LostCommits.js"
-import * as Stamps from "./Stamps.js"
 
-export interface Installation extends Inspection.Inspection, LostCommits.Sighting {
+export interface Installation extends Inspection.Inspection, LostCommits.Observation {
   readonly schema: string
-  /** The values of `Stamps.exact` and of `Watch.roughStamp` from before the rules were inspected. */
-  readonly stamp: string
-  readonly roughStamp: string
+  /** The values of `CatalogVersions.exact` and of `Watch.roughStamp` from before the rules were inspected. */
+  readonly exactVersion: string
+  readonly coarseVersion: string
   /** The file of the table of notes. It gets another one when it is truncated or made anew. */
   readonly file: string | null | undefined
   /** No transaction with this id or a higher id had ended when the installation was read. */
@@ -38,17 +38,19 @@ type Row = Readonly<Record<OfDatabase | "schema" | "file" | "is_upgraded" | "los
 const summary = (option: string | undefined, rules: ReadonlyArray<Rule>, history: string) => {
   const names = rules.map(({ name }) => name)
   const schema =
-    option === undefined ? `coalesce((${Names.findSchema(names)}), ${literal(Names.ownSchema)})` : literal(option)
+    option === undefined ? `coalesce((${Names.findSchema(names)}), ${literal(Names.defaultSchema)})` : literal(option)
   const object = (nameIn: (schema: string) => string) => {
-    const cases = Names.homes(option).map((home) => `when ${literal(home)} then ${literal(nameIn(home))}`)
+    const cases = Names.candidateSchemas(option).map(
+      (candidateSchema) => `when ${literal(candidateSchema)} then ${literal(nameIn(candidateSchema))}`
+    )
     return `to_regclass(case schema ${cases.join(" ")} end)`
   }
   const tables = `select to_regclass(name)::oid from unnest(${array(rules.map(Names.table), "text")}) as name`
-  return `select ${Stamps.exact(option, names)} as stamp, ${Stamps.rough(option)} as rough,
+  return `select ${CatalogVersions.exact(option, names)} as stamp, ${CatalogVersions.coarse(option)} as rough,
       ${Fingerprint.of(tables)} as fingerprint, ${history} as history,
       txid_snapshot_xmax(txid_current_snapshot())::text as horizon, (extract(epoch from clock_timestamp()) * 1000)::text as now,
       schema, pg_relation_filenode(${object(Names.notes)})::text as file,
-      (${object(Names.newNotes)} is not null)::text as is_upgraded, pg_sequence_last_value(${object(Names.lastLoss)})::text as lost
+      (${object(Names.newNotesIndex)} is not null)::text as is_upgraded, pg_sequence_last_value(${object(Names.lastLoss)})::text as lost
     from (select ${schema}::text as schema offset 0) as outbox`
 }
 
@@ -60,28 +62,28 @@ export type Reader = <E>(query: LostCommits.Query<E>) => Effect.Effect<Installat
  * empty.
  */
 export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>, trustsRestarts = false): Reader => {
-  const withHistory = LostCommits.make(trustsRestarts)
+  const withServerInfo = LostCommits.make(trustsRestarts)
   /** The last inspection. `place` identifies the server and the schema that were inspected. */
-  let last: { readonly place: string; readonly inspection: Inspection.Inspection } | undefined
+  let last: { readonly cacheKey: string; readonly inspection: Inspection.Inspection } | undefined
   return (query) =>
-    withHistory(query, (history) =>
+    withServerInfo(query, (history) =>
       Effect.gen(function* () {
         const [row] = yield* query<Row>(summary(option, rules, history))
-        const schema = row?.schema ?? Names.ownSchema
-        const signs = LostCommits.signsOf(row?.history ?? "{}")
-        const place = `${row?.history} ${schema}`
+        const schema = row?.schema ?? Names.defaultSchema
+        const serverInfo = LostCommits.parseServerInfo(row?.history ?? "{}")
+        const cacheKey = `${row?.history} ${schema}`
         const inspection =
-          last?.place === place && last.inspection.fingerprint === row?.fingerprint
+          last?.cacheKey === cacheKey && last.inspection.fingerprint === row?.fingerprint
             ? last.inspection
             : yield* Inspection.run(query, schema, rules)
-        last = { place, inspection }
+        last = { cacheKey, inspection }
         return {
           ...inspection,
-          ...(row?.file ? {} : { broken: rules.map(({ name }) => name), silent: [] }),
+          ...(row?.file ? {} : { broken: rules.map(({ name }) => name), withoutNotify: [] }),
           schema,
-          stamp: row?.stamp ?? "",
-          roughStamp: [row?.rough, signs.startedAt].join("/"),
-          signs,
+          exactVersion: row?.stamp ?? "",
+          coarseVersion: [row?.rough, serverInfo.startedAt].join("/"),
+          serverInfo,
           now: Number(row?.now),
           file: row?.file,
           horizon: Number(row?.horizon),

@@ -12,7 +12,7 @@ import { isRefusal } from "../connection/Pool.js"
 /** An SQL expression for the server's start time, in microseconds. */
 export const startTime = "(extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint"
 
-const usual = {
+const baseFields = {
   // This changes with a failover and with any restore of the data directory.
   startedAt: startTime,
   // The end of the last recovery. After a backend's crash, PostgreSQL recovers without a new start.
@@ -25,31 +25,31 @@ const usual = {
 }
 
 /** The signs that stand in for the start time if restarts are trusted. */
-const lasting = {
+const restartStableFields = {
   system: "(pg_control_system()).system_identifier",
   // A promotion or a point-in-time recovery begins a new timeline. The control file shows that only after a checkpoint.
   timeline: "(case when not pg_is_in_recovery() then left(pg_walfile_name(pg_current_wal_lsn()), 8) end)"
 }
 
-type Name = keyof typeof usual | keyof typeof lasting
+type Name = keyof typeof baseFields | keyof typeof restartStableFields
 
 /** What a server has said of itself. A sign is absent if the server refuses it or has none. */
-export type Signs = { readonly [Sign in Name]?: string }
+export type ServerInfo = { readonly [Field in Name]?: string }
 
-/** Reads the text of a {@link History}'s expression. */
-export const signsOf = (text: string): Signs => JSON.parse(text)
+/** Reads the text of a {@link WithServerInfo}'s expression. */
+export const parseServerInfo = (text: string): ServerInfo => JSON.parse(text)
 
 /** A text that tells a database from all others, for as long as its server runs. Marks are made of it. */
-export const identityOf = ({ database, recovery, startedAt }: Signs): string =>
-  ["", startedAt, recovery, database].filter((sign) => sign !== undefined).join(" ")
+export const identityOf = ({ database, recovery, startedAt }: ServerInfo): string =>
+  ["", startedAt, recovery, database].filter((field) => field !== undefined).join(" ")
 
 /** A text that tells a database from all others but its copies, and that a clean restart does not change. */
-export const lineageOf = ({ branch, database, system, timeline }: Signs): string =>
+export const lineageOf = ({ branch, database, system, timeline }: ServerInfo): string =>
   [system, timeline, database, branch].join(" ")
 
 /** One look at a database, at the time `now` of its server, in milliseconds since 1970. */
-export interface Sighting {
-  readonly signs: Signs
+export interface Observation {
+  readonly serverInfo: ServerInfo
   readonly now: number
 }
 
@@ -57,30 +57,33 @@ export interface Sighting {
  * Whether nobody can have read the `earlier` database once the `later` one was there. That is so if they are the same,
  * or if the server was started anew at its address. Otherwise they may have run side by side.
  */
-export const isSuccessor = (earlier: Sighting, later: Sighting): boolean => {
-  const [one, other] = [earlier.signs, later.signs]
-  const isSamePlace = one.address === other.address && one.database === other.database && one.branch === other.branch
-  return isSamePlace && (one.startedAt === other.startedAt || Number(other.startedAt) / 1000 > earlier.now)
+export const isSuccessor = (earlier: Observation, later: Observation): boolean => {
+  const [one, other] = [earlier.serverInfo, later.serverInfo]
+  const isSameLocation = one.address === other.address && one.database === other.database && one.branch === other.branch
+  return isSameLocation && (one.startedAt === other.startedAt || Number(other.startedAt) / 1000 > earlier.now)
 }
 
 export type Query<E> = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Effect.Effect<ReadonlyArray<Row>, E>
 
-/** Runs `read` with an SQL expression for the database's {@link Signs}. */
-export type History = <A, E>(query: Query<E>, read: (expression: string) => Effect.Effect<A, E>) => Effect.Effect<A, E>
+/** Runs `read` with an SQL expression for the database's {@link ServerInfo}. */
+export type WithServerInfo = <A, E>(
+  query: Query<E>,
+  read: (expression: string) => Effect.Effect<A, E>
+) => Effect.Effect<A, E>
 
 /**
- * Makes a {@link History}. Any sign that the server refuses is left out from then on, since a hosted service may lack a
+ * Makes a {@link WithServerInfo}. Any sign that the server refuses is left out from then on, since a hosted service may lack a
  * function, and a role may lack a right.
  */
-export const make = (trustsRestarts = false): History => {
-  let allowed = Object.entries({ ...usual, ...(trustsRestarts && lasting) })
+export const make = (trustsRestarts = false): WithServerInfo => {
+  let allowed = Object.entries({ ...baseFields, ...(trustsRestarts && restartStableFields) })
   return (query, read) => {
     const attempt = (some: typeof allowed) => {
-      const members = some.map(([name, sign]) => `'${name}', ${sign}::text`)
+      const members = some.map(([name, field]) => `'${name}', ${field}::text`)
       return read(`json_strip_nulls(json_build_object(${members.join(", ")}))::text`)
     }
-    const isAllowed = ([, sign]: readonly [string, string]) =>
-      Effect.catchIf(Effect.as(query(`select ${sign}::text`), true), isRefusal, () => Effect.succeed(false))
+    const isAllowed = ([, field]: readonly [string, string]) =>
+      Effect.catchIf(Effect.as(query(`select ${field}::text`), true), isRefusal, () => Effect.succeed(false))
     // A pooler in trouble may refuse every query for a while. So a sign is dropped only if the query then succeeds with
     // the remaining ones.
     const withFewer = Effect.gen(function* () {

@@ -28,7 +28,7 @@ const renewalPause = 60_000
 /** The pause after the cache has failed, in milliseconds. */
 const retryDelay = 200
 
-const otherState =
+const stateChangedMessage =
   "GhostDB outbox: declared tables are invalidated, because the database or their triggers have changed since their values were cached. If each start says so, several databases share this cache: give each database's tables a name of its own in the option cache"
 
 export interface Mark {
@@ -37,7 +37,7 @@ export interface Mark {
 }
 
 /** What a check of the catalog has found out about one declared table. */
-export interface Finding {
+export interface TableState {
   /** The keys of the table's tags. Each reader of the table has one of these tags. */
   readonly tags: ReadonlyArray<string>
   readonly marks: ReadonlyArray<Mark>
@@ -60,7 +60,7 @@ export interface Settings {
   readonly backend: Backend
   readonly health: Health
   /** What the layer has found at its start. */
-  readonly findings: ReadonlyArray<Finding>
+  readonly tableStates: ReadonlyArray<TableState>
 }
 
 export interface Marks {
@@ -73,7 +73,7 @@ export interface Marks {
    * Takes the findings of a later check, in the same order. It makes one attempt to invalidate the tables that are
    * unreliable or whose marks have changed; a failure is retried in the background.
    */
-  readonly update: (findings: ReadonlyArray<Finding>, change?: Change) => Effect.Effect<void>
+  readonly update: (tableStates: ReadonlyArray<TableState>, change?: Change) => Effect.Effect<void>
 }
 
 /**
@@ -81,24 +81,24 @@ export interface Marks {
  * these entries miss.
  */
 interface Table extends PendingRemovals.Sender {
-  finding: Finding
+  tableState: TableState
   /** The next step: compare the marks with those in the cache, expire the table's tags, or store the marks. */
   step: "compare" | "invalidate" | "record" | "done"
 }
 
 const isSettled = ({ step }: Table) => step === "record" || step === "done"
 
-const isSame = (earlier: Finding, later: Finding) =>
+const isSame = (earlier: TableState, later: TableState) =>
   later.marks.every(({ value }, at) => value === earlier.marks[at]?.value)
 
 /** Makes the service that compares, stores and renews the marks. It works until the scope closes. */
-export const make = ({ backend, findings, health }: Settings): Effect.Effect<Marks, never, Scope.Scope> =>
+export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<Marks, never, Scope.Scope> =>
   Effect.gen(function* () {
     const unsent = PendingRemovals.of(backend.context)
-    const tables = findings.map(
-      (finding): Table => ({
-        finding,
-        step: finding.isReliable ? "compare" : "invalidate",
+    const tables = tableStates.map(
+      (tableState): Table => ({
+        tableState,
+        step: tableState.isReliable ? "compare" : "invalidate",
         // No write has this `place`, so no write takes the table's tags out of `PendingRemovals`.
         place: "\0outbox",
         cancel: () => {}
@@ -109,8 +109,8 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
     const publish = () => {
       if (tables.every(isSettled)) isCompared.unsafeOpen()
       for (const table of tables) {
-        const isDoubted = phase === "starting" || !isSettled(table) || !table.finding.isReliable
-        for (const key of table.finding.tags) unsent[isDoubted && phase !== "closed" ? "add" : "delete"](key, table)
+        const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable
+        for (const key of table.tableState.tags) unsent[mayBeStale && phase !== "closed" ? "add" : "delete"](key, table)
       }
     }
     yield* Effect.acquireRelease(Effect.sync(publish), () =>
@@ -136,27 +136,28 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
       return Effect.flatMap(backend.put([...entries.values()]), (answers) => fromEither(Either.all(answers)))
     }
 
-    const marksOf = (some: ReadonlyArray<Finding>) => some.flatMap(({ marks }) => marks)
-    const tagsOf = (some: ReadonlyArray<Finding>) => [...new Set(some.flatMap(({ tags }) => tags))]
+    const marksOf = (some: ReadonlyArray<TableState>) => some.flatMap(({ marks }) => marks)
+    const tagsOf = (some: ReadonlyArray<TableState>) => [...new Set(some.flatMap(({ tags }) => tags))]
 
     /**
      * Runs `work` for the tables that are at `step`, and moves each to the step that `next` returns. A table whose
      * finding `update` has replaced meanwhile keeps the step that `update` has set.
      */
-    const take = <A, E>(
+    const runStep = <A, E>(
       step: Table["step"],
-      work: (some: ReadonlyArray<Finding>) => Effect.Effect<A, E>,
-      next: (finding: Finding, result: A) => Table["step"]
+      work: (some: ReadonlyArray<TableState>) => Effect.Effect<A, E>,
+      next: (tableState: TableState, result: A) => Table["step"]
     ) =>
       Effect.gen(function* () {
-        const due = tables.filter((table) => table.step === step).map((table) => [table, table.finding] as const)
+        const due = tables.filter((table) => table.step === step).map((table) => [table, table.tableState] as const)
         if (due.length === 0) return
-        const result = yield* work(due.map(([, finding]) => finding))
-        for (const [table, finding] of due) if (table.finding === finding) table.step = next(finding, result)
+        const result = yield* work(due.map(([, tableState]) => tableState))
+        for (const [table, tableState] of due)
+          if (table.tableState === tableState) table.step = next(tableState, result)
         publish()
       })
 
-    const compare = take(
+    const compare = runStep(
       "compare",
       // With a near cache, the tags are also read from the server: another process may just have invalidated the table,
       // and the near cache would hear of that too late.
@@ -165,30 +166,30 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
           Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
           Effect.tap((stored) => {
             const differs = marksOf(some).some(({ key, value }) => (stored.get(key) ?? value) !== value)
-            return differs ? Effect.logInfo(otherState) : Effect.void
+            return differs ? Effect.logInfo(stateChangedMessage) : Effect.void
           })
         ),
       ({ marks }, stored) => (marks.every(({ key, value }) => stored.get(key) === value) ? "record" : "invalidate")
     )
-    const invalidate = take(
+    const invalidate = runStep(
       "invalidate",
       (some) => TagVersions.expire(backend, tagsOf(some)),
       () => "record"
     )
-    const record = take(
+    const record = runStep(
       "record",
       (some) => write(marksOf(some)),
       () => "done"
     )
 
     const isUnfinished = yield* Effect.makeLatch(false)
-    const turns = Effect.unsafeMakeSemaphore(1)
+    const mutex = Effect.unsafeMakeSemaphore(1)
     const warn = (cause: Cause.Cause<unknown>) =>
       health.warn(
         "the cache cannot be compared with the database, so values that read a table may miss",
         Cause.pretty(cause)
       )
-    const settle = turns.withPermits(1)(
+    const settle = mutex.withPermits(1)(
       Effect.catchAllCause(Effect.asVoid(Effect.all([compare, invalidate, record])), (cause) =>
         Effect.zipRight(warn(cause), isUnfinished.open)
       )
@@ -199,7 +200,7 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
      * know better.
      */
     const renew = Effect.gen(function* () {
-      const marks = marksOf(tables.filter(({ step }) => step === "done").map(({ finding }) => finding))
+      const marks = marksOf(tables.filter(({ step }) => step === "done").map(({ tableState }) => tableState))
       if (marks.length === 0) return
       const stored = yield* read(marks)
       const own = marks.filter(({ key, value }) => (stored.get(key) ?? value) === value)
@@ -209,7 +210,7 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
     const loops: ReadonlyArray<Effect.Effect<unknown>> = [
       Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, settle]),
       // A renewal that fails costs a miss at most.
-      Effect.all([Effect.sleep(renewalPause), Effect.exit(turns.withPermits(1)(renew))])
+      Effect.all([Effect.sleep(renewalPause), Effect.exit(mutex.withPermits(1)(renew))])
     ]
     for (const loop of tables.length === 0 ? [] : loops) {
       yield* Fibers.forkScoped(Effect.withTracerEnabled(Effect.forever(loop), false))
@@ -227,11 +228,11 @@ export const make = ({ backend, findings, health }: Settings): Effect.Effect<Mar
           // An unreliable table is invalidated at each check, since other processes may store its values until their
           // next check.
           const changed = [...Batch.zip(tables, later)].filter(
-            ([{ finding }, next]) => change === "rewound" || !next.isReliable || !isSame(finding, next)
+            ([{ tableState }, next]) => change === "rewound" || !next.isReliable || !isSame(tableState, next)
           )
-          for (const [table, finding] of changed) {
-            const mayBeDone = change === "in place" && finding.isReliable && table.step !== "invalidate"
-            Object.assign(table, { finding, step: mayBeDone ? "compare" : "invalidate" })
+          for (const [table, tableState] of changed) {
+            const mayBeDone = change === "in place" && tableState.isReliable && table.step !== "invalidate"
+            Object.assign(table, { tableState, step: mayBeDone ? "compare" : "invalidate" })
           }
           publish()
           return changed.length === 0 ? Effect.void : settle

@@ -21,14 +21,14 @@ export interface Installed {
  * An expression for the JSON of each {@link Installed} that may write to the queues of these rules. `home` is an
  * expression for the oid of the outbox's schema.
  */
-export const installed = (home: string, rules: ReadonlyArray<string>): string => {
+export const installed = (schemaOid: string, rules: ReadonlyArray<string>): string => {
   const prefix = Names.trigger("row", "")
   const starts = rules.map((rule) => prefix + Names.queue(rule))
   return `(select coalesce(json_agg(json_build_object('rule', substr(tgname, ${prefix.length + 1}), 'oid', tgrelid::text,
         'schema', nspname, 'table', relname) order by nspname, relname, tgname), '[]')
       from pg_trigger as own join pg_class on pg_class.oid = tgrelid join pg_namespace on pg_namespace.oid = relnamespace
       where tgname ^@ ${literal(prefix)} and tgname ^@ any (${array(starts, "text")})
-        and (select pronamespace from pg_proc where oid = tgfoid) = ${home}
+        and (select pronamespace from pg_proc where oid = tgfoid) = ${schemaOid}
         and not exists (select from pg_inherits join pg_trigger on tgrelid = inhparent
           where inhrelid = own.tgrelid and tgname = own.tgname))`
 }

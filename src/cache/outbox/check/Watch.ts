@@ -6,10 +6,10 @@ import * as Effect from "effect/Effect"
 import type { Query, Session } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
+import * as CatalogVersions from "./CatalogVersions.js"
 import { checkInterval, type Health } from "./Health.js"
 import type * as Installation from "./Installation.js"
 import { startTime } from "./LostCommits.js"
-import * as Stamps from "./Stamps.js"
 
 export interface Settings {
   readonly query: Session
@@ -27,13 +27,13 @@ export interface Settings {
 export interface Watch {
   readonly current: () => Installation.Installation
   /** The schemas that the outbox may be in. */
-  readonly homes: ReadonlyArray<string>
-  /** The expression of `Stamps.ofServer`, by which a query on the notes notices a migration or another server. */
-  readonly roughStamp: () => string
+  readonly candidateSchemas: ReadonlyArray<string>
+  /** The expression of `CatalogVersions.ofServer`, by which a query on the notes notices a migration or another server. */
+  readonly coarseVersion: () => string
   /** Reads the installation at once. */
   readonly check: Query<void>
   /** Reads the installation at once if the server is another, or a migration has moved or replaced the outbox. */
-  readonly follow: Query<void>
+  readonly checkIfChanged: Query<void>
   /**
    * Reports that the layer has used the database, which is therefore awake. Periodic checks run only after such a use.
    */
@@ -48,21 +48,24 @@ export const make = ({ health, installation, onChecked, option, query, read, rul
     yield* health.checked(current)
     const isUsed = yield* Effect.makeLatch(false)
     const names = rules.map(({ name }) => name)
-    const stamp = Stamps.exact(option, names)
-    const [withStart, withoutStart] = [Stamps.ofServer(option, true), Stamps.ofServer(option, false)]
-    const start = () => (current.signs.startedAt === undefined ? "null" : startTime)
-    const roughStamp = () => (current.signs.startedAt === undefined ? withoutStart : withStart)
+    const stamp = CatalogVersions.exact(option, names)
+    const [withStart, withoutStart] = [
+      CatalogVersions.coarseWithStartTime(option, true),
+      CatalogVersions.coarseWithStartTime(option, false)
+    ]
+    const start = () => (current.serverInfo.startedAt === undefined ? "null" : startTime)
+    const coarseVersion = () => (current.serverInfo.startedAt === undefined ? withoutStart : withStart)
     const check = Effect.gen(function* () {
       current = yield* read(query)
       yield* health.checked(current)
       yield* onChecked(current)
     })
-    const follow = Effect.gen(function* () {
+    const checkIfChanged = Effect.gen(function* () {
       const [row] = yield* query<Record<"stamp" | "rough" | "start", string>>(
-        `select ${stamp} as stamp, ${roughStamp()} as rough, concat(${start()}) as start`
+        `select ${stamp} as stamp, ${coarseVersion()} as rough, concat(${start()}) as start`
       )
-      if (row?.stamp !== current.stamp || row.start !== (current.signs.startedAt ?? "")) return yield* check
-      current = { ...current, roughStamp: row.rough }
+      if (row?.stamp !== current.exactVersion || row.start !== (current.serverInfo.startedAt ?? "")) return yield* check
+      current = { ...current, coarseVersion: row.rough }
     })
     const run = Effect.all([Effect.sleep(checkInterval), isUsed.await, isUsed.close, check]).pipe(
       Effect.catchAllCause((cause) =>
@@ -70,5 +73,13 @@ export const make = ({ health, installation, onChecked, option, query, read, rul
       ),
       Effect.forever
     )
-    return { current: () => current, homes: Names.homes(option), roughStamp, check, follow, used: isUsed.open, run }
+    return {
+      current: () => current,
+      candidateSchemas: Names.candidateSchemas(option),
+      coarseVersion,
+      check,
+      checkIfChanged,
+      used: isUsed.open,
+      run
+    }
   })

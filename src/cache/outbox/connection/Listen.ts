@@ -16,10 +16,10 @@ export const isPossible = (sql: SqlClient.SqlClient): Effect.Effect<boolean> => 
  * Runs `wake` for each notification, and ends when there has been none for `silence` milliseconds: the driver does not
  * tell when its connection is lost. Never ends if the client cannot listen.
  */
-export const untilSilent = (
+export const untilIdle = (
   sql: SqlClient.SqlClient,
   channel: string,
-  silence: number,
+  idleTimeout: number,
   wake: Effect.Effect<unknown>
 ): Effect.Effect<void, unknown> =>
-  hasListen(sql) ? Stream.runForEach(Stream.timeout(sql.listen(channel), silence), () => wake) : Effect.never
+  hasListen(sql) ? Stream.runForEach(Stream.timeout(sql.listen(channel), idleTimeout), () => wake) : Effect.never

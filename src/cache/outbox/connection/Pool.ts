@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
-import * as SilentConnection from "./SilentConnection.js"
+import * as UnresponsiveConnection from "./UnresponsiveConnection.js"
 
 /**
  * A query of the outbox has failed on the layer's `driver`. The `cause` is the driver's own error.
@@ -48,7 +48,7 @@ export interface Connection {
    */
   readonly run: <Row>(text: string, parameters?: ReadonlyArray<unknown>) => Effect.Effect<ReadonlyArray<Row>, Failure>
   /** Whether `run` takes several statements in a text without parameters. It then gives the rows of the last. */
-  readonly takesSeveral?: boolean | undefined
+  readonly supportsMultiStatement?: boolean | undefined
   /**
    * Runs several statements as one transaction, and gives the rows of the last. If a connection has this member, it is
    * used instead of `begin`.
@@ -71,7 +71,7 @@ export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
  * An SQL comment that is appended to the outbox's statements on an SQL client. If that client is built on a wrapped
  * driver, the hook ignores them, so that the outbox does not wait for itself.
  */
-export const signature = "\n/* ghostdb outbox */"
+export const markerComment = "\n/* ghostdb outbox */"
 
 /** The rows of a text's last statement. For several statements, an SQL client gives a list of rows for each. */
 const lastRows = <Row>(rows: ReadonlyArray<Row>): ReadonlyArray<Row> => {
@@ -80,9 +80,9 @@ const lastRows = <Row>(rows: ReadonlyArray<Row>): ReadonlyArray<Row> => {
 }
 
 export const ofClient = (sql: SqlClient.SqlClient): Pool =>
-  Effect.zipWith(SilentConnection.abandoner(sql), sql.reserve, (abandon, connection) => ({
+  Effect.zipWith(UnresponsiveConnection.abandoner(sql), sql.reserve, (abandon, connection) => ({
     run: (text, parameters = []) =>
-      Effect.map(connection.executeUnprepared(text + signature, [...parameters], undefined), lastRows),
-    takesSeveral: SilentConnection.isOfPg(connection),
+      Effect.map(connection.executeUnprepared(text + markerComment, [...parameters], undefined), lastRows),
+    supportsMultiStatement: UnresponsiveConnection.isOfPg(connection),
     abandon: () => abandon(connection)
   }))

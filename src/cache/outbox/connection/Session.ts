@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
-import { Holds } from "./Holds.js"
+import { InFlight } from "./InFlight.js"
 import type { Connection, Failure, Pool } from "./Pool.js"
 import * as RealTime from "./RealTime.js"
 import { inline } from "./Tokens.js"
@@ -27,10 +27,10 @@ type Run = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Query<Re
 export interface Session extends Run {
   /**
    * Runs a query in one round trip, without `begin` and the planner settings, and falls back to a transaction if that
-   * does not work. The query must touch the notes only where {@link hasLevel} holds, and have {@link levelColumn} in
-   * its first row. If it writes, it must also evaluate {@link isFit}, which applies the settings for its commit.
+   * does not work. The query must touch the notes only where {@link isNotSerializable} holds, and have {@link levelColumn} in
+   * its first row. If it writes, it must also evaluate {@link isNotSerializableWithSettings}, which applies the settings for its commit.
    */
-  readonly bare: Run
+  readonly autocommit: Run
   /**
    * Whether the last bare query has run under `REPEATABLE READ`. There, a query fails if it locks a row that has
    * changed since its snapshot.
@@ -99,10 +99,10 @@ export const levelColumn = `${currentLevel} as level`
  * The SQL condition that the query's isolation level lets it touch the notes. `REPEATABLE READ` does, since a
  * single statement has one snapshot at any level.
  */
-export const hasLevel = `${currentLevel} <> 'serializable'`
+export const isNotSerializable = `${currentLevel} <> 'serializable'`
 
-/** The condition {@link hasLevel}, in a form that also applies `lateSettings`. */
-export const isFit = `(${hasLevel} and concat(${calls(lateSettings)}) <> '')`
+/** The condition {@link isNotSerializable}, in a form that also applies `lateSettings`. */
+export const isNotSerializableWithSettings = `(${isNotSerializable} and concat(${calls(lateSettings)}) <> '')`
 
 const [unlimited, limited] = [configure(settings), configure({ ...settings, ...limits })]
 
@@ -154,7 +154,7 @@ const transaction = <Row>(
 const unwrap = (failure: Failure | Broken) => (failure._tag === "Broken" ? failure.error : failure)
 
 /** A session without a timeout, for the start of the layer. It fails only with the driver's errors. */
-export const patient =
+export const withoutTimeout =
   (pool: Pool) =>
   <Row>(text: string, ...parameters: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<Row>, Failure> =>
     transaction<Row>(pool, unlimited, text, parameters, () => {}).pipe(Effect.mapError(unwrap))
@@ -171,7 +171,7 @@ export const make = (pool: Pool): Session => {
    */
   let setsLevel = false
   /** True once they prove to be serializable, if the driver does not. Every query then gets a transaction. */
-  let isUnfit = false
+  let needsTransaction = false
   let isRepeatableRead = false
   /**
    * True from when a query gets no answer until a call of `bare` gets one. Meanwhile every query gets a transaction,
@@ -179,10 +179,10 @@ export const make = (pool: Pool): Session => {
    * locked.
    */
   let hasTimedOut = false
-  const pending = new Holds()
+  const pending = new InFlight()
   let answers = 0
 
-  const send = <Row>(mayBeBare: boolean, text: string, parameters: ReadonlyArray<string>) =>
+  const send = <Row>(mayAutocommit: boolean, text: string, parameters: ReadonlyArray<string>) =>
     Effect.gen(function* () {
       let connection = undefined as Connection | undefined
       let isOverdue = false
@@ -198,14 +198,14 @@ export const make = (pool: Pool): Session => {
             connection = own
           })
         })
-      const isBare = mayBeBare && !isUnfit && !hasTimedOut
-      const first = isBare
+      const isAutocommit = mayAutocommit && !needsTransaction && !hasTimedOut
+      const first = isAutocommit
         ? Effect.flatMap(attempt(), (rows) => {
             const found: unknown = Reflect.get(Object(rows[0]), "level")
             isRepeatableRead = found === "repeatable read"
-            setsLevel ||= found !== "read committed" && connection?.takesSeveral === true
+            setsLevel ||= found !== "read committed" && connection?.supportsMultiStatement === true
             if (found !== "serializable") return Effect.succeed(rows)
-            isUnfit = !setsLevel
+            needsTransaction = !setsLevel
             return attempt(limited)
           })
         : attempt(limited)
@@ -214,7 +214,7 @@ export const make = (pool: Pool): Session => {
           // The query is sent again, in a transaction, if its connection broke or if it was sent without one. In that
           // case the cause may be a timeout in the user's session settings, or a conflict under `REPEATABLE READ`.
           Effect.catchAll((failure) =>
-            (isBare || failure._tag === "Broken") && !isOverdue ? attempt(limited) : Effect.fail(failure)
+            (isAutocommit || failure._tag === "Broken") && !isOverdue ? attempt(limited) : Effect.fail(failure)
           ),
           Effect.mapError(unwrap)
         )
@@ -222,7 +222,7 @@ export const make = (pool: Pool): Session => {
       const end = pending.begin()
       const rows = yield* Effect.ensuring(RealTime.joinWithin(fiber, timeout), Effect.sync(end))
       if (Option.isSome(rows)) answers++
-      hasTimedOut = Option.isNone(rows) || (hasTimedOut && !mayBeBare)
+      hasTimedOut = Option.isNone(rows) || (hasTimedOut && !mayAutocommit)
       if (Option.isSome(rows)) return rows.value
       isOverdue = true
       if (connection === undefined || connection.abandon() === "interrupt")
@@ -231,12 +231,16 @@ export const make = (pool: Pool): Session => {
     }).pipe(Effect.uninterruptible)
 
   const runner =
-    (mayBeBare: boolean): Run =>
+    (mayAutocommit: boolean): Run =>
     (text, ...parameters) =>
-      send(mayBeBare, text, parameters)
+      send(mayAutocommit, text, parameters)
   const unanswered = () => {
-    const [before, isPending] = [answers, pending.fromBefore()]
+    const [before, isPending] = [answers, pending.watchEarlier()]
     return () => answers === before && isPending()
   }
-  return Object.assign(runner(false), { bare: runner(true), isRepeatableRead: () => isRepeatableRead, unanswered })
+  return Object.assign(runner(false), {
+    autocommit: runner(true),
+    isRepeatableRead: () => isRepeatableRead,
+    unanswered
+  })
 }

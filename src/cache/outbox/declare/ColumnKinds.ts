@@ -83,7 +83,7 @@ export const textsOf = (kind: Kind, value: unknown): ReadonlyArray<string | null
  * The condition that a column's type is of a kind, or is a domain over such a type, and that its collation tells
  * different texts apart. The arguments are expressions.
  */
-export const holds = (table: string, column: string, kind: string): string => {
+export const hasKind = (table: string, column: string, kind: string): string => {
   const cases = Object.entries(types).map(([name, condition]) => `when ${literal(name)} then ${condition}`)
   return `exists (
       with recursive base (type) as (

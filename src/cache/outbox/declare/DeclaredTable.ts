@@ -104,7 +104,7 @@ export interface Table<C extends TableColumns = TableColumns> extends Rule {
  * The most values of a column in `where`. With more, the reader depends on the whole table, because each hit would have
  * to read a tag's version for each value.
  */
-const longestList = 1000
+const maxWhereValues = 1000
 
 const known: { readonly [Name in keyof TableOptions]-?: true } = { schema: true, cache: true, ignoredColumns: true }
 
@@ -131,7 +131,7 @@ const check = (table: string, kinds: TableColumns, { cache, ignoredColumns = [],
 /** The texts that the triggers write for these values, or undefined if the text of any value is uncertain. */
 const textsOf = (kind: ColumnKinds.Kind | undefined, given: unknown): ReadonlyArray<string | null> | undefined => {
   const values = typeof given !== "string" && Predicate.isIterable(given) ? [...new Set(given)] : [given]
-  if (kind === undefined || values.length > longestList) return undefined
+  if (kind === undefined || values.length > maxWhereValues) return undefined
   const texts = values.map((value) => ColumnKinds.textsOf(kind, value))
   return texts.every((some) => some !== undefined) ? texts.flat() : undefined
 }
@@ -194,12 +194,15 @@ export const make = <C extends TableColumns>(table: string, given: C, options: T
         needed.push(ColumnKinds.nameOf(column, kinds.get(column)))
       }
       if (needed.length === 0) return all
-      return { ...all, tagsFor: (told) => (needed.every((name) => told.has(name)) ? tags : [tag]) }
+      return {
+        ...all,
+        tagsFor: (recordedColumns) => (needed.every((name) => recordedColumns.has(name)) ? tags : [tag])
+      }
     }
   }
 }
 
-const unwatched = ({ backend, holder }: Dependencies, table: string) =>
+const warnUnwatched = ({ backend, holder }: Dependencies, table: string) =>
   warnOnce(
     backend.context,
     holder.holdsTags
@@ -208,7 +211,7 @@ const unwatched = ({ backend, holder }: Dependencies, table: string) =>
       : `GhostDB outbox: the store ${shown(holder.name)} cannot hold tags, so its values that read a table are not cached; give it expiry: "exact"`
   )
 
-const inResolver = ({ backend, holder }: Dependencies) =>
+const warnInResolver = ({ backend, holder }: Dependencies) =>
   warnOnce(
     backend.context,
     `GhostDB outbox: a load of the store ${shown(holder.name)} seems to call Outbox.reads in a resolver, which reaches only the first load of a batch, so the others stay outdated; wrap the resolver in Resolver.forCallers`
@@ -222,13 +225,13 @@ export const reads = (all: ReadonlyArray<Rows>): Effect.Effect<void> => {
   return Fibers.withCaller((fiber) => {
     const loads = EnclosingLoads.of(fiber)
     const tags = new Set<string>()
-    const warnings = loads[0] !== undefined && Traversals.mayServeOtherLoads(fiber) ? [inResolver(loads[0])] : []
+    const warnings = loads[0] !== undefined && Traversals.mayServeOtherLoads(fiber) ? [warnInResolver(loads[0])] : []
     for (const load of loads) {
       for (const { table, tagsFor } of all) {
         load.tables = (load.tables ?? new Set()).add(table)
         const columns = load.holder.holdsTags ? Outboxes.columnsOf(load.backend.context, table) : undefined
         load.isUnguarded ||= columns === undefined
-        if (columns === undefined) warnings.push(unwatched(load, table))
+        if (columns === undefined) warnings.push(warnUnwatched(load, table))
         else for (const tag of tagsFor(columns)) tags.add(tag)
       }
     }

@@ -4,7 +4,7 @@ import { array, literal, qualified } from "./Quote.js"
 import type { Rule } from "./Rule.js"
 
 /** The schema of a new outbox, unless an option names another. */
-export const ownSchema = "ghostdb"
+export const defaultSchema = "ghostdb"
 
 /** The channel of `NOTIFY`. */
 export const channel = "ghostdb_outbox"
@@ -13,10 +13,10 @@ export const channel = "ghostdb_outbox"
  * A placeholder for the schema, `ghostdb` or `public`, which the migration's SQL fills in when it runs. No real name
  * contains this character.
  */
-export const unknownSchema = "\0"
+export const schemaPlaceholder = "\0"
 
 /** Whether a schema is one of those that an outbox has without the option `schema`. */
-export const isDefault = (schema: string): boolean => [unknownSchema, ownSchema, "public"].includes(schema)
+export const isDefault = (schema: string): boolean => [schemaPlaceholder, defaultSchema, "public"].includes(schema)
 
 const hex = (text: string) => Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16)).join("")
 
@@ -24,11 +24,11 @@ const hex = (text: string) => Array.from(new TextEncoder().encode(text), (byte) 
  * The setting in which a transaction's triggers list its notes. A custom schema's name is written in hex, since the
  * name of a setting allows few kinds of characters.
  */
-export const ownNotes = (schema: string): string => `ghostdb.notes_${isDefault(schema) ? schema : hex(schema)}`
+export const notesSetting = (schema: string): string => `ghostdb.notes_${isDefault(schema) ? schema : hex(schema)}`
 
 /** The schemas that an outbox may be in. `option` is the user's option `schema`. */
-export const homes = (option: string | undefined): ReadonlyArray<string> =>
-  option === undefined ? [ownSchema, "public"] : [option]
+export const candidateSchemas = (option: string | undefined): ReadonlyArray<string> =>
+  option === undefined ? [defaultSchema, "public"] : [option]
 
 /** After this many transactions, the ids of their notes wrap around. */
 export const xidSpan = 2 ** 35
@@ -48,7 +48,7 @@ export const idSpan = 2 ** 27 - 1
 export const notes = (schema: string): string => qualified(schema, "ghostdb_outbox")
 
 /** The index of new notes. A table that has it is up to date. */
-export const newNotes = (schema: string): string => qualified(schema, "ghostdb_outbox_new")
+export const newNotesIndex = (schema: string): string => qualified(schema, "ghostdb_outbox_new")
 
 /** The names of the functions of `QueryFunction.ts` begin with this. */
 export const queryFunctionPrefix = "ghostdb_queries_"
@@ -88,7 +88,7 @@ export const functions = (rule: string): readonly [current: string, former: stri
   `ghostdb_outbox_${rule}`
 ]
 
-export const noter = (schema: string, rule: string): string => `${qualified(schema, functions(rule)[0])}()`
+export const triggerFunction = (schema: string, rule: string): string => `${qualified(schema, functions(rule)[0])}()`
 
 /** A query for the names of a declared table's installed rules, as `name`. */
 export const rulesOfQueue = (queue: string): string => {
@@ -109,7 +109,7 @@ export const trigger = (event: Event, rule: string): string => `ghostdb_on_${eve
  */
 export const findSchema = (rules: ReadonlyArray<string>): string => `
     select nspname::text from pg_namespace as home
-    where nspname in (${literal(ownSchema)}, 'public')
+    where nspname in (${literal(defaultSchema)}, 'public')
       and exists (select from pg_class where relnamespace = home.oid and relname = 'ghostdb_outbox')
     order by exists (
       select from pg_proc where pronamespace = home.oid and proname = any (${array(rules.flatMap(functions), "name")})

@@ -13,8 +13,8 @@ export const literal = (text: string): string =>
   `${text.includes("\\") ? "E" : ""}'${text.replaceAll("\\", "\\\\").replaceAll("'", "''")}'`
 
 /** Puts code between dollar quotes that do not occur in it. */
-export const body = (code: string, tag = "ghostdb"): string =>
-  code.includes(`$${tag}$`) ? body(code, `${tag}_`) : `$${tag}$\n${code}\n$${tag}$`
+export const dollarQuoted = (code: string, tag = "ghostdb"): string =>
+  code.includes(`$${tag}$`) ? dollarQuoted(code, `${tag}_`) : `$${tag}$\n${code}\n$${tag}$`
 
 export const array = (texts: ReadonlyArray<string>, type: string): string =>
   `array[${texts.map(literal).join(", ")}]::${type}[]`

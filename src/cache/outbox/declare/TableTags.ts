@@ -17,13 +17,13 @@ import { isRecord } from "../../../core/model/JsonCodec.js"
 import { ofAllReaders, prefix } from "../../tags/TableTagPrefix.js"
 
 /** If a change has more values in a column than this, it expires the column's tag instead of the values' tags. */
-export const mostValues = 200
+export const maxValues = 200
 
 /** The JSON of a note for a change of unknown rows. In a row, `true` stands for unknown values of one column. */
 export const unknownRows = "null"
 
 /** Longer values are cut, so that a tag stays short. Values that begin alike then share a tag. */
-const longestValue = 200
+const maxValueLength = 200
 
 /** The tag of the whole table. It is the same whether or not a declaration names the schema `public`. */
 export const ofTable = (schema: string | undefined, table: string): string =>
@@ -34,10 +34,10 @@ const ofColumn = (table: string, column: string) => `${table}/${encodeURICompone
 /** What a tag has in place of a value that is null. */
 export const ofNull = "\\N"
 
-const ofValue = (column: string, value: string | null) => `${column}=${value?.slice(0, longestValue) ?? ofNull}`
+const ofValue = (column: string, value: string | null) => `${column}=${value?.slice(0, maxValueLength) ?? ofNull}`
 
 /** Whether the value of a tag may be only the beginning of a row's value. */
-export const mayBeCut = (value: string): boolean => value.length >= longestValue
+export const mayBeTruncated = (value: string): boolean => value.length >= maxValueLength
 
 /** The tags of a reader of the rows that have one of these values. */
 export const recorded = (table: string, name: string, values: ReadonlyArray<string | null>): ReadonlyArray<string> => {
@@ -80,7 +80,7 @@ export const expired = (table: string, row: Json, secrets: ReadonlyArray<string>
  * Replaces the tags of a column's values by the tag of the whole column, if there are more than `mostValues` or that
  * tag is in the list anyway. It also works on the tags' keys.
  */
-export const fewer = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {
+export const collapse = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {
   const byColumn = new Map<string, Array<string>>()
   for (const tag of tags) {
     const [column = tag] = tag.split("=", 1)
@@ -88,5 +88,5 @@ export const fewer = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {
     byColumn.set(column, some)
     some.push(tag)
   }
-  return [...byColumn].flatMap(([column, some]) => (some.length > mostValues || some.includes(column) ? column : some))
+  return [...byColumn].flatMap(([column, some]) => (some.length > maxValues || some.includes(column) ? column : some))
 }

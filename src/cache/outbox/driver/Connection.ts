@@ -4,32 +4,32 @@
  */
 import * as AsyncContext from "../../../core/runtime/AsyncContext.js"
 import type { Writer } from "../../transactions/Outboxes.js"
-import type { Holds } from "../connection/Holds.js"
-import { signature } from "../connection/Pool.js"
+import type { InFlight } from "../connection/InFlight.js"
+import { markerComment } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
 import type { Lease, Lendable, Lender } from "./Lender.js"
 import { Order } from "./Order.js"
-import { type Ending, type Sender, type Statement, unlent, whenFree } from "./Sender.js"
+import { type CompletionHook, directSender, type Sender, type Statement, whenFree } from "./Sender.js"
 import * as Steps from "./Steps.js"
-import { type HeldUp, mayWrite, Writes } from "./Writes.js"
+import { type BlockedCallers, mayWrite, Writes } from "./Writes.js"
 
 /** What the hook knows of a connection that a caller holds while it waits. */
-export interface Holding {
+export interface CheckoutContext {
   readonly lender: Lender
   /** Takes the connection for the outbox, and checks that it is in no transaction. */
   readonly lease: () => Promise<Lease>
   /** The callers of its pool. It is absent for a connection outside a pool. */
-  readonly demand?: Demand
+  readonly activity?: PoolActivity
   /** Is told of each wait for notes. */
   readonly onWait?: (wait: Promise<void>) => void
 }
 
 /** What the hook knows of the callers of a pool. */
-export interface Demand {
+export interface PoolActivity {
   /** The checkouts of connections. */
-  readonly holds: Holds
+  readonly checkouts: InFlight
   /** The open transactions. */
-  readonly transactions: Holds
+  readonly transactions: InFlight
   /** Whether a caller is queued for a connection. */
   readonly hasQueue: () => boolean
 }
@@ -38,14 +38,14 @@ export interface Demand {
  * Whom a write through the pool holds up. It keeps no connection while it waits, but its caller may hold one, as in the
  * midst of a transaction. No driver tells whose a checkout or a transaction is, so each from before the write counts.
  */
-const heldUpBy = ({ hasQueue, holds, transactions }: Demand): HeldUp => {
-  const mayHold = holds.fromBefore()
-  return { hasQueue: () => mayHold() && hasQueue(), hasTransaction: transactions.fromBefore() }
+const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): BlockedCallers => {
+  const mayHold = checkouts.watchEarlier()
+  return { hasQueue: () => mayHold() && hasQueue(), hasTransaction: transactions.watchEarlier() }
 }
 
 /** The steps of a statement, which an audit learns too. Gives undefined if they only read. */
 const stepsOf = (writer: Writer, { parameters, text }: Statement): ReadonlyArray<Steps.Step> | undefined => {
-  if (text?.endsWith(signature)) return undefined
+  if (text?.endsWith(markerComment)) return undefined
   const steps = Steps.of(text)
   if (parameters !== undefined) Callers.reporter()?.(steps, parameters)
   return steps.some((step) => step.control !== undefined || mayWrite(writer, step.text)) ? steps : undefined
@@ -53,13 +53,13 @@ const stepsOf = (writer: Writer, { parameters, text }: Statement): ReadonlyArray
 
 export class Connection implements Sender, Lendable {
   readonly #writer: Writer
-  readonly #holding: Holding | undefined
+  readonly #checkout: CheckoutContext | undefined
   #transaction: Writes | undefined
   /** Takes the transaction out of the pool's count. */
   #uncount: (() => void) | undefined
   #order = new Order()
   /** Set while the outbox has borrowed the connection. It queues the user's statements meanwhile. */
-  #held: Array<() => void> | undefined
+  #queued: Array<() => void> | undefined
   /** Resolves when the outbox has returned the connection. It is set only once the outbox has got its lease. */
   #returned: Promise<void> | undefined
   /**
@@ -68,9 +68,9 @@ export class Connection implements Sender, Lendable {
    */
   #holder: { waiting: number } | undefined
 
-  constructor(writer: Writer, holding?: Holding) {
+  constructor(writer: Writer, checkout?: CheckoutContext) {
     this.#writer = writer
-    this.#holding = holding
+    this.#checkout = checkout
   }
 
   get isInTransaction(): boolean {
@@ -78,10 +78,10 @@ export class Connection implements Sender, Lendable {
   }
 
   get isLent(): boolean {
-    return this.#held !== undefined
+    return this.#queued !== undefined
   }
 
-  see(statement: Statement): Ending | undefined {
+  observe(statement: Statement): CompletionHook | undefined {
     const steps = stepsOf(this.#writer, statement)
     const order = this.#order
     return order.keep(steps && this.follow(steps, { hasQueue: () => order.hasQueue }))
@@ -91,14 +91,14 @@ export class Connection implements Sender, Lendable {
    * Tracks steps that write or control a transaction, and gives their ending. `heldUp` says whom their wait holds up,
    * apart from the callers that a `Holding` knows of.
    */
-  follow(steps: ReadonlyArray<Steps.Step>, heldUp: HeldUp): Ending | undefined {
-    const [before, holder, lender] = [this.#transaction, this.#holder, this.#holding?.lender]
+  follow(steps: ReadonlyArray<Steps.Step>, blockedCallers: BlockedCallers): CompletionHook | undefined {
+    const [before, holder, lender] = [this.#transaction, this.#holder, this.#checkout?.lender]
     const committed = this.#commitsOf(steps)
     const begun = this.#transaction === before ? undefined : this.#transaction
     // The microtask lets the statement that ends the transaction reach the driver before the outbox's query.
     if (lender !== undefined && before !== undefined && !this.isInTransaction) queueMicrotask(() => lender.serve())
     if (begun === undefined && committed === undefined) return undefined
-    const hasTransaction = this.#holding?.demand?.transactions.fromBefore()
+    const hasTransaction = this.#checkout?.activity?.transactions.watchEarlier()
     return (hasFailed) => {
       // If the query that begins a transaction fails, the transaction counts as not open. Should it be open after all,
       // its writes only wait for their notes needlessly.
@@ -109,18 +109,18 @@ export class Connection implements Sender, Lendable {
       // A commit that reports an error may still have succeeded, so it waits too.
       return (
         committed &&
-        (this.#holding
-          ? this.#await(this.#holding, committed, { ...heldUp, hasTransaction }, holder)
-          : committed.applied(heldUp))
+        (this.#checkout
+          ? this.#await(this.#checkout, committed, { ...blockedCallers, hasTransaction }, holder)
+          : committed.applied(blockedCallers))
       )
     }
   }
 
-  inTurn(run: () => void): void {
-    if (this.#held === undefined) return void run()
+  runOrQueue(run: () => void): void {
+    if (this.#queued === undefined) return void run()
     // A tracer of the driver, or an audit, must find the caller's context, and not the context in which the loan ends.
     const bound = AsyncContext.bind(run)
-    this.#held.push(() => bound(undefined))
+    this.#queued.push(() => bound(undefined))
   }
 
   /** Tells that a caller holds the connection from now on. A connection outside a pool is held for good. */
@@ -132,7 +132,7 @@ export class Connection implements Sender, Lendable {
   /** Returns the connection to its pool by `run`, after any loan. The hook forgets a transaction that is still open. */
   release(run: () => unknown): unknown {
     this.#holder = undefined
-    this.#holding?.lender.withdraw(this)
+    this.#checkout?.lender.withdraw(this)
     return whenFree(this, () => {
       this.#setTransaction(undefined)
       this.#order = new Order()
@@ -141,15 +141,15 @@ export class Connection implements Sender, Lendable {
   }
 
   borrow(): Promise<Lease> | undefined {
-    if (this.#holding === undefined || this.isInTransaction || this.isLent) return undefined
-    const { lease, lender } = this.#holding
-    const held: Array<() => void> = []
+    if (this.#checkout === undefined || this.isInTransaction || this.isLent) return undefined
+    const { lease, lender } = this.#checkout
+    const queued: Array<() => void> = []
     let end = () => {}
-    this.#held = held
+    this.#queued = queued
     const takeBack = () => {
-      this.#held = undefined
+      this.#queued = undefined
       this.#returned = undefined
-      for (const next of held) this.inTurn(next)
+      for (const next of queued) this.runOrQueue(next)
       end()
       lender.serve()
     }
@@ -179,7 +179,7 @@ export class Connection implements Sender, Lendable {
     if (writes === this.#transaction) return
     this.#transaction = writes
     this.#uncount?.()
-    this.#uncount = writes && this.#holding?.demand?.transactions.begin()
+    this.#uncount = writes && this.#checkout?.activity?.transactions.begin()
   }
 
   /**
@@ -197,7 +197,7 @@ export class Connection implements Sender, Lendable {
       const open = this.#transaction ?? implicit
       if (step.control === undefined || step.control === "begin") {
         const writes = open ?? committed ?? Writes.fromNow(this.#writer)
-        if (step.control === undefined) writes.see(step.text)
+        if (step.control === undefined) writes.observe(step.text)
         else this.#setTransaction(writes)
         implicit = this.isInTransaction ? undefined : writes
       } else {
@@ -211,11 +211,16 @@ export class Connection implements Sender, Lendable {
     return committed
   }
 
-  #await(holding: Holding, writes: Writes, heldUp: HeldUp, holder?: { waiting: number }): Promise<void> | undefined {
-    const { demand, lender, onWait } = holding
+  #await(
+    checkout: CheckoutContext,
+    writes: Writes,
+    blockedCallers: BlockedCallers,
+    holder?: { waiting: number }
+  ): Promise<void> | undefined {
+    const { activity, lender, onWait } = checkout
     const isHeld = () => holder !== undefined && holder === this.#holder
-    const hasQueue = () => heldUp.hasQueue() || (isHeld() && demand?.hasQueue() === true)
-    const applied = writes.applied({ ...heldUp, hasQueue })
+    const hasQueue = () => blockedCallers.hasQueue() || (isHeld() && activity?.hasQueue() === true)
+    const applied = writes.applied({ ...blockedCallers, hasQueue })
     if (applied === undefined || holder === undefined || !isHeld()) return applied
     holder.waiting++
     const wait = applied.then(() => {
@@ -230,18 +235,22 @@ export class Connection implements Sender, Lendable {
 }
 
 /** The sender of a pool, each of whose statements may get another connection. */
-export const ofPool = (writer: Writer, demand: Demand): Sender =>
-  unlent((statement) => {
+export const ofPool = (writer: Writer, activity: PoolActivity): Sender =>
+  directSender((statement) => {
     const steps = stepsOf(writer, statement)
-    return steps && new Connection(writer).follow(steps, heldUpBy(demand))
+    return steps && new Connection(writer).follow(steps, blockedCallersOf(activity))
   })
 
 /** Runs a transaction that the driver itself begins and ends. `begin` gets the sender for the statements in it. */
-export const inCallback = <A>(writer: Writer, begin: (sender: Sender) => Promise<A>, demand?: Demand): Promise<A> => {
-  const [writes, heldUp] = [Writes.fromNow(writer), demand && heldUpBy(demand)]
-  const sender = unlent((statement) => {
-    for (const step of stepsOf(writer, statement) ?? []) if (step.control === undefined) writes.see(step.text)
+export const inCallback = <A>(
+  writer: Writer,
+  begin: (sender: Sender) => Promise<A>,
+  activity?: PoolActivity
+): Promise<A> => {
+  const [writes, blockedCallers] = [Writes.fromNow(writer), activity && blockedCallersOf(activity)]
+  const sender = directSender((statement) => {
+    for (const step of stepsOf(writer, statement) ?? []) if (step.control === undefined) writes.observe(step.text)
     return undefined
   })
-  return begin(sender).finally(() => writes.applied(heldUp))
+  return begin(sender).finally(() => writes.applied(blockedCallers))
 }

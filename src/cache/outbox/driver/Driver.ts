@@ -121,7 +121,7 @@ export const databaseOf = (given: Driver): Database => {
   const pool: Pool = Effect.map(leased, (lease) => ({
     run: asEffect(lease.query),
     // Only pg and postgres.js have pools, and the connection of a PGlite is always borrowed.
-    takesSeveral: lease.isBorrowed !== true,
+    supportsMultiStatement: lease.isBorrowed !== true,
     atOnce: lease.atOnce && asEffect(lease.atOnce),
     isBorrowed: lease.isBorrowed,
     abandon: () => {

@@ -33,7 +33,7 @@ export class Usage {
 }
 
 /** Where a driver connects to. postgres.js has lists of hosts and ports. */
-export interface Place {
+export interface ConnectionTarget {
   readonly host?: unknown
   readonly port?: unknown
   readonly database?: unknown
@@ -44,5 +44,5 @@ export interface Place {
  * A text that is equal for drivers that connect to one database in the same way, also with different roles. It has the
  * part of the user's name from a dot or an at sign on, since hosted poolers choose the server by that.
  */
-export const addressOf = ({ database, host, port, user }: Place): string =>
+export const addressOf = ({ database, host, port, user }: ConnectionTarget): string =>
   JSON.stringify([host, port, database, String(user).replace(/^[^.@]*/, "")].map(String))

@@ -91,7 +91,7 @@ const isIdle = "select 1 where transaction_timestamp() = statement_timestamp()"
  * It also refuses them after `release`, when the user may have begun one. If the connection `isShared`, the check may
  * queue behind a slow statement of the user's, so `abandon` does not close the connection until the check has passed.
  */
-export const ifIdle = (lease: Lease, isShared = true): Lease => {
+export const outsideTransactionOnly = (lease: Lease, isShared = true): Lease => {
   let checked: Promise<void> | undefined
   let [mayClose, isReleased] = [!isShared, false]
   const check = async () => {

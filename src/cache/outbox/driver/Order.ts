@@ -8,7 +8,7 @@
  *
  * Other results do overtake, so that reads need not wait for the cache.
  */
-import type { Ending } from "./Sender.js"
+import type { CompletionHook } from "./Sender.js"
 
 type Wait = Promise<void> | undefined
 
@@ -30,15 +30,15 @@ export class Order {
   }
 
   /** Gives the ending of the statement that is sent now, in place of its own. */
-  keep(ending: Ending | undefined): Ending | undefined {
-    if (ending === undefined && this.#running === undefined && this.#outcomes === undefined) return undefined
-    if (ending !== undefined) this.#running = ending
+  keep(completionHook: CompletionHook | undefined): CompletionHook | undefined {
+    if (completionHook === undefined && this.#running === undefined && this.#outcomes === undefined) return undefined
+    if (completionHook !== undefined) this.#running = completionHook
     return (hasFailed) => {
-      if (this.#running === ending) this.#running = undefined
+      if (this.#running === completionHook) this.#running = undefined
       const earlier = hasFailed ? this.#outcomes : this.#errors
       if (earlier !== undefined) this.#behind++
       const turn = earlier?.then(() => void this.#behind--)
-      const wait = both(turn, ending?.(hasFailed))
+      const wait = both(turn, completionHook?.(hasFailed))
       if (wait === undefined) return undefined
       const outcomes = both(this.#outcomes, wait)
       this.#outcomes = outcomes

@@ -1,18 +1,18 @@
 /** The hook for a `Pool` or a `Client` of node-postgres. */
 import type { Writer } from "../../transactions/Outboxes.js"
-import { Holds } from "../connection/Holds.js"
+import { InFlight } from "../connection/InFlight.js"
 import * as Callers from "./Callers.js"
-import { Connection, type Demand, ofPool } from "./Connection.js"
+import { Connection, ofPool, type PoolActivity } from "./Connection.js"
 import * as Facade from "./Facade.js"
-import { addressOf, type Hooked, type Place, type Usage } from "./Hooked.js"
+import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.js"
 import { Lender } from "./Lender.js"
 import { backendPidsOf } from "./PgInternals.js"
 import * as Leases from "./PgLeases.js"
 import * as PoolClients from "./PgPoolClient.js"
 import * as Query from "./PgQuery.js"
-import { unlent, whenFree } from "./Sender.js"
+import { directSender, whenFree } from "./Sender.js"
 
-export interface Client extends Leases.Client, Place {
+export interface Client extends Leases.Client, ConnectionTarget {
   readonly connect: (...parts: Array<unknown>) => Promise<unknown> | undefined
 }
 
@@ -83,8 +83,8 @@ const forQuery = (client: PoolClient): PoolClient =>
 export const ofClient = (client: Client, usage: Usage): Hooked => {
   const lender = new Lender()
   const writer: Writer = { driver: client, address: () => addressOf(client) }
-  const holding = { lender, lease: async () => Leases.ofBorrowed(client), onWait: listeningTo(client) }
-  const connection = new Connection(writer, holding).hold()
+  const checkout = { lender, lease: async () => Leases.ofBorrowed(client), onWait: listeningTo(client) }
+  const connection = new Connection(writer, checkout).hold()
   lender.offer(connection)
   const own = (value: unknown) => (value === client ? proxy : value)
   const proxy: object = Facade.make(client, {
@@ -120,7 +120,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   /** How many of the pool's queued callers are queries of a layer that shares it. */
   let leasing = 0
   const hasQueue = () => pool.waitingCount - leasing > pool.idleCount
-  const demand: Demand = { holds: new Holds(), transactions: new Holds(), hasQueue }
+  const activity: PoolActivity = { checkouts: new InFlight(), transactions: new InFlight(), hasQueue }
   const lender = new Lender({
     isFull: () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0),
     lease: () =>
@@ -138,18 +138,18 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   const hook = (client: PoolClient) => {
     let discard = ignore
     const lease = async () => Leases.ofBorrowed(client, () => discard())
-    const connection = new Connection(writer, { lender, lease, demand, onWait: listeningTo(client) })
+    const connection = new Connection(writer, { lender, lease, activity, onWait: listeningTo(client) })
     const { begin, end, isOn } = PoolClients.install(client, connection)
     let [release, own]: [PoolClient["release"], unknown] = [client.release, undefined]
-    const handOut = () => {
+    const onCheckout = () => {
       // The pool gives a client a new `release` each time, which throws if it is called twice. A subclass may replace
       // it with one that commits, and gives a promise of that.
       if (client.release !== own) release = client.release
-      const [current, letGo] = [release, demand.holds.begin()]
+      const [current, endCheckout] = [release, activity.checkouts.begin()]
       let releasedBy: "user" | "outbox" | undefined
       const releaseBy = (who: "user" | "outbox", parts: ReadonlyArray<unknown>) => {
         releasedBy = who
-        letGo()
+        endCheckout()
         return connection.release(() => end(() => Reflect.apply(current, client, parts)))
       }
       connection.hold()
@@ -161,7 +161,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       // This releases a client whose connection is gone, so that a full pool can open one for the outbox.
       discard = () => void (releasedBy === undefined && releaseBy("outbox", [true]))
     }
-    return { handOut, isOn }
+    return { onCheckout, isOn }
   }
   const hooks = new WeakMap<Client, ReturnType<typeof hook>>()
   const hookOf = (client: PoolClient) => {
@@ -172,7 +172,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   // The hook precedes the application's listeners, so that it is the `query` which they save and later restore.
   pool.prependListener?.("connect", (client) => void (usage.isWrapped && hookOf(client)))
   const checkOut = (client: PoolClient): PoolClient => {
-    hookOf(client).handOut()
+    hookOf(client).onCheckout()
     return client
   }
   const connect = (callback?: Query.Callback) => {
@@ -182,7 +182,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
       bound(error, client, client ? checkOut(client).release : done)
     })
   }
-  const sender = ofPool(writer, demand)
+  const sender = ofPool(writer, activity)
   const direct = Query.hook(pool, sender, true)
   /**
    * Runs the pool's `query` with a `connect` that the application has put on the proxy, as to set a tenant. That may
@@ -196,9 +196,9 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
         use(error, client && forQuery(client), done)
       })
     const query = pool.query.bind(Object.create(proxy, { connect: { value: connectForQuery } }))
-    const once = unlent((statement) => {
-      const ending = sender.see(statement)
-      return ending && ((hasFailed) => (hasWaited ? undefined : ending(hasFailed)))
+    const once = directSender((statement) => {
+      const completionHook = sender.observe(statement)
+      return completionHook && ((hasFailed) => (hasWaited ? undefined : completionHook(hasFailed)))
     })
     return Query.hook({ query }, once, true)(...parts)
   }

@@ -1,6 +1,6 @@
 /** Runs the outbox's own queries on a client of node-postgres. */
 import { inline } from "../connection/Tokens.js"
-import { ifIdle, type Lease } from "./Lender.js"
+import { type Lease, outsideTransactionOnly } from "./Lender.js"
 
 interface Result {
   readonly rows: ReadonlyArray<unknown>
@@ -69,7 +69,7 @@ export const ofOwn = (client: Client & { readonly release: (isBroken: boolean) =
   const lease = { ...own, abandon: () => client.end(ignore) }
   // The pool may hand out a client that was released with an open transaction, so `ifIdle` checks unless pg reports the
   // client as idle.
-  return client.getTransactionStatus?.() === "I" ? lease : ifIdle(lease, isShared)
+  return client.getTransactionStatus?.() === "I" ? lease : outsideTransactionOnly(lease, isShared)
 }
 
 /**
@@ -77,7 +77,7 @@ export const ofOwn = (client: Client & { readonly release: (isBroken: boolean) =
  * queries, because in pipeline mode pg closes the connection of a query that times out, and otherwise the application's
  * next statement would be queued behind that query.
  */
-const patience = 60_000
+const borrowedQueryTimeout = 60_000
 
 /** Whether pg has stopped waiting for a query, which leaves the connection as it is. The error has no code. */
 const isTimeout = (error: unknown): boolean => Object(error).message === "Query read timeout"
@@ -89,8 +89,8 @@ const isTimeout = (error: unknown): boolean => Object(error).message === "Query 
 export const ofBorrowed = (client: Client, onBroken = ignore): Lease => {
   // The class's `query` is used, since the client's may be the hook, or a patch that expects no list of results.
   const query: Client["query"] = client.constructor.prototype.query ?? client.query
-  const send: Send = (text, values) => query.call(client, { text, query_timeout: patience }, values)
+  const send: Send = (text, values) => query.call(client, { text, query_timeout: borrowedQueryTimeout }, values)
   // Older versions ignore a query's own timeout, so the pool's can still fire, and must not discard the connection.
   const lease = leaseOf(client, send, (isBroken) => isBroken && onBroken(), isTimeout)
-  return ifIdle({ ...lease, atOnce: (text, parameters) => lease.query(inline(text, parameters), []) })
+  return outsideTransactionOnly({ ...lease, atOnce: (text, parameters) => lease.query(inline(text, parameters), []) })
 }

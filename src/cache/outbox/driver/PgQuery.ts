@@ -33,10 +33,10 @@ export const hook =
     const isClientsObject = !isText && !isPool
     if (isClientsObject && Predicate.hasProperty(query, "submit")) {
       const wasHeld = sender.isLent
-      sender.inTurn(() => {
+      sender.runOrQueue(() => {
         // Nobody would close a stream that was destroyed while it was held back, so it would keep the connection.
         if (wasHeld && Object(query).destroyed === true) return
-        sender.see(statement)
+        sender.observe(statement)
         self.query(...parts)
       })
       return query
@@ -45,15 +45,15 @@ export const hook =
     const callback = given > 0 || !isClientsObject ? parts[given] : query.callback
     if (!isCallback(callback)) return send(sender, statement, () => self.query(...parts))
     const bound = Callers.bound(callback)
-    return sender.inTurn(() => {
-      const ending = sender.see(statement)
-      if (ending === undefined && bound === callback) return void self.query(...parts)
+    return sender.runOrQueue(() => {
+      const completionHook = sender.observe(statement)
+      if (completionHook === undefined && bound === callback) return void self.query(...parts)
       // Some versions write the callback into the config object, whose own callback the caller may use again.
       self.query(
         isClientsObject && given < 0 ? { ...query } : query,
         given === 1 ? undefined : values,
         (...all: Array<unknown>) => {
-          const wait = ending?.(Boolean(all[0]))
+          const wait = completionHook?.(Boolean(all[0]))
           if (wait === undefined) return bound(...all)
           // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
           void wait.then(() => queueMicrotask(() => bound(...all)))

@@ -3,8 +3,8 @@ import * as Predicate from "effect/Predicate"
 import type { Writer } from "../../transactions/Outboxes.js"
 import { Connection, inCallback, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
-import { addressOf, type Hooked, type Place, type Usage } from "./Hooked.js"
-import { ifIdle, Lender } from "./Lender.js"
+import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.js"
+import { Lender, outsideTransactionOnly } from "./Lender.js"
 import * as Internals from "./PostgresJsInternals.js"
 import * as Leases from "./PostgresJsLeases.js"
 import * as Query from "./PostgresJsQuery.js"
@@ -12,14 +12,14 @@ import * as Source from "./PostgresJsSource.js"
 import { Traffic } from "./PostgresJsTraffic.js"
 import type { Sender } from "./Sender.js"
 
-type Made = (...parts: Array<unknown>) => object
+type QueryFactory = (...parts: Array<unknown>) => object
 
-interface Sql extends Made {
-  readonly unsafe: Made
-  readonly file: Made
+interface Sql extends QueryFactory {
+  readonly unsafe: QueryFactory
+  readonly file: QueryFactory
   /** Only version 4 of postgres.js has these two. */
-  readonly batch: Made
-  readonly identifier: Made
+  readonly batch: QueryFactory
+  readonly identifier: QueryFactory
 }
 
 interface Reserved extends Sql {
@@ -33,7 +33,7 @@ export interface Client extends Sql {
   readonly largeObject: (...parts: Array<unknown>) => Promise<unknown>
   readonly options: Leases.Client["options"] &
     Internals.Options &
-    Place & { readonly max: number; readonly socket?: unknown }
+    ConnectionTarget & { readonly max: number; readonly socket?: unknown }
 }
 
 const isTemplate = (value: unknown): value is ReadonlyArray<string> => Array.isArray(value) && "raw" in value
@@ -146,9 +146,9 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     }
   })
   const hold = () => {
-    const letGo = traffic.holds.begin()
+    const endCheckout = traffic.checkouts.begin()
     lender.serve()
-    return letGo
+    return endCheckout
   }
 
   const begin = (...parts: Array<unknown>) => {
@@ -166,13 +166,14 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
   }
 
   const watch = "transform" in options && !("batch" in client) ? Internals.reservations(options) : undefined
-  const hookReserved = (sql: Reserved, letGo: () => void) => {
+  const hookReserved = (sql: Reserved, endCheckout: () => void) => {
     const { guard = <A>(query: A) => query, isClosed } = watch?.() ?? {}
-    const lease = async () => ifIdle(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
-    const connection = new Connection(writer, { lender, lease, demand: traffic }).hold()
+    const lease = async () =>
+      outsideTransactionOnly(Leases.ofReserved(client, { unsafe: (...parts) => guard(sql.unsafe(...parts)) }))
+    const connection = new Connection(writer, { lender, lease, activity: traffic }).hold()
     const release = () =>
       connection.release(() => {
-        letGo()
+        endCheckout()
         // A connection that has closed is back in the pool already.
         if (isClosed?.() !== true) sql.release()
       })
@@ -180,11 +181,11 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     return hook(sql, { sender: connection }, { release, ...Object.fromEntries(disposers) }, guard)
   }
   const reserve = (...parts: Array<unknown>) => {
-    const [original, letGo] = [client.reserve(...parts), hold()]
+    const [original, endCheckout] = [client.reserve(...parts), hold()]
     const reserved = original.then(
-      (sql) => hookReserved(sql, letGo),
+      (sql) => hookReserved(sql, endCheckout),
       (error: unknown) => {
-        letGo()
+        endCheckout()
         throw error
       }
     )

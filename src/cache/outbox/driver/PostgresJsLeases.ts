@@ -96,7 +96,7 @@ export const ofPool = (client: Client, { isPaused, mayCancel, onQuery }: Sharing
     }
   }
   let isAbandoned = false
-  const inTurn = async <A>(run: () => Promise<A>): Promise<A> => {
+  const whenUnpaused = async <A>(run: () => Promise<A>): Promise<A> => {
     while (isPaused()) {
       if (isAbandoned) throw new Error("the application's transaction or COPY has the connection")
       await new Promise((resolve) => setTimeout(resolve, pause))
@@ -109,7 +109,7 @@ export const ofPool = (client: Client, { isPaused, mayCancel, onQuery }: Sharing
    * `COPY`.
    */
   const send = (text: string, parameters: ReadonlyArray<unknown>, repeats = 2): ReturnType<Lease["query"]> =>
-    inTurn(() => rowsOf(client, pool, text, parameters)).catch((error: unknown) =>
+    whenUnpaused(() => rowsOf(client, pool, text, parameters)).catch((error: unknown) =>
       repeats > 0 && !isAbandoned && (isDisconnection(error) || Object(error).code === "COPY_IN_PROGRESS")
         ? send(text, parameters, repeats - 1)
         : Promise.reject(error)
@@ -117,7 +117,7 @@ export const ofPool = (client: Client, { isPaused, mayCancel, onQuery }: Sharing
   return {
     query: async (text, parameters) => {
       if (reserved === undefined && text.startsWith("begin")) {
-        const sql = await inTurn(() => client.reserve())
+        const sql = await whenUnpaused(() => client.reserve())
         reserved = ofReserved(client, sql, sql.release)
       }
       return (reserved?.query ?? send)(text, parameters)

@@ -8,7 +8,7 @@ import * as Callers from "./Callers.js"
 import * as Internals from "./PostgresJsInternals.js"
 import * as Source from "./PostgresJsSource.js"
 import type { Traffic } from "./PostgresJsTraffic.js"
-import { ended, type Sender, whenFree } from "./Sender.js"
+import { type Sender, whenFree, withCompletionHook } from "./Sender.js"
 import * as Steps from "./Steps.js"
 
 /** The way of a query to the server. Only the queries of the pool itself have `traffic`. */
@@ -51,7 +51,7 @@ const send = (query: Query, byDriver?: () => void): Promise<unknown> | null => {
   const written = statementOf(source)
   // An audit needs a template's text as it was sent, which only its result has.
   const report = source.isPlain ? undefined : Callers.reporter()
-  const see = () => sender.see(report === undefined ? written : { text: written.text, parameters: undefined })
+  const see = () => sender.observe(report === undefined ? written : { text: written.text, parameters: undefined })
   const run = () => {
     byDriver?.()
     return new Promise((resolve, reject) => inherited(query, "then", [resolve, reject]))
@@ -67,15 +67,15 @@ const send = (query: Query, byDriver?: () => void): Promise<unknown> | null => {
   }
   if (sender.isLent) {
     state.sent = whenFree(sender, () => {
-      const ending = see()
-      return ended(reported(run()), ending)
+      const completionHook = see()
+      return withCompletionHook(reported(run()), completionHook)
     })
     return state.sent
   }
-  const ending = see()
+  const completionHook = see()
   state.sent = null
-  if (ending === undefined && report === undefined) byDriver?.()
-  else state.sent = ended(reported(run()), ending)
+  if (completionHook === undefined && report === undefined) byDriver?.()
+  else state.sent = withCompletionHook(reported(run()), completionHook)
   return state.sent
 }
 
@@ -89,7 +89,7 @@ const start = (query: Query, name: string, parts: ReadonlyArray<unknown>): void 
 /** Leaves a cursor or a stream to the driver, since the hook cannot see its end. */
 const pass = (query: Query): State => {
   const state = query[key]
-  if (state.sent === undefined) state.route.sender.see(statementOf(state.source))
+  if (state.sent === undefined) state.route.sender.observe(statementOf(state.source))
   state.sent ??= null
   return state
 }

@@ -1,16 +1,16 @@
 /** Counts what the application asks of a pool of postgres.js, since version 3 does not tell. */
 
-import { Holds } from "../connection/Holds.js"
-import type { Demand } from "./Connection.js"
+import { InFlight } from "../connection/InFlight.js"
+import type { PoolActivity } from "./Connection.js"
 
 /** Calls `onEnd` when a query has ended, without sending it, as its own `then` would. */
 const after = (query: Promise<unknown>, onEnd: (outcome: unknown) => void): void =>
   void Promise.prototype.then.call(query, onEnd, onEnd)
 
-export class Traffic implements Demand {
+export class Traffic implements PoolActivity {
   /** The calls of `begin` and `reserve` that hold a connection or are waiting for one. */
-  readonly holds = new Holds()
-  readonly transactions = new Holds()
+  readonly checkouts = new InFlight()
+  readonly transactions = new InFlight()
   readonly #max: number
   /** How many queries of the pool itself run or are queued. */
   #running = 0
@@ -26,18 +26,18 @@ export class Traffic implements Demand {
 
   /** Whether no connection is left for a query of the pool. */
   get isFull(): boolean {
-    return this.holds.size >= this.#max
+    return this.checkouts.size >= this.#max
   }
 
   /** Whether a caller has no connection of its own, and so is queued for one or behind another's query. */
-  readonly hasQueue = (): boolean => this.holds.size + this.#running > this.#max
+  readonly hasQueue = (): boolean => this.checkouts.size + this.#running > this.#max
 
   /**
    * Whether a query of the outbox could harm a `COPY`, because no connection is free. Version 3 may then put the query
    * right behind the `COPY`, which the server aborts although its stream may report success.
    */
   get hasCopyAtRisk(): boolean {
-    return this.#copies > 0 && this.holds.size + this.#running + this.#ofOutbox >= this.#max
+    return this.#copies > 0 && this.checkouts.size + this.#running + this.#ofOutbox >= this.#max
   }
 
   countOfOutbox(query: Promise<unknown>): void {

@@ -14,50 +14,54 @@ export interface Statement {
  * A function to call when a statement has ended. If it gives a promise, the caller gets the statement's result or error
  * only after that, when the notes of what it has committed are applied. The promise never fails.
  */
-export type Ending = (hasFailed: boolean) => Promise<void> | undefined
+export type CompletionHook = (hasFailed: boolean) => Promise<void> | undefined
 
 export interface Sender {
   /**
    * Records a statement that goes to the driver right now. It gives undefined for most, such as reads, and the hook
    * then leaves them to the driver alone. The hook drops the ending of a cursor or a `COPY`, whose end it cannot see.
    */
-  readonly see: (statement: Statement) => Ending | undefined
+  readonly observe: (statement: Statement) => CompletionHook | undefined
   /** Whether the outbox has borrowed the connection. Statements must then go through `inTurn`. */
   readonly isLent: boolean
   /** Runs an operation of the user's at once, or in its turn after the outbox has returned the connection. */
-  readonly inTurn: (run: () => void) => void
+  readonly runOrQueue: (run: () => void) => void
 }
 
 /** Makes the sender of statements whose connection is never lent. */
-export const unlent = (see: Sender["see"]): Sender => ({ see, isLent: false, inTurn: (run) => run() })
+export const directSender = (observe: Sender["observe"]): Sender => ({
+  observe,
+  isLent: false,
+  runOrQueue: (run) => run()
+})
 
-/** {@link Sender.inTurn} for an operation with a result. If it is held back, the caller gets a promise of that. */
+/** {@link Sender.runOrQueue} for an operation with a result. If it is held back, the caller gets a promise of that. */
 export const whenFree = <A>(sender: Sender, run: () => A): A | Promise<Awaited<A>> =>
   sender.isLent
     ? new Promise<Awaited<A>>((resolve) =>
-        sender.inTurn(() => resolve((async (): Promise<Awaited<A>> => await run())()))
+        sender.runOrQueue(() => resolve((async (): Promise<Awaited<A>> => await run())()))
       )
     : run()
 
 /**
  * Gives the driver's result or error after the statement's `ending`. Both take as many steps, which keeps their order.
  */
-export const ended = <A>(result: Promise<A>, ending: Ending | undefined): Promise<A> =>
-  ending === undefined
+export const withCompletionHook = <A>(result: Promise<A>, completionHook: CompletionHook | undefined): Promise<A> =>
+  completionHook === undefined
     ? result
     : result.then(
-        (value) => ending(false)?.then(() => value) ?? value,
+        (value) => completionHook(false)?.then(() => value) ?? value,
         (error: unknown) => {
           const fail = (): never => {
             throw error
           }
-          return ending(true)?.then(fail) ?? fail()
+          return completionHook(true)?.then(fail) ?? fail()
         }
       )
 
 /** Sends a statement by `run`, which gives it to the driver. */
 export const send = <A>(sender: Sender, statement: Statement, run: () => Promise<A>): Promise<A> =>
   whenFree(sender, () => {
-    const ending = sender.see(statement)
-    return ended(run(), ending)
+    const completionHook = sender.observe(statement)
+    return withCompletionHook(run(), completionHook)
   })

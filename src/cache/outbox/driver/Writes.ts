@@ -20,7 +20,7 @@ export const mayWrite = (writer: Outboxes.Writer, text: string): boolean => {
 }
 
 /** Whom a writer's wait holds up. `Outboxes.GivingWay` explains the members. */
-export interface HeldUp {
+export interface BlockedCallers {
   readonly hasQueue: () => boolean
   readonly hasTransaction?: (() => boolean) | undefined
 }
@@ -57,7 +57,7 @@ export class Writes {
     return this.#sample !== undefined
   }
 
-  see(text: string): void {
+  observe(text: string): void {
     if (this.hasWritten ? WriteDetection.changesCatalog(text) : mayWrite(this.#writer, text)) this.#sample = text
     this.#isCertain ||= this.hasWritten && WriteDetection.mayWrite(text, noFunctions)
   }
@@ -66,14 +66,16 @@ export class Writes {
    * Waits until each running outbox has applied the notes, or gives undefined if there is nothing to wait for. It never
    * fails: an outbox that gives up logs the reason.
    */
-  applied(heldUp?: HeldUp): Promise<void> | undefined {
+  applied(blockedCallers?: BlockedCallers): Promise<void> | undefined {
     const sample = this.#sample
     if (sample === undefined) return undefined
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
       if (this.#isCertain) outbox.onWrite?.(this.#writer)
       const forNotes = this.#waits.get(outbox) ?? outbox.all
       const wait = outbox.forStatements?.([sample], forNotes) ?? forNotes
-      return (heldUp && outbox.givingWay?.(wait, heldUp.hasQueue, heldUp.hasTransaction)) ?? wait
+      return (
+        (blockedCallers && outbox.givingWay?.(wait, blockedCallers.hasQueue, blockedCallers.hasTransaction)) ?? wait
+      )
     })
     if (waits.length === 0) return undefined
     return Effect.runPromiseExit(Effect.all(waits, { concurrency: "unbounded" })).then(() => {})

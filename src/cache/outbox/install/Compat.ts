@@ -16,7 +16,7 @@ export const layout: Layout = {
   xid: "0",
   replicas: "null::text",
   queue: (isPostponed) => ({
-    place: "0",
+    position: "0",
     filter: String(!isPostponed),
     order: "due, id",
     headFilter: "true",
@@ -29,18 +29,19 @@ export const layout: Layout = {
  * A rule's trigger function of 0.2.0. `TriggerFunction.marksOf` recognizes its source as it does the current
  * function's.
  */
-export const noter = (schema: string, rule: string): string => `${qualified(schema, Names.functions(rule)[1])}()`
+export const triggerFunction = (schema: string, rule: string): string =>
+  `${qualified(schema, Names.functions(rule)[1])}()`
 
 /**
  * The trigger function that a rule may have in `public`, although its outbox is in another schema. `option` is the
  * option `schema`. Without it, the migration of 0.2.0 installed the rule in `public` even beside a newer outbox.
  */
-export const strayNoters = (option: string | undefined, rule: string): ReadonlyArray<string> =>
-  option === undefined ? [noter("public", rule)] : []
+export const leftoverTriggerFunctions = (option: string | undefined, rule: string): ReadonlyArray<string> =>
+  option === undefined ? [triggerFunction("public", rule)] : []
 
 /** The condition that a table has both triggers of 0.2.0, and that they are enabled. The arguments are expressions. */
-export const hasTriggers = (table: string, noter: string): string =>
-  `(select count(*) from pg_trigger where tgrelid = ${table} and tgfoid = ${noter} and tgenabled in ('O', 'A')) = 2`
+export const hasTriggers = (table: string, triggerFunction: string): string =>
+  `(select count(*) from pg_trigger where tgrelid = ${table} and tgfoid = ${triggerFunction} and tgenabled in ('O', 'A')) = 2`
 
 const has = (table: string, trigger: string) =>
   `exists (select from pg_trigger where tgrelid = ${table} and tgname = ${trigger})`
@@ -57,7 +58,7 @@ type Inspected = Readonly<Record<"table" | "source" | "formerName" | "ofUpdate" 
 export const installedBy = ({ formerName, ofMerge, ofUpdate, source, table }: Inspected): string => `case
       when exists (select from pg_trigger where tgrelid = ${table}
         and (select proname from pg_proc where oid = tgfoid) = ${formerName}) then '0.2.0'
-      when strpos(${source}, ${literal(TriggerFunction.markOfRelease)}) = 0 then '0.3.0'
+      when strpos(${source}, ${literal(TriggerFunction.releaseMarker)}) = 0 then '0.3.0'
       when (select relkind from pg_class where oid = ${table}) = 'p' and ${PartitionMoves.arePossible}
         and ${has(table, ofUpdate)} and not ${has(table, ofMerge)}
         then '0.5.0 or an earlier release'

@@ -3,7 +3,7 @@
  * statement that waits for a lock. So an attempt waits only briefly, then gives up all its locks and lets the queued
  * statements pass.
  */
-import { body } from "../declare/Quote.js"
+import { dollarQuoted } from "../declare/Quote.js"
 
 /** One step of a migration. Both members are expressions for texts of SQL, and may use the variable `home`. */
 export interface Step {
@@ -17,9 +17,9 @@ export interface Step {
 
 export interface Plan {
   /** An expression for the outbox's schema. */
-  readonly home: string
+  readonly schema: string
   /** A condition under which all steps must commit together. */
-  readonly isIndivisible: string
+  readonly isAtomic: string
   readonly steps: ReadonlyArray<Step>
 }
 
@@ -34,7 +34,7 @@ const [shortestWait, longestWait] = [100, 1600]
  *
  * COMPAT(0.7.0, neighbour): The migration of 0.7.0 takes the same lock.
  */
-const takeTurn = "perform pg_advisory_xact_lock(hashtext('ghostdb_outbox'));"
+const takeAdvisoryLock = "perform pg_advisory_xact_lock(hashtext('ghostdb_outbox'));"
 
 const tableLocks =
   "pg_locks where granted and database = (select oid from pg_database where datname = current_database())"
@@ -119,8 +119,8 @@ const lockTables = `
  * The statement that runs all steps. Outside a transaction, each step commits by itself, so that no attempt needs the
  * tables of several rules at once. The statement fails when a step has not got its locks for a minute.
  */
-export const statement = ({ home, isIndivisible, steps }: Plan): string =>
-  `do ${body(`declare
+export const statement = ({ schema, isAtomic, steps }: Plan): string =>
+  `do ${dollarQuoted(`declare
   usual text := current_setting('lock_timeout');
   usual_messages text := current_setting('client_min_messages');
   deadlock_timeout int := (select setting from pg_settings where name = 'deadlock_timeout');
@@ -145,18 +145,18 @@ export const statement = ({ home, isIndivisible, steps }: Plan): string =>
   began timestamptz;
   wait int;
 begin
-  ${takeTurn}
-  home := ${home};
+  ${takeAdvisoryLock}
+  home := ${schema};
 
   -- Each step has a query for the tables that it must lock, and its work.${steps
     .map(({ locks, work }, at) => `\n  locks[${at + 1}] := ${locks};\n  works[${at + 1}] := ${work};\n`)
     .join("")}
   -- The rest runs the steps, each in a transaction of its own if that is possible.${findMayCommit}
-  is_stepwise := may_commit and not ${isIndivisible};
+  is_stepwise := may_commit and not ${isAtomic};
   since := clock_timestamp();
   while done < cardinality(works) loop
     last := case when is_stepwise then done + 1 else cardinality(works) end;
-    ${takeTurn}
+    ${takeAdvisoryLock}
     begin
       perform set_config('lock_timeout', '${shortestWait}', true);${findTables}
       if tables <> '{}' then${stopVacuums}${lockTables}

@@ -1,7 +1,7 @@
 /** The statements that install the outbox and remove a rule. Each is one statement, which any driver can run. */
 
 import * as Names from "../declare/Names.js"
-import { array, body, identifier, literal } from "../declare/Quote.js"
+import { array, dollarQuoted, identifier, literal } from "../declare/Quote.js"
 import type { Rule } from "../declare/Rule.js"
 import * as TableTags from "../declare/TableTags.js"
 import * as Compat from "./Compat.js"
@@ -13,7 +13,7 @@ import * as Triggers from "./Triggers.js"
 import * as WrongNames from "./WrongNames.js"
 
 const block = (code: string) =>
-  `do ${body(`declare
+  `do ${dollarQuoted(`declare
   root regclass;
   packs boolean;
   step record;
@@ -29,24 +29,24 @@ const statement = (
   rules: ReadonlyArray<string>,
   stepsOf: (schema: string) => ReadonlyArray<{ readonly locks: string; readonly code: string }>
 ) => {
-  const own = literal(Names.ownSchema)
+  const own = literal(Names.defaultSchema)
   const found = `coalesce((${Names.findSchema(rules)}
   ), case when has_database_privilege(current_database(), 'create') or has_schema_privilege(to_regnamespace(${own}), 'create')
     then ${own} else 'public' end)`
   const text = (sql: string) =>
     schema === undefined
-      ? `format(${body(sql.replaceAll("%", "%%").replaceAll(Names.unknownSchema, "%1$s"))}, home)`
-      : body(sql)
+      ? `format(${dollarQuoted(sql.replaceAll("%", "%%").replaceAll(Names.schemaPlaceholder, "%1$s"))}, home)`
+      : dollarQuoted(sql)
   return LockRetries.statement({
-    home: schema === undefined ? found : literal(schema),
+    schema: schema === undefined ? found : literal(schema),
     // A layer looks for all its rules in one schema, so they move together.
-    isIndivisible: `exists (
+    isAtomic: `exists (
     select from unnest(${array(rules, "text")}) as rule, lateral (
       select bool_or(nspname = home) as is_home from pg_proc join pg_namespace on pg_namespace.oid = pronamespace
       where proname = any (array[${Names.functions("").map((prefix) => `${literal(prefix)} || rule`)}]::name[])
         and nspname in (${own}, 'public', home)
     ) as functions where not is_home)`,
-    steps: stepsOf(schema ?? Names.unknownSchema).map(({ code, locks }) => ({
+    steps: stepsOf(schema ?? Names.schemaPlaceholder).map(({ code, locks }) => ({
       locks: text(locks),
       work: text(block(code))
     }))
@@ -90,14 +90,14 @@ const noteAllRows = (schema: string, name: string) =>
  * changes that left no note. This holds for a first installation too: the cache may have old entries, as when the
  * database was recreated and the cache was not.
  */
-const noteGap = (schema: string, rule: Rule) => `
+const invalidateIfTriggersDiffer = (schema: string, rule: Rule) => `
   if exists (${Triggers.changes(rule)}) then
     ${noteAllRows(schema, rule.name)}
   end if;`
 
 const install = (schema: string, rule: Rule, notifies: boolean) =>
   setRoot(rule) +
-  (rule.kinds ? noteGap(schema, rule) : "") +
+  (rule.kinds ? invalidateIfTriggersDiffer(schema, rule) : "") +
   TriggerFunction.create(schema, rule, notifies) +
   Triggers.replaceOthers(schema, rule) +
   Triggers.create(schema, rule)
@@ -115,18 +115,21 @@ export const up = (
   statement(
     schema,
     rules.map(({ name }) => name),
-    (home) => [
+    (outboxSchema) => [
       {
-        locks: NotesTable.locks(home),
+        locks: NotesTable.locks(outboxSchema),
         code: [
-          createSchema(home),
-          NotesTable.create(home),
-          ...rules.map((rule) => check(home, rule)),
-          NotesTable.upgrade(home),
-          rules.length > 0 ? createQueryFunction(home) : ""
+          createSchema(outboxSchema),
+          NotesTable.create(outboxSchema),
+          ...rules.map((rule) => check(outboxSchema, rule)),
+          NotesTable.upgrade(outboxSchema),
+          rules.length > 0 ? createQueryFunction(outboxSchema) : ""
         ].join("")
       },
-      ...rules.map((rule) => ({ locks: Triggers.locks(home, rule), code: install(home, rule, notifies) }))
+      ...rules.map((rule) => ({
+        locks: Triggers.locks(outboxSchema, rule),
+        code: install(outboxSchema, rule, notifies)
+      }))
     ]
   )
 
@@ -143,7 +146,7 @@ const dropNotes = (schema: string, name: string) => {
 }
 
 const drop = (schema: string, name: string) => `
-  drop function if exists ${Names.noter(schema, name)}, ${Compat.noter(schema, name)} cascade;
+  drop function if exists ${Names.triggerFunction(schema, name)}, ${Compat.triggerFunction(schema, name)} cascade;
   if to_regclass(${literal(Names.notes(schema))}) is not null then
     ${dropNotes(schema, name)}
   end if;`
@@ -161,16 +164,20 @@ const dropQueryFunctions = (schema: string) => {
 
 /** Drops the triggers and the notes of a rule. */
 export const down = (schema: string | undefined, name: string): string =>
-  statement(schema, [name], (home) => {
-    const second = Compat.strayNoters(schema, name)
-    const noters = [Names.noter(home, name), Compat.noter(home, name), ...second]
+  statement(schema, [name], (outboxSchema) => {
+    const second = Compat.leftoverTriggerFunctions(schema, name)
+    const triggerFunctions = [
+      Names.triggerFunction(outboxSchema, name),
+      Compat.triggerFunction(outboxSchema, name),
+      ...second
+    ]
     const locks = `
   select tgrelid::regclass as member, true as is_exclusive from pg_trigger join pg_class on pg_class.oid = tgrelid
-  where tgfoid in (${noters.map((noter) => `to_regprocedure(${literal(noter)})`).join(", ")}) order by relispartition`
+  where tgfoid in (${triggerFunctions.map((triggerFunction) => `to_regprocedure(${literal(triggerFunction)})`).join(", ")}) order by relispartition`
     const dropSecond = second.map(
-      (noter) => `
-  if to_regprocedure(${literal(noter)}) is not null then${drop("public", name)}
+      (triggerFunction) => `
+  if to_regprocedure(${literal(triggerFunction)}) is not null then${drop("public", name)}
   end if;`
     )
-    return [{ locks, code: drop(home, name) + dropSecond.join("") + dropQueryFunctions(home) }]
+    return [{ locks, code: drop(outboxSchema, name) + dropSecond.join("") + dropQueryFunctions(outboxSchema) }]
   })

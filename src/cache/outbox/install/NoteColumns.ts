@@ -15,7 +15,7 @@ export interface Range {
  * notes.
  */
 export interface QueueSql {
-  readonly place: string
+  readonly position: string
   readonly filter: string
   /** The order in which notes are taken. */
   readonly order: string
@@ -48,13 +48,13 @@ export const current: Layout = {
   xid: "xid",
   replicas: "replicas",
   queue: (isPostponed, { before, high, low }) => {
-    const place = isPostponed ? "postponed" : "xid"
+    const position = isPostponed ? "postponed" : "xid"
     return {
-      place,
-      filter: `postponed is ${isPostponed ? "not null" : "null"} and ${place} between ${low} and ${high} and xid < ${before}`,
-      order: `${place}, id`,
+      position,
+      filter: `postponed is ${isPostponed ? "not null" : "null"} and ${position} between ${low} and ${high} and xid < ${before}`,
+      order: `${position}, id`,
       headFilter: isPostponed ? "(since is null or xid >= since and coalesce(replicas, '') not like '%0%')" : "true",
-      headOrder: `${place}, id`
+      headOrder: `${position}, id`
     }
   },
   postpone: [

@@ -35,7 +35,7 @@ export const create = (schema: string): string => `
  */
 export const locks = (schema: string): string => `
   select member, true as is_exclusive from to_regclass(${literal(Names.notes(schema))}) as member
-  where member is not null and to_regclass(${literal(Names.newNotes(schema))}) is null`
+  where member is not null and to_regclass(${literal(Names.newNotesIndex(schema))}) is null`
 
 /**
  * Warns if a publication has the table of notes, as one `FOR ALL TABLES` does. A subscriber halts at the first change of
@@ -55,7 +55,7 @@ const warnIfPublished = (schema: string) => `
 export const upgrade = (schema: string): string => {
   const notes = Names.notes(schema)
   return `
-  if to_regclass(${literal(Names.newNotes(schema))}) is null then
+  if to_regclass(${literal(Names.newNotesIndex(schema))}) is null then
     alter table ${notes}
       drop constraint if exists ghostdb_outbox_pkey,
       add primary key (id, noted),

@@ -4,20 +4,20 @@
  */
 import * as ColumnKinds from "../declare/ColumnKinds.js"
 import * as Names from "../declare/Names.js"
-import { array, body, identifier, literal } from "../declare/Quote.js"
+import { array, dollarQuoted, identifier, literal } from "../declare/Quote.js"
 import type { Rule } from "../declare/Rule.js"
 import * as Secrets from "../declare/Secrets.js"
 import * as TableTags from "../declare/TableTags.js"
 import * as IgnoredColumns from "./IgnoredColumns.js"
 
 /** The most rows in a note. */
-const packSize = 1000
+const maxRowsPerNote = 1000
 
 /**
  * The most bytes in the setting that lists a transaction's notes. A longer list is replaced by `tooMany`, because
  * adding a note copies the whole list.
  */
-const longestList = 32_768
+const maxListBytes = 32_768
 
 /**
  * A transaction lists its notes in a setting, which `OwnNotes.ts` reads. The list's first character tells its state:
@@ -50,7 +50,8 @@ const nameOf = ({ kinds }: Rule, column: string) => literal(Secrets.notedName(co
 /**
  * The SQL fragments, one for each column, that a trigger function's source contains if it notes all the rule's columns.
  */
-export const marksOf = (rule: Rule): ReadonlyArray<string> => rule.columns.map((column) => textOf("new", rule, column))
+export const sourceFragmentsOf = (rule: Rule): ReadonlyArray<string> =>
+  rule.columns.map((column) => textOf("new", rule, column))
 
 const objectOf = (rule: Rule, value: (column: string, at: number) => string) =>
   `jsonb_build_object(${rule.columns.map((column, at) => `${nameOf(rule, column)}, ${value(column, at)}`).join(", ")})`
@@ -62,7 +63,7 @@ export const dataOf = (row: string, rule: Rule): string => objectOf(rule, (colum
  * not fit in one note.
  */
 const readChanges = (rule: Rule) => {
-  const limit = rule.columns.length === 0 ? 1 : packSize + 1
+  const limit = rule.columns.length === 0 ? 1 : maxRowsPerNote + 1
   const from = (...tables: ReadonlyArray<string>) =>
     `array(${tables.map((table) => `select ${dataOf("r", rule)} from ${table} as r`).join(" union all ")} limit ${limit})`
   const ofRow = (old: string, next: string, operation: string) =>
@@ -92,7 +93,7 @@ const openPacks = (rule: Rule) => {
   const texts = literal(`select ${["0", ...rule.columns.map((column) => textOf("r", rule, column))].join(", ")} from `)
   const names = ["nothing", ...rule.columns.map((_, at) => `c${at}`)].join(", ")
   const before = `select jsonb_agg(${objectOf(rule, (_, at) => `c${at}`)}), count(*)::int
-              from (select *, (row_number() over () - 1) / ${packSize} as pack from (select distinct * from (`
+              from (select *, (row_number() over () - 1) / ${maxRowsPerNote} as pack from (select distinct * from (`
   return `
             open packs no scroll for execute ${literal(before)} || ${texts} || case tg_op
               when 'UPDATE' then 'old_rows as r union all ' || ${texts} || 'new_rows'
@@ -108,8 +109,8 @@ const openPacks = (rule: Rule) => {
 const openSummary = (rule: Rule) => {
   const ofColumn = (column: string) => {
     const entry = (value: string) => `jsonb_build_object(${nameOf(rule, column)}, ${value})`
-    const texts = `select distinct ${textOf("r", rule, column)} collate "C" as text from changed as r limit ${TableTags.mostValues + 1}`
-    return `select unnest(case when count(*) > ${TableTags.mostValues} then array[${entry("true")}]
+    const texts = `select distinct ${textOf("r", rule, column)} collate "C" as text from changed as r limit ${TableTags.maxValues + 1}`
+    return `select unnest(case when count(*) > ${TableTags.maxValues} then array[${entry("true")}]
                 else array_agg(${entry("text")}) end) from (${texts}) as texts`
   }
   const entries = rule.columns.map(ofColumn).join(" union all ") || "select '{}'::jsonb"
@@ -146,7 +147,7 @@ const [tableTimeout, stallTimeout] = ["250ms", "5s"]
  * COMPAT(0.3.0, data): A declaration that the trigger function of 0.3.0 lacks, by which `Compat.ts` tells it from the
  * current function.
  */
-export const markOfRelease = "packs refcursor"
+export const releaseMarker = "packs refcursor"
 
 /**
  * Creates a rule's trigger function. It runs with its owner's rights, so that other programs need no rights on the
@@ -161,14 +162,14 @@ export const markOfRelease = "packs refcursor"
  * expressions.
  */
 export const create = (schema: string, rule: Rule, notifies: boolean): string => {
-  const [noter, notes] = [Names.noter(schema, rule.name), Names.notes(schema)]
+  const [triggerFunction, notes] = [Names.triggerFunction(schema, rule.name), Names.notes(schema)]
   const queue = Names.queue(rule.name)
-  const setting = literal(Names.ownNotes(schema))
-  const isGivenUp = `list ^@ '${tooMany}'`
-  const isProven = "ascii(list) > ascii(' ')"
+  const setting = literal(Names.notesSetting(schema))
+  const hasOverflowed = `list ^@ '${tooMany}'`
+  const hasWrittenNote = "ascii(list) > ascii(' ')"
   const isReplicated = "tg_level = 'ROW' and current_setting('session_replication_role') = 'replica'"
   const into = `insert into ${notes} (id, rule, data, size) overriding system value`
-  const nextId = `${firstId} - case when ${isGivenUp} then substr(list, 2)::int else octet_length(list) end`
+  const nextId = `${firstId} - case when ${hasOverflowed} then substr(list, 2)::int else octet_length(list) end`
   const insert = `${into} values (note_id, ${literal(queue)}, note, coalesce(added, 1));`
   const listed = (id: string) => `${literal(`,[${JSON.stringify(queue)},"`)} || ${id} || '",' || note::text || ']'`
   const hasNote = `select case when exists (select from ${notes} where id = $1 and xid = txid_current()) then '${tooMany}1' else '' end`
@@ -179,7 +180,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
     note jsonb;
     note_id bigint;
     added int;
-    ${markOfRelease};
+    ${releaseMarker};
     detail text;
     ignored text;
   begin${IgnoredColumns.skipUnchanged(rule)}
@@ -195,7 +196,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
         end if;
       elsif cardinality(changes) = 0 then
         return null;
-      elsif cardinality(changes) <= ${packSize} then
+      elsif cardinality(changes) <= ${maxRowsPerNote} then
         select jsonb_agg(distinct change), count(distinct change) into note, added from unnest(changes) as change;
       end if;
     exception when others then
@@ -206,7 +207,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
     end;
     -- Each turn writes one note. Only a large statement and TRUNCATE have several.
     loop
-      if note is null or not ${isProven} then
+      if note is null or not ${hasWrittenNote} then
         begin
           if note is null and packs is null then${rule.kinds ? openSummary(rule) : openPacks(rule)}
             if tg_op = 'TRUNCATE' and row_security_active(tg_relid) then${reportLoss(schema, rule, "'row-level security may hide truncated rows'", 14)}
@@ -216,7 +217,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
             fetch packs into note, added;
             exit when not found;
           end if;
-          if not ${isProven} then
+          if not ${hasWrittenNote} then
             perform set_config('lock_timeout', '${tableTimeout}', true);
             if list = '' then
               lock table ${notes} in row exclusive mode;
@@ -230,7 +231,7 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
               lock table ${notes} in row exclusive mode nowait;
             end if;
           end if;
-          if not ${isProven} then
+          if not ${hasWrittenNote} then
             note_id := ${nextId};
             ${insert}
           end if;
@@ -238,20 +239,20 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
           -- PostgreSQL has already doomed this transaction, so it has no change that could be lost.
           get stacked diagnostics detail = pg_exception_detail;
           if sqlstate = '40001' and detail like '%during conflict % checking%' then raise; end if;${reportLoss(schema, rule, "sqlerrm", 10)}
-          if note is not null and octet_length(list) < ${longestList} then
+          if note is not null and octet_length(list) < ${maxListBytes} then
             perform set_config(${setting}, ' ' || ${listed(`(${nextId})::text`)} || list, true);
           end if;
           begin close packs; exception when others then end;
           return null;
         end;
       end if;
-      if ${isProven} then
+      if ${hasWrittenNote} then
         -- Nothing would catch a timeout here. An assignment costs less than PERFORM.
         ignored := set_config('lock_timeout', '0', true);
         note_id := ${nextId};
         ${insert}
       end if;
-      list := set_config(${setting}, case when packs is not null or ${isGivenUp} or octet_length(list) > ${longestList}
+      list := set_config(${setting}, case when packs is not null or ${hasOverflowed} or octet_length(list) > ${maxListBytes}
         then '${tooMany}' || (${firstId} - note_id + 1) else ${listed("note_id::text")} || list end, true);${notify}
       if packs is null then return null; end if;
       note := null;
@@ -260,14 +261,14 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
     return null;
   end`
   return `
-  create or replace function ${noter} returns trigger language plpgsql security definer
-  set search_path = pg_catalog, pg_temp set lock_timeout = '${stallTimeout}'${IgnoredColumns.settings(rule)} as ${body(code)};
-  revoke all on function ${noter} from public;
+  create or replace function ${triggerFunction} returns trigger language plpgsql security definer
+  set search_path = pg_catalog, pg_temp set lock_timeout = '${stallTimeout}'${IgnoredColumns.settings(rule)} as ${dollarQuoted(code)};
+  revoke all on function ${triggerFunction} from public;
   if exists (
     select from pg_attribute where attname = any (${array(rule.columns, "name")})
-    and (attrelid = root or attrelid in (select tgrelid from pg_trigger where tgfoid = to_regprocedure(${literal(noter)})))
+    and (attrelid = root or attrelid in (select tgrelid from pg_trigger where tgfoid = to_regprocedure(${literal(triggerFunction)})))
     and atttypid <> all (${array(plainTypes, "regtype")})
   ) then
-    alter function ${noter} ${formats};
+    alter function ${triggerFunction} ${formats};
   end if;`
 }

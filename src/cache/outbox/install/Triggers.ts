@@ -26,7 +26,7 @@ export const membersOf = (table: string): string =>
  * what is written through a parent, and would make writes to a foreign child fail. A partitioned table needs PostgreSQL
  * 15, before which only a superuser can switch a partition's row trigger.
  */
-export const canPack = (table: string): string => `(
+export const canUseStatementTriggers = (table: string): string => `(
       not exists (select from pg_inherits where inhrelid = ${table})
       and case (select relkind from pg_class where oid = ${table})
         when 'r' then not exists (select from pg_inherits where inhparent = ${table})
@@ -79,7 +79,7 @@ const wantedOf = (rule: Rule, packs = "packs") => {
  * may be unable to change them.
  */
 export const changes = (rule: Rule): string =>
-  `select from (select ${canPack("root")} as can_pack) as way, lateral (${wantedOf(rule, "can_pack")}) as triggers
+  `select from (select ${canUseStatementTriggers("root")} as can_pack) as way, lateral (${wantedOf(rule, "can_pack")}) as triggers
     where tgenabled is distinct from state and not (tgenabled is not distinct from 'O' and level = 'for each row'
       and current_setting('server_version_num')::int < 150000
       and (select relkind = 'p' or relispartition from pg_class where oid = member))`
@@ -88,7 +88,7 @@ export const changes = (rule: Rule): string =>
 const others = (schema: string, rule: Rule) => `(${membersOf("root")}) as members join pg_trigger on tgrelid = member
     join pg_proc on pg_proc.oid = tgfoid join pg_namespace on pg_namespace.oid = pronamespace
     where proname = any (${array(Names.functions(rule.name), "name")})
-      and tgfoid is distinct from to_regprocedure(${literal(Names.noter(schema, rule.name))})`
+      and tgfoid is distinct from to_regprocedure(${literal(Names.triggerFunction(schema, rule.name))})`
 
 /**
  * A query for the tables whose triggers must change, as `LockRetries.Step` describes it. Dropping a trigger needs a
@@ -96,7 +96,7 @@ const others = (schema: string, rule: Rule) => `(${membersOf("root")}) as member
  */
 export const locks = (schema: string, rule: Rule): string => `
   select member, is_exclusive from cast(${literal(Names.table(rule))} as regclass) as root,
-    lateral (select ${canPack("root")} as packs) as way, lateral (
+    lateral (select ${canUseStatementTriggers("root")} as packs) as way, lateral (
     select member, state is null as is_exclusive from (${wantedOf(rule)}) as triggers where tgenabled is distinct from state
     union all select member, true from ${others(schema, rule)}
   ) as changes order by member <> root`
@@ -107,9 +107,9 @@ export const locks = (schema: string, rule: Rule): string => `
  */
 export const create = (schema: string, rule: Rule): string => {
   const ofRows = (["row", "leave", "enter"] as const).map((event) => Names.trigger(event, rule.name))
-  const [noter, wanted] = [Names.noter(schema, rule.name), wantedOf(rule)]
+  const [triggerFunction, wanted] = [Names.triggerFunction(schema, rule.name), wantedOf(rule)]
   return `
-  packs := ${canPack("root")};
+  packs := ${canUseStatementTriggers("root")};
   -- A table that was attached with a row trigger of its own cannot get the copy of its parent's.
   for step in select member, tgname from (${membersOf("root")}) as members
     join pg_class on pg_class.oid = member and relispartition and member <> root
@@ -125,7 +125,7 @@ export const create = (schema: string, rule: Rule): string => {
       execute format('drop trigger if exists %I on %s', step.name, step.member);
     else
       begin
-        execute format('create trigger %I %s on %s %s execute function %s', step.name, step.event, step.member, step.level, ${literal(noter)});
+        execute format('create trigger %I %s on %s %s execute function %s', step.name, step.event, step.member, step.level, ${literal(triggerFunction)});
       exception when duplicate_object then
         -- Another migration has made it after this transaction's snapshot.
       end;
@@ -144,7 +144,7 @@ export const create = (schema: string, rule: Rule): string => {
   end loop;
   -- Who adds a partition copies the row trigger, and needs the right to its function.
   for step in select distinct relowner::regrole as owner from (${membersOf("root")}) as members join pg_class on oid = member loop
-    execute format('grant execute on function %s to %s', ${literal(noter)}, step.owner);
+    execute format('grant execute on function %s to %s', ${literal(triggerFunction)}, step.owner);
   end loop;`
 }
 
@@ -190,7 +190,7 @@ export const check = (schema: string, rule: Rule): string => {
   end loop;
   -- All triggers of a rule's name share one function.
   for step in select distinct tgrelid::regclass as other from pg_trigger
-  where tgfoid in (to_regprocedure(${literal(Names.noter(schema, rule.name))}), to_regprocedure(${literal(Compat.noter(schema, rule.name))})) loop
+  where tgfoid in (to_regprocedure(${literal(Names.triggerFunction(schema, rule.name))}), to_regprocedure(${literal(Compat.triggerFunction(schema, rule.name))})) loop
     if not ${columns} <@ array(select attname from pg_attribute where attrelid = step.other) then
       raise exception using message = ${before} || step.other || ${after};
     end if;

@@ -9,7 +9,7 @@ import type { Rule } from "../declare/Rule.js"
 /**
  * An expression for a name in lower case and without underscores, so that the error can suggest `org_id` for `orgId`.
  */
-const loosely = (name: string) => `lower(replace(${name}, '_', ''))`
+const normalized = (name: string) => `lower(replace(${name}, '_', ''))`
 
 const exactly = "Name it as PostgreSQL does, without quotes and in its exact case"
 
@@ -34,7 +34,7 @@ export const check = (rule: Rule): string => {
     raise undefined_table using message = ${literal(`${who} the table ${table}, which does not exist. ${remedyForTable(rule)}`)};
   end if;
   for step in select name, (select min(attname::text) from pg_attribute
-      where attrelid = root and ${loosely("attname")} = ${loosely("name")}) as meant
+      where attrelid = root and ${normalized("attname")} = ${normalized("name")}) as meant
     from unnest(${array([...rule.columns, ...(rule.ignoredColumns ?? [])], "text")}) as name
     where not exists (select from pg_attribute where attrelid = root and attname = name)
   loop

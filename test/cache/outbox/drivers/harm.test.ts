@@ -57,7 +57,7 @@ it.live("a connection whose rollback has failed is closed, since its transaction
       closed++
       return "leave"
     }
-    yield* Effect.flip(Session.patient(Effect.succeed({ run, abandon }))("select"))
+    yield* Effect.flip(Session.withoutTimeout(Effect.succeed({ run, abandon }))("select"))
     assert.strictEqual(closed, 1)
   })
 )

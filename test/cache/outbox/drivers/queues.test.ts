@@ -6,7 +6,7 @@ import { once } from "node:events"
 import { PassThrough } from "node:stream"
 import { setImmediate } from "node:timers/promises"
 import { expect, it } from "@effect/vitest"
-import { Holds } from "../../../../src/cache/outbox/connection/Holds.js"
+import { InFlight } from "../../../../src/cache/outbox/connection/InFlight.js"
 import { Order } from "../../../../src/cache/outbox/driver/Order.js"
 import { Traffic } from "../../../../src/cache/outbox/driver/PostgresJsTraffic.js"
 
@@ -21,9 +21,9 @@ const pending = () => {
 }
 
 it("a write's caller may hold a connection until all holds from before the write have ended", () => {
-  const holds = new Holds()
+  const holds = new InFlight()
   const [first, second] = [holds.begin(), holds.begin()]
-  const mayHold = holds.fromBefore()
+  const mayHold = holds.watchEarlier()
   const later = holds.begin()
   const states = [first, first, second, later].map((end) => {
     end()
@@ -68,7 +68,7 @@ const cursor =
   }
 
 const uses: Record<string, Use> = {
-  "a transaction": (traffic) => traffic.holds.begin(),
+  "a transaction": (traffic) => traffic.checkouts.begin(),
   "a query": query("count", "resolve"),
   "a query that fails": query("count", "reject"),
   "a COPY that fails": query("copy", "reject"),

@@ -26,17 +26,17 @@ export const isPossible = (sql: SqlClient.SqlClient): Effect.Effect<boolean> =>
   })
 
 /**
- * Runs `wake` for each notification, and ends when there has been none for `silence` milliseconds: a connection can be
+ * Runs `wake` for each notification, and ends when there has been none for `idleTimeout` milliseconds: a connection can be
  * lost without an error. Never ends if the client cannot listen.
  */
-export const untilSilent = (
+export const untilIdle = (
   sql: SqlClient.SqlClient,
   channel: string,
-  silence: number,
+  idleTimeout: number,
   wake: Effect.Effect<unknown>
 ): Effect.Effect<void, unknown> =>
   Effect.gen(function* () {
     if (!hasListen(sql)) return yield* Effect.never
     const notifications = yield* sql.listen(channel)
-    while (Option.isSome(yield* Effect.timeoutOption(Queue.takeAll(notifications), silence))) yield* wake
+    while (Option.isSome(yield* Effect.timeoutOption(Queue.takeAll(notifications), idleTimeout))) yield* wake
   }).pipe(Effect.scoped)

@@ -1,5 +1,5 @@
 /** Counts the uses of a pool's connections that have not ended, such as checkouts, transactions or queries. */
-export class Holds {
+export class InFlight {
   /** The holds that have not ended, the oldest first, each by its number. */
   readonly #open = new Set<number>()
   #next = 0
@@ -16,7 +16,7 @@ export class Holds {
   }
 
   /** Makes the test of whether a hold from before this call is still open. */
-  fromBefore(): () => boolean {
+  watchEarlier(): () => boolean {
     const next = this.#next
     return () => {
       const [oldest = next] = this.#open

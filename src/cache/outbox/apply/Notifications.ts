@@ -17,10 +17,10 @@ import * as Session from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
 
 /** The default of `pollInterval`, in milliseconds. */
-export const usualInterval = 200
+export const defaultPollInterval = 200
 
 /** After this many polls without a notification, the layer listens on a new connection. */
-const silentPolls = 100
+const maxPollsWithoutNotify = 100
 
 export interface Settings {
   /** Undefined if the layer runs on a driver. */
@@ -29,15 +29,15 @@ export interface Settings {
   readonly pollInterval: number
   readonly rules: ReadonlyArray<string>
   /** The rules whose triggers send no `NOTIFY` now. A migration may change them while the layer runs. */
-  readonly silent: () => ReadonlyArray<string>
+  readonly withoutNotify: () => ReadonlyArray<string>
   readonly wake: Effect.Effect<unknown>
 }
 
 /** Listens in the background until the scope closes. */
 export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const { listen, pollInterval, rules, silent, sql } = settings
-    const isSlow = pollInterval > usualInterval
+    const { listen, pollInterval, rules, withoutNotify, sql } = settings
+    const isSlow = pollInterval > defaultPollInterval
     if (listen === false || (listen !== true && !isSlow)) return
     const warn = (reason: string, remedy: string) =>
       Effect.logWarning(
@@ -50,18 +50,20 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
       )
     }
 
-    const isAnySilent = () => silent().length > 0
-    const warnOfSilence = Effect.suspend(() =>
+    const anyLacksNotify = () => withoutNotify().length > 0
+    const warnOfMissingNotify = Effect.suspend(() =>
       warn(
-        `the triggers of ${silent().map(quoted).join(", ")} send no NOTIFY`,
+        `the triggers of ${withoutNotify().map(quoted).join(", ")} send no NOTIFY`,
         "give listen: true to Outbox.migration and Outbox.layer and run the migration again"
       )
     )
-    yield* isAnySilent() ? warnOfSilence : Fibers.forkScoped(Effect.zipRight(until(isAnySilent), warnOfSilence))
+    yield* anyLacksNotify()
+      ? warnOfMissingNotify
+      : Fibers.forkScoped(Effect.zipRight(until(anyLacksNotify), warnOfMissingNotify))
 
     const warnOfFailure = yield* Effect.cached(isSlow ? warn("LISTEN has failed", "see that it works") : Effect.void)
     // A notification only saves time: the next poll finds what a lost notification would have announced.
-    yield* until(() => listen === true || silent().length < rules.length).pipe(
+    yield* until(() => listen === true || withoutNotify().length < rules.length).pipe(
       Effect.flatMap(() => listenOnce(sql, settings)),
       Effect.catchAllCause((cause) =>
         Effect.zipRight(warnOfFailure, Effect.logDebug("GhostDB outbox: LISTEN has failed", cause))
@@ -79,19 +81,19 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
  */
 const listenOnce = (sql: SqlClient.SqlClient, { pollInterval, wake }: Settings): Effect.Effect<void, unknown> =>
   Effect.gen(function* () {
-    let hasHeard = false
+    let wasNotified = false
     yield* Effect.gen(function* () {
-      for (let pause = usualInterval; pause < pollInterval; pause *= 2) {
+      for (let pause = defaultPollInterval; pause < pollInterval; pause *= 2) {
         yield* Effect.sleep(pause)
-        if (hasHeard) return
+        if (wasNotified) return
         yield* Effect.ignore(Session.make(Pool.ofClient(sql))("select pg_notify($1, 'listening')::text", Names.channel))
       }
     }).pipe(Effect.withTracerEnabled(false), Fibers.forkScoped)
-    const hear = Effect.suspend(() => {
-      hasHeard = true
+    const onNotification = Effect.suspend(() => {
+      wasNotified = true
       return wake
     })
-    yield* Listen.untilSilent(sql, Names.channel, silentPolls * pollInterval, hear)
+    yield* Listen.untilIdle(sql, Names.channel, maxPollsWithoutNotify * pollInterval, onNotification)
   }).pipe(Effect.scoped)
 
 const until = (holds: () => boolean): Effect.Effect<void> =>

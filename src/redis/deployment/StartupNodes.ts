@@ -5,10 +5,10 @@ import dns, { type SrvRecord } from "node:dns"
 import { isIP } from "node:net"
 import { type RedisOptions as ClientOptions, type Cluster, type ClusterNode, type ClusterOptions, Redis } from "ioredis"
 import * as Lookups from "../../client/transport/Lookups.js"
-import { firstNodesOf } from "../connection/IoredisInternals.js"
+import { startupNodesOf } from "../connection/IoredisInternals.js"
 import { type Address, nameOf } from "../discovery/MasterSource.js"
 
-interface FirstNode {
+interface StartupNode {
   readonly address: Address
   /** Options such as a password, which count for this node in place of the client's `redisOptions`. */
   readonly own: ClientOptions
@@ -27,7 +27,7 @@ const parsed = (text: string): ClientOptions => {
   return Object.fromEntries(Object.entries(options).filter(([name, value]) => value !== Reflect.get(defaults, name)))
 }
 
-const read = (node: ClusterNode): FirstNode => {
+const read = (node: ClusterNode): StartupNode => {
   const { host, port, ...rest } =
     typeof node === "object" ? node : typeof node === "string" ? parsed(node) : { host: defaultHost, port: node }
   return {
@@ -90,7 +90,7 @@ const lookUp = async (
   throw failure
 }
 
-export class FirstNodes {
+export class StartupNodes {
   /** Maps each resolved address to the name of the startup node that has resolved to it. */
   private readonly origins = new Map<string, string>()
   /** The lookups that are under way, by the startup node's name. */
@@ -130,8 +130,8 @@ export class FirstNodes {
     }
   }
 
-  private get all(): ReadonlyArray<FirstNode> {
-    return firstNodesOf(this.client).map(read)
+  private get all(): ReadonlyArray<StartupNode> {
+    return startupNodesOf(this.client).map(read)
   }
 
   private lookUp(address: Address): Promise<Address> {

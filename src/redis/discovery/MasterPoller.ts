@@ -4,16 +4,16 @@
  */
 import type { Fault } from "../../core/model/GhostDBError.js"
 import type { Timeouts } from "../connection/Connection.js"
-import { jittered, later, pauseAfter } from "../connection/Timers.js"
-import { canvass } from "./HedgedQuery.js"
-import type { Address, MakeSource, Master, Occasion, SeedWatch, Source, SourceEvents } from "./MasterSource.js"
+import { backoffDelay, jittered, later } from "../connection/Timers.js"
+import { runHedgedQuery } from "./HedgedQuery.js"
+import type { Address, MakeSource, Master, QueryContext, SeedWatch, Source, SourceEvents } from "./MasterSource.js"
 
-export interface DirectoryEvents extends Pick<SourceEvents, "warn"> {
+export interface MasterPollerEvents extends Pick<SourceEvents, "warn"> {
   readonly found: (masters: ReadonlyArray<Master>) => void
   readonly failed: (fault: Fault) => void
   /** Whether a master lacks its connection, or refuses commands. */
-  readonly isTroubled: () => boolean
-  readonly occasion: () => Omit<Occasion, "from" | "isConfirmed">
+  readonly hasUnhealthyMaster: () => boolean
+  readonly queryContext: () => Omit<QueryContext, "from" | "isConfirmed">
 }
 
 /**
@@ -22,7 +22,7 @@ export interface DirectoryEvents extends Pick<SourceEvents, "warn"> {
  */
 const [usualInterval, shortInterval] = [5000, 1000]
 
-export class Directory {
+export class MasterPoller {
   /** Why the last query for the masters has failed. */
   fault: Fault | undefined
   private readonly source: Source
@@ -34,18 +34,18 @@ export class Directory {
   /** The callbacks that wait for the query under way, or for the next one. */
   private readonly waiting: Array<(isKnown: boolean) => void> = []
   /** Cancels the query that is under way. */
-  private asking: (() => void) | undefined
+  private cancelQuery: (() => void) | undefined
   private hasFound = false
   private failures = 0
   /** Whether the next query must wait for its timer. It is set when a query begins, and an answer clears it. */
-  private isPausing = false
+  private isBackingOff = false
   private isClosed = false
   private cancelTimer = () => {}
 
   constructor(
     makeSource: MakeSource,
     private readonly timeouts: Timeouts,
-    private readonly events: DirectoryEvents
+    private readonly events: MasterPollerEvents
   ) {
     const moved = () => {
       this.stop()
@@ -67,7 +67,7 @@ export class Directory {
     this.due = { from: from ?? this.due?.from }
     if (then !== undefined) this.waiting.push(then)
     if (this.isClosed) this.close()
-    else if (this.asking === undefined && !this.isPausing) this.ask()
+    else if (this.cancelQuery === undefined && !this.isBackingOff) this.ask()
   }
 
   close(): void {
@@ -83,39 +83,40 @@ export class Directory {
    * itself.
    */
   private refreshNow(from?: Address): void {
-    this.isPausing = false
+    this.isBackingOff = false
     this.refresh(from)
   }
 
   private stop(): void {
-    this.asking?.()
-    this.asking = undefined
+    this.cancelQuery?.()
+    this.cancelQuery = undefined
     this.cancelTimer()
   }
 
   /** Whether a change of the masters is likely, or would not be announced. */
-  private get isAlert(): boolean {
-    return this.events.isTroubled() || this.source.isDeaf?.() === true
+  private get needsFastPolling(): boolean {
+    return this.events.hasUnhealthyMaster() || this.source.missesChanges?.() === true
   }
 
   private ask(): void {
     const { events, source, timeouts } = this
-    const isConfirmed = this.due === undefined && this.failures === 0 && !this.isAlert && source.seeds.areConfirmed
-    const inquiry = source.inquire({ ...events.occasion(), from: this.due?.from, isConfirmed })
+    const isConfirmed =
+      this.due === undefined && this.failures === 0 && !this.needsFastPolling && source.seeds.areConfirmed
+    const query = source.createQuery({ ...events.queryContext(), from: this.due?.from, isConfirmed })
     this.due = undefined
-    this.isPausing = true
+    this.isBackingOff = true
     this.cancelTimer()
     const served = this.waiting.length
     // The first query has a time limit, since a process's first commands wait for it and then for their own connection.
     const limit = this.hasFound ? Infinity : timeouts.attemptTimeout / 2
-    this.asking = canvass({ inquiry, dial: source.dial, timeouts, limit }, (outcome) => {
+    this.cancelQuery = runHedgedQuery({ query, dial: source.dial, timeouts, limit }, (outcome) => {
       const isKnown = !("reason" in outcome)
       this.failures = isKnown ? 0 : this.failures + 1
       // Until `stop` runs below, a `refresh` from these callbacks is only recorded, and starts no query.
       if (isKnown) {
         this.fault = undefined
         this.hasFound = true
-        this.isPausing = false
+        this.isBackingOff = false
         events.found(outcome)
       } else {
         this.fault = outcome
@@ -124,9 +125,9 @@ export class Directory {
       for (const then of this.waiting.splice(0, served)) then(isKnown)
       if (this.isClosed) return
       this.stop()
-      const interval = this.isAlert ? shortInterval : usualInterval
-      if (this.due !== undefined && !this.isPausing) this.ask()
-      else this.cancelTimer = later(jittered(isKnown ? interval : pauseAfter(this.failures)), () => this.ask())
+      const interval = this.needsFastPolling ? shortInterval : usualInterval
+      if (this.due !== undefined && !this.isBackingOff) this.ask()
+      else this.cancelTimer = later(jittered(isKnown ? interval : backoffDelay(this.failures)), () => this.ask())
     })
   }
 }

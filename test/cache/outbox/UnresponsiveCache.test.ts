@@ -1,6 +1,6 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Silence from "../../../src/cache/outbox/apply/Silence.js"
+import * as UnresponsiveCache from "../../../src/cache/outbox/apply/UnresponsiveCache.js"
 import * as Health from "../../../src/cache/outbox/check/Health.js"
 import { until } from "../../support/until.js"
 
@@ -13,7 +13,7 @@ it.live("a writer in a caller's way goes on waiting while Redis confirms one pro
       getMany: () => Effect.succeed([]),
       delete: () => Effect.sync(() => removals++)
     }
-    const givingWay = yield* Silence.make([redis as never], yield* Health.make([], 1000), {
+    const givingWay = yield* UnresponsiveCache.make([redis as never], yield* Health.make([], 1000), {
       watch: Effect.void,
       isStalled: () => false
     })
@@ -25,7 +25,7 @@ it.live("a writer in a caller's way goes on waiting while Redis confirms one pro
 it.live("a writer first tries a layer whose other query is stalled, and later writers trust its failure", () =>
   Effect.gen(function* () {
     const stalls = { watch: Effect.void, isStalled: () => true }
-    const givingWay = yield* Silence.make([], yield* Health.make([], 1000), stalls)
+    const givingWay = yield* UnresponsiveCache.make([], yield* Health.make([], 1000), stalls)
     const answered = Effect.as(Effect.sleep(1), "applied")
     assert.strictEqual(yield* givingWay(answered, () => true), "applied")
     assert.match((yield* givingWay(Effect.as(Effect.sleep(5000), "late"), () => true)) ?? "", /get no answer/)

@@ -12,7 +12,7 @@ import { entryArgs } from "./Claims.js"
  * script fails too, the version is removed, which invalidates the entries that have recorded it. The callback then
  * still gets the refusal, so the write is retried.
  */
-export const despiteFull =
+export const withOomFallback =
   (connection: ServerConnection, key: string, text: string | Buffer, seconds: number, onReply: OnReply): OnReply =>
   (refusal, reply) => {
     if (refusal?.detail.startsWith("OOM") !== true) return onReply(refusal, reply)

@@ -9,10 +9,10 @@ import type * as Cursor from "./Cursor.js"
 /**
  * The most notes that one glance reports. If it finds more, the caller discards the list and searches queue by queue.
  */
-export const most = 200
+export const maxNotes = 200
 
 /** A note that a glance has seen. `NotesTable.ts` explains the columns. */
-export interface Seen {
+export interface PeekedNote {
   readonly rule: string
   readonly xid: number
   readonly size: number
@@ -65,17 +65,17 @@ export const content = "json_build_object('id', note.id::text, 'noted', noted, '
 /** An expression for a note's `age`. */
 export const age = "date_part('epoch', clock_timestamp() - noted)"
 
-/** An expression for the JSON of a {@link Seen}, with expressions for the optional members that it is to have. */
+/** An expression for the JSON of a {@link PeekedNote}, with expressions for the optional members that it is to have. */
 export const json = (more: { readonly age?: string; readonly content?: string }): string => {
   const members = { rule: "rule", xid: "xid", size: "size", postponed: "postponed", replicas: "replicas", ...more }
   return `json_build_object(${Object.entries(members).map(([name, value]) => `'${name}', ${value}`)})`
 }
 
-export const seenOf = (list: string | null | undefined): ReadonlyArray<Seen> => JSON.parse(list ?? "[]")
+export const parseNotes = (list: string | null | undefined): ReadonlyArray<PeekedNote> => JSON.parse(list ?? "[]")
 
 /**
  * A query for some `columns` of the notes that a cursor covers. It returns one extra row if there are more than
- * {@link most}. A transaction that is still open costs no lookup. Notes of other programs' rules are left out, unless
+ * {@link maxNotes}. A transaction that is still open costs no lookup. Notes of other programs' rules are left out, unless
  * their ids come from the table's sequence. No cursor moves past such ids, so those notes count towards the limit;
  * otherwise each glance would scan them all.
  */
@@ -91,7 +91,7 @@ export const query = (notes: string, hasOpen: boolean, columns: string, conditio
       ]
     : ["low", "high", "true"]
   return `select found.* from jsonb_to_recordset($1::text::jsonb) as ranges (low bigint, high bigint, place bigint), lateral (
-      select ${columns} ${byId(notes, low, high, `error is null and (low = 0 or ${isOwn})`)} limit ${most + 1}
+      select ${columns} ${byId(notes, low, high, `error is null and (low = 0 or ${isOwn})`)} limit ${maxNotes + 1}
     ) as found
-    where ${condition} and ${hasEnded} limit ${most + 1}`
+    where ${condition} and ${hasEnded} limit ${maxNotes + 1}`
 }

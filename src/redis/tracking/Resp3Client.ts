@@ -2,7 +2,7 @@
 import type { Socket } from "node:net"
 import { type Reply, reader } from "./Resp3.js"
 
-export interface Conversation {
+export interface Resp3Client {
   /** Sends a command, and passes its reply on. */
   readonly send: (args: ReadonlyArray<string>, onReply: (reply: Reply) => void) => void
   /** Whether all commands are answered. */
@@ -16,7 +16,7 @@ export const make = (
   socket: Socket,
   prefix: string,
   onKeys: (keys: ReadonlyArray<string> | undefined) => void
-): Conversation => {
+): Resp3Client => {
   /** The callbacks that wait for replies, in the order of their commands. */
   const waiting: Array<(reply: Reply) => void> = []
   let onIdle: (() => void) | undefined
@@ -41,7 +41,7 @@ export const make = (
       socket.destroy(error instanceof Error ? error : undefined)
     }
   })
-  const send: Conversation["send"] = (args, onReply) => {
+  const send: Resp3Client["send"] = (args, onReply) => {
     waiting.push(onReply)
     const parts = args.map((arg) => `$${Buffer.byteLength(arg)}\r\n${arg}\r\n`)
     socket.write(`*${args.length}\r\n${parts.join("")}`)

@@ -8,7 +8,7 @@ import { Lru } from "../../../core/runtime/Lru.js"
 import type { Answer, Statements } from "../../audit/UndeclaredTables.js"
 import type { Connection, Failure } from "../connection/Pool.js"
 
-const mostAnswers = 1000
+const maxEntries = 1000
 
 /** The condition that an object is a user's. PostgreSQL's own objects have lower ids. */
 const isUserObject = "oid >= 16384"
@@ -42,14 +42,14 @@ where not exists (select from reading where strpos(lower($1::text), name) > 0
 const setsSession = /set_config\s*\((?!\s*'\w+\.)/i
 
 /** Gives the answer for some statements and their declared tables. It runs `ask` unless it has kept an answer. */
-export type KeptAnswers = (
+export type TablesReadCache = (
   connection: Connection,
   question: { readonly statements: Statements; readonly declared: ReadonlyArray<string> },
   ask: Effect.Effect<Answer, Failure>
 ) => Effect.Effect<Answer, Failure>
 
-export const make = (): KeptAnswers => {
-  const answers = new Lru<string, Answer>(mostAnswers)
+export const make = (): TablesReadCache => {
+  const answers = new Lru<string, Answer>(maxEntries)
   return ({ run }, { declared, statements }, ask) =>
     Effect.gen(function* () {
       const [found] = yield* run<{ readonly schema: string }>(fingerprintQuery, [[...statements.keys()].join("\n")])

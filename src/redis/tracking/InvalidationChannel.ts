@@ -21,7 +21,7 @@ import type { Servers } from "../servers/Servers.js"
 import * as Tracking from "./Tracking.js"
 
 /** Where a Redis client keeps its entries: the key prefix and the servers' addresses. */
-interface Place {
+interface ClientInfo {
   readonly prefix: string
   /** The `host:port` of each URL in the options. It is empty if they name no URL. */
   readonly addresses: ReadonlyArray<string>
@@ -55,11 +55,11 @@ const addressesOf = (options: RedisOptions) => Arr.getRights(urlsOf(options)).ma
  * The key prefix and server addresses of each client. All copies of the package share this map, since a client and its
  * near cache may come from different copies.
  */
-const places = /* @__PURE__ */ perProcess("Redis/places", () => new WeakMap<ClientContext, Place>())
+const clientInfos = /* @__PURE__ */ perProcess("Redis/places", () => new WeakMap<ClientContext, ClientInfo>())
 
 /** Notes the options of a new client, for the channels of its near caches. */
 export const register = (client: ClientContext, options: RedisOptions, servers: Servers): void => {
-  places.set(client, {
+  clientInfos.set(client, {
     prefix: options.prefix ?? defaultPrefix,
     addresses: addressesOf(options),
     warned: warnings(options),
@@ -73,38 +73,42 @@ export const register = (client: ClientContext, options: RedisOptions, servers: 
  * The key prefix and server addresses of the `GhostDB` in the fiber's context; undefined if there is none, or it is not
  * a Redis client.
  */
-const providedPlace = Effect.map(Effect.serviceOption(tag), (db) =>
-  Option.isSome(db) ? places.get(Service.backendOf(db.value).context) : undefined
+const providedClientInfo = Effect.map(Effect.serviceOption(tag), (db) =>
+  Option.isSome(db) ? clientInfos.get(Service.backendOf(db.value).context) : undefined
 )
 
 /**
  * The prefix under which a channel listens. It is the client's prefix, unless the channel's own prefix extends that,
  * because a user's wrapper may add the rest to each key.
  */
-const prefixFor = ({ prefix }: RedisOptions, place: Place | undefined): string => {
-  if (place === undefined) return prefix ?? defaultPrefix
-  return prefix?.startsWith(place.prefix) === true ? prefix : place.prefix
+const prefixFor = ({ prefix }: RedisOptions, clientInfo: ClientInfo | undefined): string => {
+  if (clientInfo === undefined) return prefix ?? defaultPrefix
+  return prefix?.startsWith(clientInfo.prefix) === true ? prefix : clientInfo.prefix
 }
 
 /** Whether the options of a channel and those of its client have addresses, and none in common. */
-const isElsewhere = (options: RedisOptions, place: Place): boolean => {
+const hasDisjointAddresses = (options: RedisOptions, clientInfo: ClientInfo): boolean => {
   const addresses = addressesOf(options)
-  return addresses.length > 0 && place.addresses.length > 0 && !addresses.some((one) => place.addresses.includes(one))
+  return (
+    addresses.length > 0 &&
+    clientInfo.addresses.length > 0 &&
+    !addresses.some((one) => clientInfo.addresses.includes(one))
+  )
 }
 
-const mismatches = (options: RedisOptions, place: Place): ReadonlyArray<string> => {
+const mismatches = (options: RedisOptions, clientInfo: ClientInfo): ReadonlyArray<string> => {
   const found: Array<string> = []
-  const { prefix = place.prefix } = options
-  if (prefix !== place.prefix) {
+  const { prefix = clientInfo.prefix } = options
+  if (prefix !== clientInfo.prefix) {
     const outcome =
-      prefix === prefixFor(options, place) ? "near caches may miss writes" : "it listens under the layer's"
+      prefix === prefixFor(options, clientInfo) ? "near caches may miss writes" : "it listens under the layer's"
     found.push(
-      `GhostDB: Redis.invalidations has the prefix ${shown(prefix)} and the layer ${shown(place.prefix)}, so ${outcome}: leave its prefix out`
+      `GhostDB: Redis.invalidations has the prefix ${shown(prefix)} and the layer ${shown(clientInfo.prefix)}, so ${outcome}: leave its prefix out`
     )
   }
-  if (isElsewhere(options, place)) {
+  if (hasDisjointAddresses(options, clientInfo)) {
     found.push(
-      `GhostDB: Redis.invalidations listens to ${addressesOf(options).join(", ")} and the layer uses ${place.addresses.join(", ")}: unless these have the same entries, near caches hear of no write`
+      `GhostDB: Redis.invalidations listens to ${addressesOf(options).join(", ")} and the layer uses ${clientInfo.addresses.join(", ")}: unless these have the same entries, near caches hear of no write`
     )
   }
   return found
@@ -128,33 +132,34 @@ export const make = Effect.fnUntraced(function* (
       Effect.sync(() => listeners.delete(listener))
     )
   })
-  const streamFor = Effect.fnUntraced(function* (place: Place | undefined) {
-    const prefix = prefixFor(options, place)
+  const streamFor = Effect.fnUntraced(function* (clientInfo: ClientInfo | undefined) {
+    const prefix = prefixFor(options, clientInfo)
     const tracking = trackings.get(prefix) ?? (yield* Scope.extend(Tracking.make(deployment, prefix), scope))
     trackings.set(prefix, tracking)
-    yield* join(place?.onImport, tracking.importing)
-    yield* join(place?.onDoubt, tracking.doubt)
+    yield* join(clientInfo?.onImport, tracking.importing)
+    yield* join(clientInfo?.onDoubt, tracking.onPossibleLoss)
     return tracking.stream
   })
   // Which client a near cache uses is certain only when it subscribes. Until then, the `GhostDB` in the current
   // context, if any, is taken for that client, so that the tracking connections can be opened at once.
-  const guess = yield* providedPlace
+  const guess = yield* providedClientInfo
   yield* logWarnings(Arr.difference(warnings(options, prefixFor(options, guess)), guess?.warned ?? []))
   yield* Effect.asVoid(streamFor(guess))
   let servesOtherClient = false
   /** The clients that discover their masters where the channel does, and so know them by the same names. */
-  const alike = new Set<Place>()
-  const subscribed = providedPlace.pipe(
-    Effect.tap((place) => {
-      if (place === undefined) servesOtherClient = true
-      else if (typeof deployment.source === "function" && !isElsewhere(options, place)) alike.add(place)
-      return logWarnings(place === undefined ? [] : mismatches(options, place))
+  const matchingClients = new Set<ClientInfo>()
+  const subscribed = providedClientInfo.pipe(
+    Effect.tap((clientInfo) => {
+      if (clientInfo === undefined) servesOtherClient = true
+      else if (typeof deployment.source === "function" && !hasDisjointAddresses(options, clientInfo))
+        matchingClients.add(clientInfo)
+      return logWarnings(clientInfo === undefined ? [] : mismatches(options, clientInfo))
     }),
     Effect.flatMap(streamFor)
   )
   const confirm: Confirm = (ticket, refuse) => {
     if (servesOtherClient) return refuse("Redis.invalidations confirms only for a near cache in front of Redis.layer")
-    const needed = [...alike].flatMap(({ masters }) => masters?.() ?? [])
+    const needed = [...matchingClients].flatMap(({ masters }) => masters?.() ?? [])
     for (const tracking of trackings.values()) tracking.confirm(ticket, refuse, needed)
   }
   // A new shard can get a key before any client of this process knows that shard.

@@ -29,7 +29,7 @@ const readTimeout = 500 - pause
 const keysOfProbe = 16
 
 /** How often a waiting writer looks whether it is in the way, in milliseconds. No pool announces a queued caller. */
-const lookInterval = 10
+const checkInterval = 10
 
 const reasons = {
   queue: "the cache is silent, and another caller needs its connection",
@@ -47,7 +47,7 @@ export const make = (
   Effect.gen(function* () {
     const distinct = [...new Map(backends.map((backend) => [backend.context, backend])).values()]
     const isAwaited = yield* Effect.makeLatch(false)
-    let [isSilent, firstKey] = [false, 0]
+    let [isUnresponsive, firstKey] = [false, 0]
     /** Why the last writer has given way, until that is logged. */
     let unlogged: string | undefined
 
@@ -75,13 +75,13 @@ export const make = (
       const reads = distinct.map((backend) => backend.getMany(keys, { fresh: true, readTimeout }))
       const results = (yield* Effect.all(reads, { concurrency: "unbounded" })).flat()
       // A removal that is only queued behind large replies is confirmed before these later reads are.
-      isSilent = results.some(Outage.isOutageResult) || (isRemoving && removedAt <= overdue)
-      if (!isSilent) firstKey += keysOfProbe
+      isUnresponsive = results.some(Outage.isOutageResult) || (isRemoving && removedAt <= overdue)
+      if (!isUnresponsive) firstKey += keysOfProbe
     })
 
     yield* Effect.gen(function* () {
       // The probes go on during a silence, so that later writers can give way at once.
-      if (!isSilent) yield* isAwaited.await
+      if (!isUnresponsive) yield* isAwaited.await
       yield* Effect.zipRight(Effect.exit(probe), isAwaited.close)
       yield* RealTime.sleep(pause)
       // A writer's fiber lacks the layer's logger, so the warning is logged here.
@@ -90,14 +90,14 @@ export const make = (
       if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its notes", reason)
     }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
-    const untilInTheWay = (reasonAfter: (waited: number) => string | undefined): Wait =>
+    const untilBlockingOthers = (reasonAfter: (waited: number) => string | undefined): Wait =>
       Effect.gen(function* () {
-        for (let waited = 0; ; waited += lookInterval) {
+        for (let waited = 0; ; waited += checkInterval) {
           const reason = reasonAfter(waited)
           unlogged = reason ?? unlogged
           if (waited >= pause || reason !== undefined) yield* Effect.zipRight(isAwaited.open, stalls.watch)
           if (reason !== undefined) return reason
-          yield* RealTime.sleep(lookInterval)
+          yield* RealTime.sleep(checkInterval)
         }
       })
 
@@ -107,12 +107,12 @@ export const make = (
     return (wait, hasQueue, hasTransaction) => {
       const reasonAfter = (waited: number) => {
         hasStalledWriter = stalls.isStalled() && (hasStalledWriter || waited >= pause)
-        if (isSilent && hasQueue()) return reasons.queue
-        if (isSilent && hasTransaction?.() === true) return reasons.transaction
+        if (isUnresponsive && hasQueue()) return reasons.queue
+        if (isUnresponsive && hasTransaction?.() === true) return reasons.transaction
         return hasStalledWriter && hasQueue() ? reasons.stall : undefined
       }
       return Effect.flatMap(Effect.forkDaemon(wait), (waiting) =>
-        Effect.raceFirst(Fiber.join(waiting), untilInTheWay(reasonAfter))
+        Effect.raceFirst(Fiber.join(waiting), untilBlockingOthers(reasonAfter))
       )
     }
   })

@@ -1,0 +1,42 @@
+/**
+ * SQL expressions by which a layer learns at once that a migration has moved, upgraded or replaced its outbox. They
+ * need no rights.
+ */
+import * as Names from "../declare/Names.js"
+import { array, identifier, literal } from "../declare/Quote.js"
+import { startTime } from "./LostCommits.js"
+
+/**
+ * An expression whose text changes when the table of notes, or the function of one of these rules, is made, dropped or
+ * renamed.
+ */
+export const exact = (option: string | undefined, rules: ReadonlyArray<string>): string => {
+  const candidateSchemas = array(Names.candidateSchemas(option), "name")
+  const inCandidateSchema = `in (select oid from pg_namespace where nspname = any (${candidateSchemas}))`
+  return `array(
+    select oid from pg_class where relname in ('ghostdb_outbox', 'ghostdb_outbox_new') and relnamespace ${inCandidateSchema}
+    union all select oid from pg_proc where proname = any (${array(rules.flatMap(Names.functions), "name")}) and pronamespace ${inCandidateSchema}
+    order by 1)::text`
+}
+
+/**
+ * An expression whose text changes whenever the text of {@link exact} does, and also with the rules of other programs.
+ * It names no rule and has one subquery, so it is cheap enough for each search for notes. That subquery reads one range
+ * of the index on `pg_proc`, which holds the names of the rules' functions and of the outbox's own.
+ */
+export const coarse = (option: string | undefined): string => {
+  const namespace = (candidateSchema: string) => `to_regnamespace(${literal(identifier(candidateSchema))})`
+  const tables = (
+    candidateSchema: string
+  ) => `case when has_schema_privilege(${namespace(candidateSchema)}, 'usage') then
+    concat(to_regclass(${literal(Names.notes(candidateSchema))})::oid, '/', to_regclass(${literal(Names.newNotesIndex(candidateSchema))})::oid) end`
+  // Layers that name a default schema and layers that name none share one function for their queries, and so one stamp.
+  const candidateSchemas = Names.candidateSchemas(option !== undefined && Names.isDefault(option) ? undefined : option)
+  const [first, last] = Names.functions("")
+  return `concat_ws(' ', ${candidateSchemas.map(tables).join(", ")}, (select sum(hashtext(xmin::text)) from pg_proc
+    where proname > ${literal(first)} and proname < ${literal(last.replace(/_$/, "`"))} and pronamespace in (${candidateSchemas.map(namespace).join(", ")})))`
+}
+
+/** {@link coarse} and, unless the server refuses it, its start time, which tells of a restart or another server. */
+export const coarseWithStartTime = (option: string | undefined, hasStartTime: boolean): string =>
+  `concat(${coarse(option)}, '/', ${hasStartTime ? startTime : "null"})`
