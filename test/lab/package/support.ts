@@ -113,7 +113,10 @@ export const firstProgram = (edition: Edition): string => {
   return edition === 3 ? importingRoot(code) : code
 }
 
-/** Checks that each entry point of the other edition fails in a project with one edition's Effect, naming the right one. */
+/**
+ * Checks that each entry point of the other edition fails in a project with one edition's Effect, naming the right one,
+ * and that the stack trace of an ordinary mistake gives no such advice.
+ */
 export const checkWrongImports = async (folder: string, edition: Edition, command: ReadonlyArray<string>) => {
   const [runtime = "", ...args] = command
   for (const subpath of subpaths) {
@@ -123,6 +126,12 @@ export const checkWrongImports = async (folder: string, edition: Edition, comman
     const advice = `with-effect-${edition === 3 ? 3 : "4.1-or-later"}-import/${nameOf(edition)}${subpath}.js`
     ok(stderr.includes(advice), `${wrong}: ${stderr}`)
   }
+  const mistake = `import { Schema } from "effect"
+import { GhostDB } from "${nameOf(edition)}"
+GhostDB.store("user", Schema.String, { ttl: "5 mins" })`
+  writeFileSync(join(folder, "wrong.mjs"), mistake)
+  const { stderr } = await run(runtime, [...args, "wrong.mjs"], folder)
+  ok(stderr.includes("a TTL is") && !/(needs|with)-effect-/.test(stderr), stderr)
 }
 
 /**
