@@ -31,15 +31,15 @@ const refused = [
   [`GhostDB.put("k", 1n)`, "value is a bigint, which JSON cannot hold"],
   [`GhostDB.put("k", Symbol())`, "value is a symbol, which JSON cannot hold"],
   [`GhostDB.put("k", () => 1)`, "value is a function, which JSON cannot hold"],
-  [`GhostDB.put("k", new Date())`, "value is a Date, which JSON cannot hold: GhostDB.forSchema encodes it"],
+  [`GhostDB.put("k", new Date())`, "value is a Date, which JSON cannot hold: GhostDB.store encodes it"],
   [
     `GhostDB.put("k", new Map([["a", 1]]))`,
-    "value is a Map or Set, which JSON cannot hold: GhostDB.forSchema encodes it"
+    "value is a Map or Set, which JSON cannot hold: GhostDB.store encodes it"
   ],
   [`GhostDB.put("k", Promise.resolve(1))`, "value must be run first: it is not a value yet"],
   [
     `GhostDB.put("k", {} as { readonly at: ReadonlyArray<{ readonly day: Date }> })`,
-    "value.at[].day is a Date, which JSON cannot hold: GhostDB.forSchema encodes it"
+    "value.at[].day is a Date, which JSON cannot hold: GhostDB.store encodes it"
   ],
   [`GhostDB.put("k", new Account(1))`, "value.isEmpty is a function, which JSON cannot hold"],
   [`GhostDB.put("k", {} as Loose)`, "value.b can be undefined, which JSON cannot hold"]

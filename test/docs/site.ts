@@ -73,6 +73,8 @@ const entryOf = (name: string) => {
   return entry.slice(0, entry.indexOf("</section>")).replace(/<.*?>/g, "")
 }
 if (!/effect-ghostdb\/v4.*Schema\.Tuple\(\[/s.test(entryOf("memoize"))) problems.push("memoize is not for Effect 4")
+if (!/Most programs need only.*?GhostDB\.GhostDB\.html/s.test(text("modules/effect-ghostdb.html")))
+  problems.push("the reference does not begin with GhostDB")
 if (!/Example.*store&lt;/s.test(entryOf("store").split("Type Parameters")[0] ?? ""))
   problems.push("store has no example before its signature")
 

@@ -128,4 +128,4 @@ type ReasonOfObject<A extends object, Path extends string, Depth extends Readonl
 
 type Advice<Path extends string> = Path extends `encoded${string}`
   ? "let the schema encode it, as Schema.Date does"
-  : "GhostDB.forSchema encodes it"
+  : "GhostDB.store encodes it"
