@@ -100,7 +100,7 @@ describe.skipIf(!isInstalled)("on Redis", () => {
         [`${url}?keyPrefix=a:`, /give --prefix "a:ghostdb:"/],
         [`${url} --prefix=`, /^(?!.*layer)/s],
         [`redis://:100%@127.0.0.1:${port}`, /in the URL has .* use \$GHOSTDB_PASSWORD/],
-        [`redis://shop:secret@127.0.0.1:${node.port}`, /lacks the right \+cluster\|slots/]
+        [`redis://shop:secret@127.0.0.1:${node.port}`, /lacks the ACL permission \+cluster\|slots/]
       ] as const
       for (const [store, words] of expected) {
         const { stderr } = yield* run(`get k --store ${store}`)

@@ -259,7 +259,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       yield* call(heir, "cluster", "ADDSLOTS", 16_383)
       yield* call(heir, "set", `ghostdb:${a}`, 2)
       yield* near.holds(a, 2)
-      expect(near.logged("of writes again")).toHaveLength(1)
+      expect(near.logged("to near caches again")).toHaveLength(1)
     })
   )
 

@@ -115,7 +115,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     it.scopedLive("names a function that hangs as the cause, before its deadline", () =>
       Effect.gen(function* () {
         const { write } = yield* open(kind, { ...tokens(hangs).login, attemptTimeout: "200 millis" })
-        yield* failsWith(write, "no password: the function that gives it has not returned")
+        yield* failsWith(write, "no password: the function or Effect that provides it has not returned")
       })
     )
 

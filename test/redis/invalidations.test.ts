@@ -265,7 +265,7 @@ describe.skipIf(!isInstalled)("options that differ from the layer's", () => {
       )
       expect(yield* nearOn(one, Redis.invalidations({ url, prefix: "shop:x" }), false)).toEqual(warns("miss writes"))
       const elsewhere = Redis.invalidations({ url: `redis://127.0.0.1:${other.port}` })
-      expect(yield* nearOn(one, elsewhere, false)).toEqual(warns("hear of no write"))
+      expect(yield* nearOn(one, elsewhere, false)).toEqual(warns("receive no invalidations"))
     })
   )
 })

@@ -39,7 +39,7 @@ describe.skipIf(!isInstalled)("without some commands", () => {
   it.scopedLive("a user without INFO and PING is served, and told by name which right a command lacks", () =>
     Effect.gen(function* () {
       const db = yield* works({ ...login, url: yield* server(...user("+set", "+mget", "+client|tracking")) })
-      expect((yield* Effect.flip(db.delete("a"))).message).toContain("lacks the right +unlink")
+      expect((yield* Effect.flip(db.delete("a"))).message).toContain("lacks the ACL permission +unlink")
     })
   )
 

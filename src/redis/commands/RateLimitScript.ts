@@ -48,8 +48,8 @@ end
 `
 
 /**
- * The function `count` of `server/node/RateLimitCommand.ts` in Lua. The reply is nil if the user lacks a right that the
- * script needs. Counts are formatted by hand, since `cjson` keeps only 14 digits.
+ * The function `count` of `server/node/RateLimitCommand.ts` in Lua. The reply is nil if the user lacks an ACL
+ * permission that the script needs. Counts are formatted by hand, since `cjson` keeps only 14 digits.
  *
  * A receipt is the stored reply to a sender's last request. If it has a key of its own, a hash tag puts that key in the
  * count's slot. The key is not among `KEYS`, because a Cluster refuses a command with two keys while their slot moves.
@@ -126,11 +126,18 @@ return reply`
 
 const counting = new Script(script)
 
-/** After how many milliseconds a server that has refused the script is asked again: rights may have been granted. */
+/**
+ * After how many milliseconds a server that has refused the script is asked again: ACL permissions may have been
+ * granted.
+ */
 const askAgainAfter = 60_000
 
-/** Whether the server runs no scripts, or none for this user. A missing right to one key is an error of that call. */
-const isForbidden = ({ detail }: Fault): boolean => /lacks the right|(unknown|unsupported) command/i.test(detail)
+/**
+ * Whether the server runs no scripts, or none for this user. A missing ACL permission for one key is an error of that
+ * call.
+ */
+const isForbidden = ({ detail }: Fault): boolean =>
+  /lacks the ACL permission|(unknown|unsupported) command/i.test(detail)
 
 const forbidden =
   "GhostDB: Redis does not count rate limits for this user, who needs +eval +evalsha +time +get +set: each call takes four round trips"

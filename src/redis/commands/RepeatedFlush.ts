@@ -25,8 +25,8 @@ const givenUp =
   "GhostDB: Redis may have lost a flush, which could not be repeated: old values may be back, so flush again"
 
 /**
- * Makes the handler for a server that may have lost writes. If a flush was among them, it repeats the flush on `heirs`,
- * the servers that now hold that server's keys.
+ * Makes the handler for a server that may have lost writes. If a flush was among them, it repeats the flush on
+ * `successors`, the servers that now hold that server's keys.
  */
 export const make = Effect.fnUntraced(function* (
   env: CallEnvironment,

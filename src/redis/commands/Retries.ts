@@ -30,7 +30,7 @@ export class Retries {
 
   /**
    * Calls `go` when the command may be sent again: after a pause, or as soon as a server has changed. Calls `fail` if
-   * its server will not serve it, or has been away for too long.
+   * its server will not serve it, or has been unreachable for too long.
    */
   after(fault: Fault, server: Server, go: () => void, fail: (fault: Fault) => void): void {
     const { deadlines, servers, settings } = this.env

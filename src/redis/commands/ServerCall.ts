@@ -109,7 +109,8 @@ export const onAll = <A>(
   })
 
 /**
- * Finds the server of an entry, and its remaining TTL in milliseconds. The user may lack the right to ask for the TTL.
+ * Finds the server of an entry, and its remaining TTL in milliseconds. The user may lack the ACL permission to ask for
+ * the TTL.
  */
 export const locate = (env: CallEnvironment, key: string) =>
   Effect.suspend(() => ask(env, undefined, now(env) + env.settings.deadline, [["pttl", key]])).pipe(

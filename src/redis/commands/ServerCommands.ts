@@ -90,7 +90,7 @@ export const serverCommands = (
     const answers = (master: Server) =>
       Effect.match(ask(env, master, deadline, [["ping"]]), {
         onSuccess: () => true,
-        // A user may lack the right to `PING`, and the refusal shows that the server answers.
+        // A user may lack the ACL permission for `PING`, and the refusal shows that the server answers.
         onFailure: ({ failures }) => failures.some(({ detail }) => isForbidden(detail))
       })
     const answering = Effect.flatMap(mastersOf(env), Effect.filter(answers, { concurrency: "unbounded" }))

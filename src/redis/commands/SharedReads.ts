@@ -1,6 +1,6 @@
 /**
  * Lets the callers of one turn of the event loop share their reads of a tag version, since many entries have the same
- * tags. No news of a write arrives within a turn, so a shared read is new enough for each of its callers.
+ * tags. The process cannot learn of a write within a turn, so a shared read is new enough for each of its callers.
  */
 import type * as Either from "effect/Either"
 import type { Read } from "../../core/backend/Backend.js"

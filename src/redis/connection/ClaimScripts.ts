@@ -7,8 +7,8 @@
  * - On an entry, a claim is random white space after the JSON, which readers ignore. Any write replaces it, even one
  *   of the same value. It stays until then, for all later loads.
  *
- * COMPAT(0.7.0, neighbour): That release runs its own scripts on the same keys, so `look` must find the same in both
- * releases.
+ * COMPAT(0.7.0, neighbour): That release runs its own scripts on the same keys, so `inspectKey` must find the same in
+ * both releases.
  */
 import { createHash } from "node:crypto"
 import type { OnReply, ServerConnection } from "./Connection.js"
@@ -61,7 +61,8 @@ end
 /**
  * Estimates how many gets and misses a server has had from programs, by subtracting the reads that the claim scripts
  * make. `hits` and `misses` are the server's counts of all reads, and `calls` gives the number of calls of a command.
- * Each run of the Lua in `look` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow it.
+ * Each run of the Lua in `inspectKey` is a `TYPE`, which is a miss unless a `LINDEX`, or a `GET` and a `PTTL`, follow
+ * it.
  */
 export const withoutOwnReads = (hits: number, misses: number, calls: (command: string) => number) => {
   const [typeCalls, lindexCalls, pttlCalls] = [calls("type"), calls("lindex"), calls("pttl")]
@@ -75,9 +76,10 @@ export const withoutOwnReads = (hits: number, misses: number, calls: (command: s
 }
 
 /**
- * Claims a key before a load, and replies with what the key then holds (`found` in `look`): the claim's id, or the hash
- * of the entry. The arguments are a new id, a lifetime in milliseconds, and a third argument if the entry records its
- * own expiry. Such an entry is kept for at least that lifetime, because its expiry must not look like a write.
+ * Claims a key before a load, and replies with what the key then holds (`found` in `inspectKey`): the claim's id, or
+ * the hash of the entry. The arguments are a new id, a lifetime in milliseconds, and a third argument if the entry
+ * records its own expiry. Such an entry is kept for at least that lifetime, because its expiry must not look like a
+ * write.
  */
 export const claim = new Script(`${inspectKey}
 if kind == 'string' then

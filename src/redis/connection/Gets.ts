@@ -24,7 +24,7 @@ const answer = (key: string, fault: Fault | undefined, value: unknown, onReply: 
 
 /**
  * Whether the server may have refused an `MGET` because of only some of its keys, such as a key outside the user's
- * rights.
+ * ACL permissions.
  */
 const mayBeKeySpecific = (fault: Fault): boolean =>
   fault.reason === "BadReply" && !isTransient(fault) && !lacksCommand(fault)

@@ -40,7 +40,7 @@ const maxCooldown = 900
 /** An Effect that has missed its deadline is interrupted after this many more milliseconds. */
 const interruptGrace = 60_000
 
-const unanswered = "the function that gives it has not returned"
+const unanswered = "the function or Effect that provides it has not returned"
 
 const failing = "GhostDB: the password for Redis cannot be renewed, so new connections try the last one"
 

@@ -1,5 +1,5 @@
 /**
- * The first nodes (startup nodes) of a program's Cluster client, parsed and resolved in the same way as by `ioredis`.
+ * The startup nodes of a program's Cluster client, parsed and resolved in the same way as by `ioredis`.
  */
 import dns, { type SrvRecord } from "node:dns"
 import { isIP } from "node:net"

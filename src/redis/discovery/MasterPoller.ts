@@ -1,5 +1,5 @@
 /**
- * Asks a Cluster or Sentinels who the masters are: every few seconds, and whenever there is a reason. Each question has
+ * Asks a Cluster or Sentinels who the masters are: every few seconds, and whenever there is a reason. Each query has
  * a short connection of its own, so it reaches whoever is behind an address now.
  */
 import type { Fault } from "../../core/model/GhostDBError.js"

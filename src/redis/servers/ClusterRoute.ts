@@ -34,7 +34,8 @@ export const slotOf = (key: string): number => {
  */
 const askLoop: Fault = {
   reason: "BadReply",
-  detail: "ASK: the servers redirect the command to each other: while a slot moves, the user needs the right +asking"
+  detail:
+    "ASK: the servers redirect the command to each other: while a slot moves, the user needs the ACL permission +asking"
 }
 
 const slotOwnerConflict: Fault = {

@@ -14,10 +14,10 @@ import { crc32 } from "../../core/ring/Ring.js"
  */
 export const lossWindow = 20_000
 
-/** What a key holds after a write: the checksum of a text, or `nothing`. */
+/** What a key holds after a write: the checksum of a text, or `deletedChecksum`. */
 export type Checksum = number
 
-/** The content of a key after a delete. */
+/** The checksum of a key after a delete. */
 export const deletedChecksum: Checksum = 0
 
 export const checksumOf = (text: JsonText): Checksum =>
@@ -65,7 +65,7 @@ class Chunk {
     this.length = at
   }
 
-  *[Symbol.iterator](): Iterator<readonly [key: string, content: Checksum]> {
+  *[Symbol.iterator](): Iterator<readonly [key: string, checksum: Checksum]> {
     for (let start = 0; start < this.length; ) {
       const next = this.bytes.indexOf(end, start + 4)
       yield [this.bytes.toString("utf8", start + 4, next), this.bytes.readInt32LE(start)]

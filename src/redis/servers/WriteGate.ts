@@ -14,7 +14,7 @@ export interface GateEnvironment {
   readonly connect: (onReady: () => void, onClose: (fault: Fault) => void) => Connection
   /** Calls `f` after so many milliseconds. Returns a function that cancels it. */
   readonly after: (millis: number, f: () => void) => () => void
-  /** Called when the gate opens, and when writes have waited in vain (`isHopeless`). */
+  /** Called when the gate opens, and when writes have waited in vain (`failsFast`). */
   readonly changed: () => void
 }
 
@@ -38,7 +38,10 @@ export class WriteGate {
   fault: Fault | undefined
   /** Whether writes have waited in vain, so that further ones fail at once. */
   failsFast = false
-  /** The key of the last write. The probe uses it, since it is in the server's slots and in the user's rights. */
+  /**
+   * The key of the last write. The probe uses it, since it is in the server's slots and the user's ACL permissions
+   * cover it.
+   */
   private key: string | Buffer | undefined
   /** Whether a write was attempted since the last probe. */
   private hasWriteSinceProbe = false
@@ -62,7 +65,7 @@ export class WriteGate {
   }
 
   /**
-   * Called when the server has a new connection. If writes are held back, it starts a probe. They wait up to `patience`
+   * Called when the server has a new connection. If writes are held back, it starts a probe. They wait up to `maxWait`
    * milliseconds for the probe to succeed, and then fail at once.
    */
   check(maxWait: number): void {

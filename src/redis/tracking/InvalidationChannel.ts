@@ -36,7 +36,8 @@ interface ClientInfo {
    */
   readonly onImport?: Servers["onImport"]
   /**
-   * The callbacks that the client calls when another server may have replaced a master.
+   * The callbacks that the client calls when another server may have replaced a master. Other copies of the package
+   * read this member by its name.
    *
    * COMPAT(0.4.0, programs): They are missing if a copy of that release has made the client.
    */
@@ -101,14 +102,14 @@ const mismatches = (options: RedisOptions, clientInfo: ClientInfo): ReadonlyArra
   const { prefix = clientInfo.prefix } = options
   if (prefix !== clientInfo.prefix) {
     const outcome =
-      prefix === prefixFor(options, clientInfo) ? "near caches may miss writes" : "it listens under the layer's"
+      prefix === prefixFor(options, clientInfo) ? "near caches may miss writes" : "it listens under the layer's prefix"
     found.push(
-      `GhostDB: Redis.invalidations has the prefix ${shown(prefix)} and the layer ${shown(clientInfo.prefix)}, so ${outcome}: leave its prefix out`
+      `GhostDB: Redis.invalidations has the prefix ${shown(prefix)} but Redis.layer has ${shown(clientInfo.prefix)}, so ${outcome}: omit the prefix option of Redis.invalidations`
     )
   }
   if (hasDisjointAddresses(options, clientInfo)) {
     found.push(
-      `GhostDB: Redis.invalidations listens to ${addressesOf(options).join(", ")} and the layer uses ${clientInfo.addresses.join(", ")}: unless these have the same entries, near caches hear of no write`
+      `GhostDB: Redis.invalidations listens to ${addressesOf(options).join(", ")} but Redis.layer uses ${clientInfo.addresses.join(", ")}: unless these addresses serve the same data, near caches receive no invalidations`
     )
   }
   return found
