@@ -10,6 +10,8 @@ export interface Contender {
   readonly forbidsConfig?: boolean
   /** Whether it runs on the checkout of `--against`. */
   readonly isOfOther?: boolean
+  /** Whether it runs only if `--contender` names it. */
+  readonly isOptional?: boolean
 }
 
 /** `other` is the version of the checkout of `--against`. The first contender is what the others are compared with. */
@@ -19,10 +21,11 @@ const contendersOf = (other: string | undefined): ReadonlyArray<Contender> => {
   return [
     { name: "none", label: "no cache", cache: "none" },
     ...ofOther("plain", "plain layer"),
-    ...ofOther("near", "near cache"),
+    ...ofOther("near-hour", "near cache"),
     { name: "plain", label: "plain layer", cache: "plain" },
     { name: "near", label: "near cache", cache: "near" },
     { name: "near-no-config", label: "near cache, no `CONFIG`", cache: "near", forbidsConfig: true },
+    { name: "near-hour", label: "near cache, `ttl` of an hour", cache: "near-hour", isOptional: true },
     { name: "ioredis", label: "ioredis by hand", cache: "ioredis" },
     { name: "bentocache", label: "bentocache", cache: "bentocache" }
   ]
@@ -62,7 +65,9 @@ export const of = ({ contender, full, mix }: Args, other: string | undefined) =>
   const [fault] = [...unknownOf("mix", mix, grid.map(nameOf)), ...unknownOf("contender", contender, names)]
   return (
     fault ?? {
-      contenders: all.filter(({ name }, at) => at === 0 || contender.length === 0 || contender.includes(name)),
+      contenders: all.filter(
+        ({ isOptional, name }, at) => at === 0 || (contender.length === 0 ? !isOptional : contender.includes(name))
+      ),
       mixes: grid.filter((one) => (mix.length > 0 ? mix.includes(nameOf(one)) : full || isShort(one)))
     }
   )

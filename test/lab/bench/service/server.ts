@@ -17,6 +17,7 @@ const caches = {
   none: async () => (await import("./caches/none.js")).make,
   plain: async () => (await import("./caches/ghostdb.js")).plain,
   near: async () => (await import("./caches/ghostdb.js")).near,
+  "near-hour": async () => (await import("./caches/ghostdb.js")).nearForAnHour,
   ioredis: async () => (await import("./caches/ioredis.js")).make,
   bentocache: async () => (await import("./caches/bentocache.js")).make
 }

@@ -51,9 +51,16 @@ const on = <E>(place: Place, client: Layer.Layer<GhostDB, E>): Cache => {
 
 export const plain = (place: Place): Cache => on(place, Redis.layer(optionsOfRedis(place.redis)))
 
-export const near = (place: Place): Cache => {
-  const options = optionsOfRedis(place.redis)
-  const invalidations = Redis.invalidations(options)
-  const client = NearCache.layer({ capacity, ttl, invalidations, consistent: true, shareValues: true })
-  return { ...on(place, Layer.provide(client, Redis.layer(options))), middleware: NearCache.together }
-}
+const behind = (place: Place, nearCache: Layer.Layer<GhostDB, never, GhostDB>): Cache => ({
+  ...on(place, Layer.provide(nearCache, Redis.layer(optionsOfRedis(place.redis)))),
+  middleware: NearCache.together
+})
+
+/** These are the settings that the README shows. */
+const taught = { capacity, consistent: true, shareValues: true } as const
+
+export const near = (place: Place): Cache => behind(place, NearCache.layer(taught))
+
+/** A near cache that holds entries as long as the stores do. It names its channel, which release 0.7.0 needs. */
+export const nearForAnHour = (place: Place): Cache =>
+  behind(place, NearCache.layer({ ...taught, ttl, invalidations: Redis.invalidations(optionsOfRedis(place.redis)) }))
