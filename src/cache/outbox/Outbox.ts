@@ -130,10 +130,19 @@ export class NotMigrated extends Schema.TaggedError<NotMigrated>("effect-ghostdb
   rules: Schema.Array(Schema.String)
 }) {
   override get message(): string {
-    const names = this.rules.map(quoted).join(", ")
-    return `the outbox's triggers are missing, disabled or out of date for ${names}: run the SQL of Outbox.migration`
+    return notMigratedMessage(this.rules.map(quoted).join(", "))
   }
 }
+
+const notMigratedMessage = (subjects: string) =>
+  `the outbox's triggers are missing, disabled or out of date for ${subjects}: run the SQL of Outbox.migration`
+
+/** Makes the error with a message that has the tables' real names, which cannot be derived from its field `rules`. */
+const notMigrated = (rules: ReadonlyArray<Rule>, broken: ReadonlyArray<string>) =>
+  Object.defineProperty(new NotMigrated({ rules: broken }), "message", {
+    value: notMigratedMessage(Rules.describe(...Rules.named(rules, broken))),
+    configurable: true
+  })
 
 /**
  * {@link awaitApplied} has given up, so the cache may still have old values. The notes stay, and are applied later.
@@ -375,10 +384,9 @@ export const layer: {
       const { address, id, pool, sql } = primary
       for (const database of [primary, ...databases.replicas]) database.onLayer()
       yield* primary.warnIfShared
-      const names = rules.map(({ name }) => name)
       const read = Installation.reader(schema, rules, trustsRestarts)
       const installation = yield* read(Session.withoutTimeout(pool))
-      if (installation.broken.length > 0) return yield* new NotMigrated({ rules: installation.broken })
+      if (installation.broken.length > 0) return yield* notMigrated(rules, installation.broken)
       // Tables that differ only in their columns share a queue, and apply each other's notes.
       const targets = uniqueByName(rules.map((rule) => DeclaredTable.ofQueue(rule, rules))).map((rule) => ({
         rule,
@@ -389,7 +397,7 @@ export const layer: {
       yield* Session.withoutTimeout(pool)(Notes.retryRejected(installation.schema), JSON.stringify(queues))
       if (sql !== undefined) yield* UnresponsiveConnection.check(sql)
 
-      const health = yield* Health.make(queues, pollInterval)
+      const health = yield* Health.make(rules, pollInterval)
       const backend = FailOpen.strict(Service.backendOf(client))
       const { context: cache } = backend
       const { onChecked, start, tables } = yield* Guard.make({ rules, backend, health, installation, trustsRestarts })
@@ -443,7 +451,7 @@ export const layer: {
         cache
       })
       const withoutNotify = () => watch.current().withoutNotify
-      yield* Notifications.start({ sql, listen: options.listen, pollInterval, rules: names, withoutNotify, wake })
+      yield* Notifications.start({ sql, listen: options.listen, pollInterval, rules, withoutNotify, wake })
       if (installation.declared.size === 0) return
       // The start waits for the changes that were made while no process ran. Otherwise the first reads would get old
       // values, and a short program would end before it had applied those changes.

@@ -31,7 +31,9 @@ const runUntil = (
   })
 
 const hasMetAnOutage = ({ commits, hits, troubles }: Verdict) =>
-  commits >= 50 && hits >= 50 && Object.keys(troubles).some((what) => what.includes("notes wait for the cache"))
+  commits >= 50 &&
+  hits >= 50 &&
+  Object.keys(troubles).some((what) => what.includes("postponed until the cache answers"))
 
 describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' writes and a lagging replica", () => {
   for (const cache of ["nodes", "redis"] as const) {

@@ -88,9 +88,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* Effect.all([create(), inService(warm), run("alter table members rename to former"), create()])
         yield* run("create schema child", "create table child.members () inherits (members)")
-        assert.notInclude(yield* logOf(inService(warm)), "shares its notes")
+        assert.notInclude(yield* logOf(inService(warm)), "shares its queue")
         yield* Effect.all([run("create schema archive", "alter table members set schema archive"), create()])
-        assert.match(yield* logOf(serve()), /shares its notes with "archive"."members",.*leftover/)
+        assert.match(yield* logOf(serve()), /shares its queue of changes with "archive"."members",.*leftover/)
         assert.isFalse(yield* isCached())
         yield* Effect.all([run("drop table archive.members cascade"), check, warm])
 
@@ -98,7 +98,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const named = Outbox.table("members", {}, { schema: "shop" })
         const make = run("create table shop.members (id int)", Outbox.migration([named]))
         yield* Effect.all([run("create schema shop"), make, run("alter table shop.members set schema archive"), make])
-        assert.notInclude(yield* logOf(serve([named])), "shares its notes")
+        assert.notInclude(yield* logOf(serve([named])), "shares its queue")
       }).pipe(isolated())
     )
 

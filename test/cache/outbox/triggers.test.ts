@@ -235,7 +235,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         const missing = (rule: Outbox.Rule) =>
           Effect.map(Effect.flip(Layer.build(Outbox.layer([rule]))), (error) => error.message)
-        assert.match(yield* missing(ofUsers()), /for "users": run the SQL of Outbox.migration/)
+        assert.match(yield* missing(ofUsers()), /for the rule "users": run the SQL of Outbox.migration/)
         yield* run(Outbox.migration([ofUsers()]))
         const wider = Outbox.rule({ name: "users", table: "users", columns: { name: Schema.String }, tags: () => [] })
         assert.match(yield* missing(wider), /out of date/)

@@ -143,7 +143,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         // The notes do not wait for the next poll, which is an hour away.
         yield* Effect.all([heal, Effect.eventually(isRemoved(1))])
         yield* inTransaction(run("insert into users values (2)", leaseAll))
-        assert.match(yield* failure, /no further for 5 seconds/)
+        assert.match(yield* failure, /no progress for 5 seconds/)
       }).pipe(isolated())
     )
 
@@ -202,11 +202,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const has = (part: string) => lines.some(({ text }) => text.includes(part))
         yield* Effect.provide(start([ofUsers("behind")], noPolls), layer)
         assert.deepStrictEqual(yield* removedBy(libraries.drizzle!(pool, "insert into users values (2)")), [2])
-        assert.isFalse(has("no further"))
+        assert.isFalse(has("no progress"))
         const heal = yield* outage
         yield* libraries.drizzle!(pool, "insert into users values (3)")
         // The backlog keeps the poll running, which may be the first to meet the outage.
-        yield* until(Effect.sync(() => has("notes wait for the cache")))
+        yield* until(Effect.sync(() => has("postponed until the cache answers")))
         yield* Effect.all([heal, Effect.eventually(isRemoved(3))])
       }).pipe(isolated())
     )

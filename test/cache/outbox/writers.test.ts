@@ -73,7 +73,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
                 "truncate users"
               )
             )
-            yield* Effect.all([becomesHealthy(name, false), logs(/changes are not noted|has left no note/)])
+            yield* Effect.all([becomesHealthy(name, false), logs(/are not recorded|failed to record a change/)])
           }).pipe(isolated()),
         { concurrency: "unbounded" }
       )
@@ -118,7 +118,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* run("alter table users add profile json")
         const rule = Outbox.rule({ name: "json", table: "users", columns: { profile: Schema.String }, tags: () => [] })
         yield* run(Outbox.migration([rule]), `insert into users (id, profile) values (1, '"\\u0000"')`)
-        yield* (yield* startLogged([rule]))(/has left no note/)
+        yield* (yield* startLogged([rule]))(/failed to record a change/)
         yield* becomesHealthy("json", false)
       }).pipe(isolated())
     )

@@ -22,7 +22,11 @@ export const make = (notes: () => Notes.Notes, health: Health): Effect.Effect<Ap
     const deleteNow = Effect.suspend(() => {
       const own = applied.splice(0)
       return own.length === 0 ? Effect.void : Effect.asVoid(notes().remove(own))
-    }).pipe(Effect.catchAllCause((cause) => health.failed("applied notes cannot be deleted", cause)))
+    }).pipe(
+      Effect.catchAllCause((cause) =>
+        health.failed("applied changes cannot be deleted from ghostdb_outbox, so they will be applied again", cause)
+      )
+    )
 
     yield* Effect.addFinalizer(() => deleteNow)
     yield* Effect.all([hasApplied.await, hasApplied.close, deleteNow, Effect.sleep(deletePause)]).pipe(

@@ -50,7 +50,7 @@ export interface Settings {
 
 /**
  * Applies what the transactions from the id `since` on have committed so far. It waits for replicas only if
- * `isThorough`. If it gives up, it returns the reason.
+ * `waitsForAll`. If it gives up, it returns the reason.
  */
 const catchUp = ({ deleteApplied, lanes, requestRetry, skipsUpdates }: Settings, since: number, waitsForAll: boolean) =>
   Effect.gen(function* () {
@@ -80,7 +80,7 @@ const catchUp = ({ deleteApplied, lanes, requestRetry, skipsUpdates }: Settings,
       let { hasProgressed } = settled
       let outage = settled.outage?.message
       // Postponed notes are tried too, since the process that postponed them may be the only one that cannot reach the
-      // cache. But they may wait for a node that is down, which ends this catch-up. So unless `isThorough`, they are
+      // cache. But they may wait for a node that is down, which ends this catch-up. So unless `waitsForAll`, they are
       // tried only when no new notes are left.
       const fresh = searchResult.found.filter(({ lane }) => !lane.isPostponed)
       const wanted = waitsForAll || fresh.length === 0 ? searchResult.found : fresh
@@ -99,7 +99,7 @@ const catchUp = ({ deleteApplied, lanes, requestRetry, skipsUpdates }: Settings,
       if (outage !== undefined) return `the cache cannot be reached: ${outage}`
       if (hasProgressed || now !== positions) progressAt = RealTime.now()
       else if (RealTime.now() - progressAt > progressTimeout) {
-        return `notes have got no further for ${progressTimeout / 1000} seconds, as when a replica lacks them`
+        return `invalidation has made no progress for ${progressTimeout / 1000} seconds, as when a replica lags behind`
       }
       positions = now
       if (!hasProgressed) yield* RealTime.sleep(pause)
@@ -120,7 +120,7 @@ const catchUp = ({ deleteApplied, lanes, requestRetry, skipsUpdates }: Settings,
 export const make = (settings: Settings): Effect.Effect<Omit<Outboxes.Outbox, "clients">, never, Scope.Scope> =>
   Effect.gen(function* () {
     const { health, lanes, requestRetry, watch } = settings
-    const message = "a writer has not waited for its notes, which are left to the next poll"
+    const message = "a writer has not waited for its invalidations, which are left to the next poll"
 
     /**
      * Starts a fiber that runs one `catchUp` after the other. It returns a function by which a writer joins the next

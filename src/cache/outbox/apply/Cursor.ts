@@ -1,5 +1,5 @@
 /**
- * The positions at which a queue may still have notes. A note's position, called its place, is the id of a transaction,
+ * The positions at which a queue may still have notes. A note's position is the id of a transaction,
  * so notes can only appear at the ids of transactions that had not ended at the last poll. Polls need a cursor because
  * PostgreSQL keeps deleted notes for as long as any snapshot is open, and a poll from the start of the queue would read
  * them all.
@@ -28,7 +28,7 @@ export const maxXid = Number.MAX_SAFE_INTEGER
 
 export const start: Cursor = { from: 0, open: [] }
 
-/** The part of a cursor from the transaction id `place` on. */
+/** The part of a cursor from the transaction id `position` on. */
 export const since = ({ from, open }: Cursor, position: number): Cursor => ({
   from: Math.max(from, position),
   open: open.filter((other) => other >= position)

@@ -82,7 +82,13 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
         return worked.hasProgressed && worked.isFull
       }).pipe(
         Effect.catchAllCause((cause) =>
-          Effect.as(Effect.zipRight(health.failed("notes cannot be drained", cause), Effect.sleep(retryDelay)), false)
+          Effect.as(
+            Effect.zipRight(
+              health.failed("a poll for changes has failed, and will be retried", cause),
+              Effect.sleep(retryDelay)
+            ),
+            false
+          )
         ),
         Effect.flatMap((wasFull) => {
           busy.delete(found.lane)
@@ -96,7 +102,7 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
      * gives each lane a fiber, which takes these notes when their leases have ended.
      */
     const takeAll = lanes.find({ since: 0, before: Cursor.maxXid, awaitsReplicas: true }).pipe(
-      Effect.catchAllCause((cause) => health.failed("notes cannot be drained", cause)),
+      Effect.catchAllCause((cause) => health.failed("a poll for changes has failed, and will be retried", cause)),
       Effect.map(() => {
         isTakingAll = false
       })
@@ -141,7 +147,11 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
           const wait = isSweep ? 2 * retryDelay + (now - began) * 2 ** failedSweeps : sweepRetry
           nextSweep = Math.min(nextSweep, now + wait)
           failedSweeps = isSweep ? Math.min(failedSweeps + 1, 16) : 0
-          return Effect.all([health.failed("notes cannot be drained", cause), Effect.sleep(retryDelay), isWaiting.open])
+          return Effect.all([
+            health.failed("a poll for changes has failed, and will be retried", cause),
+            Effect.sleep(retryDelay),
+            isWaiting.open
+          ])
         })
         yield* Effect.timeoutOption(pause, pollInterval)
         const rest = began + Math.min(shortestPause, pollInterval) - Fibers.now(clock)

@@ -1,5 +1,5 @@
 /**
- * The texts of the queries that each poll and each waiting writer sends: the glances, and the delete. `QueryFunction.ts`
+ * The texts of the queries that each poll and each waiting writer sends: the peeks, and the delete. `QueryFunction.ts`
  * installs the same texts in the database. All parameters are texts.
  */
 import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../connection/Session.js"
@@ -10,9 +10,9 @@ import * as Peek from "./Peek.js"
 /** What a query's text depends on. */
 export interface QueryVariant {
   readonly schema: string
-  /** The expression of `Stamps.ofServer`. */
+  /** The expression of `CatalogVersions.coarseWithStartTime`. */
   readonly coarseVersion: string
-  /** Whether a glance's cursor may have single transactions. */
+  /** Whether a peek's cursor may have single transactions. */
   readonly hasOpen: boolean
   readonly isRepeatableRead: boolean
 }
@@ -29,9 +29,9 @@ const isUntouched = `(note.xmax = '0' or (
   from txid_current_snapshot() as snapshot, txid_snapshot_xmax(snapshot) as horizon))`
 
 /**
- * Adds to the condition under which a note is locked. Under `REPEATABLE READ`, `skip locked` fails on a note that another
- * process has just leased or deleted. The query would be repeated, but PostgreSQL would log an error for many writes.
- * So such a note is skipped before the lock.
+ * Adds to the condition under which a note is locked. Under `REPEATABLE READ`, `skip locked` fails on a note that
+ * another process has just leased or deleted. The query would be repeated, but PostgreSQL would log an error for many
+ * writes. So such a note is skipped before the lock.
  */
 const lockable = ({ isRepeatableRead }: QueryVariant, condition: string) =>
   isRepeatableRead ? `${condition} and ${isUntouched}` : condition
@@ -62,9 +62,9 @@ const wait = (variant: QueryVariant): string => {
 
 /**
  * Reads the notes of all rules, and leases those of the transactions from the id `$3` to before `$4`. Here and in
- * `remove`, a comparison that is always true (`x = x + 0`) makes the planner expect one note, which it then finds by its
- * `ctid`. For a list of `ctid`s, it would scan a table of up to forty pages. If another process has changed a note since
- * the snapshot, the note has a new `ctid`, and no note of its transaction is taken.
+ * `remove`, a comparison that is always true (`x = x + 0`) makes the planner expect one note, which it then finds by
+ * its `ctid`. For a list of `ctid`s, it would scan a table of up to forty pages. If another process has changed a note
+ * since the snapshot, the note has a new `ctid`, and no note of its transaction is taken.
  */
 const lease = (variant: QueryVariant): string => {
   const notes = notesOf(variant)

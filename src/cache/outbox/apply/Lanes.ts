@@ -33,7 +33,7 @@ export interface Lane extends Notes.Queue {
 }
 
 /**
- * A lane that has notes. `place` is the position of its first note, which is a transaction id. `age` is the seconds
+ * A lane that has notes. `position` is that of its first note, which is a transaction id. `age` is the seconds
  * since the commit of the oldest note that was seen.
  */
 export interface PendingLane {
@@ -45,19 +45,19 @@ export interface PendingLane {
 export interface SearchResult {
   /** The lanes that have notes, in the order of the rules. */
   readonly found: ReadonlyArray<PendingLane>
-  /** No transaction with this id or a higher id had ended when `look` ran its query. */
+  /** No transaction with this id or a higher id had ended when `find` ran its query. */
   readonly next: number
   /** A text that changes when the outbox may have been moved or replaced, which gives its notes other positions. */
   readonly exactVersion: string
   /** COMPAT(0.2.0, data): False for that release's table, whose notes name no transactions. */
   readonly hasPositions: boolean
   /**
-   * The outcome for the notes that `look` has itself taken and applied for a writer. They are not counted in `found`.
+   * The outcome for the notes that `find` has itself taken and applied for a writer. They are not counted in `found`.
    */
   readonly settled: Settled
   /**
-   * Whether the caller must call `work` to apply the notes in `found`. It is false if they are few and none is
-   * postponed, since a `look` with a window then takes them by itself, unless another process has leased them.
+   * Whether the caller must call `processBatch` to apply the notes in `found`. It is false if they are few and none is
+   * postponed, since a `find` with a window then takes them by itself, unless another process has leased them.
    */
   readonly needsWork: boolean
   /** Whether the look has left out older notes, because no look from the start of the queues has succeeded yet. */
@@ -79,7 +79,7 @@ export interface Lanes {
   readonly find: (window?: Search.Window) => Query<SearchResult>
   /** Takes and applies one batch of a lane's notes. With `before`, it takes only those of lower transaction ids. */
   readonly processBatch: (found: PendingLane, before?: number) => Query<BatchResult>
-  /** A `look` from the start of the queues, which finds notes behind the cursors. If it fails, the cursors stay. */
+  /** A `find` from the start of the queues, which finds notes behind the cursors. If it fails, the cursors stay. */
   readonly sweep: Query<SearchResult>
   /** A lower bound for the ids of all transactions that begin after this call. */
   readonly horizon: () => number
@@ -99,7 +99,9 @@ const sqlState = /^(?:\d\w|P0|XX)\w{3}$/
 const idle: Settled = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
 
 interface State {
-  /** Identifies the installation and the set of lanes for which the cursors are valid. Each reset makes a new object. */
+  /**
+   * Identifies the installation and the set of lanes for which the cursors are valid. Each reset makes a new object.
+   */
   readonly cursorScope: { readonly text: string }
   readonly cursors: Search.Cursors
   /** Whether the cursors begin at the notes of a certain time, and not at the start. They then serve only polls. */
@@ -148,8 +150,8 @@ export const make = ({ checkReplicas, health, notes, targets, watch }: Settings)
       const isLeased = askedAt < busyUntil || window?.before !== undefined
       const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: from, window, isLeased }))
 
-      // A changed stamp or a refused query may mean that a migration has moved or replaced the outbox. After any other
-      // failure, a further query would only make writers wait as long again.
+      // A changed catalog version or a refused query may mean that a migration has moved or replaced the outbox. After
+      // any other failure, a further query would only make writers wait as long again.
       if (Either.isRight(result) ? result.right.coarseVersion !== coarseVersion : hasCode(result.left, sqlState)) {
         yield* watch.checkIfChanged
         if (watch.current().exactVersion !== exactVersion) {

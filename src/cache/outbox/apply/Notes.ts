@@ -80,14 +80,17 @@ export interface TakeRequest extends XidRange {
 
 export interface VersionedSnapshot {
   readonly snapshot: Cursor.Snapshot
-  /** The value of `Stamps.ofServer` in that snapshot, which changes when a migration alters the outbox. */
+  /**
+   * The value of `CatalogVersions.coarseWithStartTime` in that snapshot, which changes when a migration alters the
+   * outbox.
+   */
   readonly coarseVersion: string
 }
 
 export interface PeekResult extends VersionedSnapshot {
   /** The notes that the query has found, or undefined if they were too many or it may have missed some. */
   readonly seen: ReadonlyArray<Peek.PeekedNote> | undefined
-  /** The notes that the glance has taken. It takes all notes of a transaction or none, which keeps the rules' order. */
+  /** The notes that the peek has taken. It takes all notes of a transaction or none, which keeps the rules' order. */
   readonly taken: ReadonlyArray<Taken & { readonly rule: string }>
 }
 
@@ -118,7 +121,7 @@ export interface Notes {
   /** Asks only which transactions have ended. */
   readonly snapshot: () => Query<Cursor.Snapshot>
   /**
-   * Reads these rules' notes from the transactions that `cursor` covers, if there are at most `Peek.most`. The same
+   * Reads these rules' notes from the transactions that `cursor` covers, if there are at most `Peek.maxNotes`. The same
    * query takes the `wanted` notes that are neither postponed nor leased, unless together they exceed `batchSize` rows.
    */
   readonly peek: (
@@ -231,11 +234,13 @@ export const exceedBatch = (some: ReadonlyArray<Peek.PeekedNote>): boolean =>
 /** Chooses the notes that a writer takes without a lease, by the same rules as the query `lease`. */
 const takeable = (seen: ReadonlyArray<Peek.PeekedNote>, span: XidRange) => {
   const wanted = seen.filter((note) => isIn(span, note))
-  const held = new Set(wanted.flatMap(({ content, xid }) => (content ? [] : xid)))
-  return exceedBatch(wanted) ? [] : wanted.filter(({ xid }) => !held.has(xid))
+  const blocked = new Set(wanted.flatMap(({ content, xid }) => (content ? [] : xid)))
+  return exceedBatch(wanted) ? [] : wanted.filter(({ xid }) => !blocked.has(xid))
 }
 
-/** Makes the queries for one installation. `roughStamp` is the expression of `Stamps.ofServer`. */
+/**
+ * Makes the queries for one installation. `coarseVersion` is the expression of `CatalogVersions.coarseWithStartTime`.
+ */
 export const make = (
   query: Session,
   { layout, schema }: Pick<Installation, "schema" | "layout">,
@@ -251,8 +256,8 @@ export const make = (
 
   const frequent = (name: FrequentQueries.Name, hasOpen: boolean, ...parameters: ReadonlyArray<string>) =>
     byFunction<Row<"seen" | "taken" | "gone">>(name, parameters, () => {
-      const form = { schema, coarseVersion, hasOpen, isRepeatableRead: query.isRepeatableRead() }
-      return query.autocommit(FrequentQueries.texts[name](form), ...parameters)
+      const variant = { schema, coarseVersion, hasOpen, isRepeatableRead: query.isRepeatableRead() }
+      return query.autocommit(FrequentQueries.texts[name](variant), ...parameters)
     })
 
   const sendPeek = (rules: ReadonlyArray<string>, cursor: Cursor.Cursor, wanted: TakeRequest | undefined) => {

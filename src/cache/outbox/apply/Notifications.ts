@@ -9,12 +9,12 @@ import type * as SqlClient from "@effect/sql/SqlClient"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { quoted } from "../../../core/model/shown.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import * as Listen from "../connection/Listen.js"
 import * as Pool from "../connection/Pool.js"
 import * as Session from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
+import { describe, named, type Rule } from "../declare/Rule.js"
 
 /** The default of `pollInterval`, in milliseconds. */
 export const defaultPollInterval = 200
@@ -27,8 +27,8 @@ export interface Settings {
   readonly sql: SqlClient.SqlClient | undefined
   readonly listen: boolean | undefined
   readonly pollInterval: number
-  readonly rules: ReadonlyArray<string>
-  /** The rules whose triggers send no `NOTIFY` now. A migration may change them while the layer runs. */
+  readonly rules: ReadonlyArray<Rule>
+  /** The names of the rules whose triggers send no `NOTIFY` now. A migration may change them while the layer runs. */
   readonly withoutNotify: () => ReadonlyArray<string>
   readonly wake: Effect.Effect<unknown>
 }
@@ -53,7 +53,7 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
     const anyLacksNotify = () => withoutNotify().length > 0
     const warnOfMissingNotify = Effect.suspend(() =>
       warn(
-        `the triggers of ${withoutNotify().map(quoted).join(", ")} send no NOTIFY`,
+        `the triggers of ${describe(...named(rules, withoutNotify()))} send no NOTIFY`,
         "give listen: true to Outbox.migration and Outbox.layer and run the migration again"
       )
     )
@@ -61,7 +61,9 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
       ? warnOfMissingNotify
       : Fibers.forkScoped(Effect.zipRight(until(anyLacksNotify), warnOfMissingNotify))
 
-    const warnOfFailure = yield* Effect.cached(isSlow ? warn("LISTEN has failed", "see that it works") : Effect.void)
+    const warnOfFailure = yield* Effect.cached(
+      isSlow ? warn("LISTEN has failed", "look for the cause in the debug log") : Effect.void
+    )
     // A notification only saves time: the next poll finds what a lost notification would have announced.
     yield* until(() => listen === true || withoutNotify().length < rules.length).pipe(
       Effect.flatMap(() => listenOnce(sql, settings)),
@@ -75,9 +77,9 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
   })
 
 /**
- * Runs `LISTEN` until no notification has come for `silentPolls` poll intervals. Commits from before the `LISTEN` are
- * not announced, and not every driver tells when it has taken effect. So the layer sends itself a `NOTIFY`, at growing
- * intervals, until it hears one or the interval reaches `pollInterval`.
+ * Runs `LISTEN` until no notification has come for `maxPollsWithoutNotify` poll intervals. Commits from before the
+ * `LISTEN` are not announced, and not every driver tells when it has taken effect. So the layer sends itself a
+ * `NOTIFY`, at growing intervals, until it hears one or the interval reaches `pollInterval`.
  */
 const listenOnce = (sql: SqlClient.SqlClient, { pollInterval, wake }: Settings): Effect.Effect<void, unknown> =>
   Effect.gen(function* () {

@@ -126,7 +126,7 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
 
     const giveUp = (cause: Cause.Cause<unknown>) =>
       Effect.as(
-        Effect.zipRight(health.failed("a transaction's own notes are left to the next poll", cause), requestRetry),
+        Effect.zipRight(health.failed("a transaction's invalidations are left to the next poll", cause), requestRetry),
         false
       )
 

@@ -1,5 +1,5 @@
 /**
- * A glance is one query that reads the notes of all rules by the primary key. A note's id follows from its
+ * A peek is one query that reads the notes of all rules by the primary key. A note's id follows from its
  * transaction's id, so the transactions that a cursor covers are a few ranges of ids, whatever the number of rules.
  */
 
@@ -7,11 +7,11 @@ import * as Names from "../declare/Names.js"
 import type * as Cursor from "./Cursor.js"
 
 /**
- * The most notes that one glance reports. If it finds more, the caller discards the list and searches queue by queue.
+ * The most notes that one peek reports. If it finds more, the caller discards the list and searches queue by queue.
  */
 export const maxNotes = 200
 
-/** A note that a glance has seen. `NotesTable.ts` explains the columns. */
+/** A note that a peek has seen. `NotesTable.ts` explains the columns. */
 export interface PeekedNote {
   readonly rule: string
   readonly xid: number
@@ -27,10 +27,10 @@ export interface PeekedNote {
 /**
  * The `from` and `where` of a query for the notes with some ids, in the order of the primary key. It needs a `limit`.
  *
- * The `generate_series` makes the planner use the index, since this query may run without the settings that forbid a scan.
- * If `ANALYZE` meets two notes in a table that a backlog has enlarged, the planner expects each to fill half of the
- * index, and prefers to scan the table and sort. The series has one row, but the planner expects a thousand, of which
- * the limit takes few. So it chooses the plan whose first row comes soonest.
+ * The `generate_series` makes the planner use the index, since this query may run without the settings that forbid a
+ * scan. If `ANALYZE` meets two notes in a table that a backlog has enlarged, the planner expects each to fill half of
+ * the index, and prefers to scan the table and sort. The series has one row, but the planner expects a thousand, of
+ * which the limit takes few. So it chooses the plan whose first row comes soonest.
  */
 export const byId = (notes: string, low: string, high: string, condition: string): string =>
   `from ${notes}, generate_series(note.id, note.id) where note.id between ${low} and ${high} and ${condition} order by note.id`
@@ -46,11 +46,11 @@ export const rangesOf = ({ from, open }: Cursor.Cursor): string =>
   JSON.stringify([
     { low: `${lowestId}`, high: `${Names.firstIdOf(from)}` },
     { low: "0", high: `${highestId}` },
-    ...open.map((place) => ({ place }))
+    ...open.map((position) => ({ place: position }))
   ])
 
 /**
- * Whether a glance from this cursor reaches the latest notes. It does not if the ids of notes have wrapped around since
+ * Whether a peek from this cursor reaches the latest notes. It does not if the ids of notes have wrapped around since
  * the cursor's `from`.
  */
 export const reaches = ({ from }: Cursor.Cursor, { next }: Cursor.Snapshot): boolean =>
@@ -75,9 +75,9 @@ export const parseNotes = (list: string | null | undefined): ReadonlyArray<Peeke
 
 /**
  * A query for some `columns` of the notes that a cursor covers. It returns one extra row if there are more than
- * {@link maxNotes}. A transaction that is still open costs no lookup. Notes of other programs' rules are left out, unless
- * their ids come from the table's sequence. No cursor moves past such ids, so those notes count towards the limit;
- * otherwise each glance would scan them all.
+ * {@link maxNotes}. A transaction that is still open costs no lookup. Notes of other programs' rules are left out,
+ * unless their ids come from the table's sequence. No cursor moves past such ids, so those notes count towards the
+ * limit; otherwise each peek would scan them all.
  */
 export const query = (notes: string, hasOpen: boolean, columns: string, condition: string): string => {
   const first = Names.firstId("place")

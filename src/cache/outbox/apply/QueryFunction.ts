@@ -1,6 +1,6 @@
 /**
- * The function in the database that runs the layer's frequent queries. Planning is most of their cost, and a session keeps
- * the plans of a function, also behind a pooler that loses prepared statements. The layer works without it too.
+ * The function in the database that runs the layer's frequent queries. Planning is most of their cost, and a session
+ * keeps the plans of a function, also behind a pooler that loses prepared statements. The layer works without it too.
  */
 import * as Effect from "effect/Effect"
 import * as Sha256 from "../../keys/Sha256.js"
@@ -33,8 +33,8 @@ const definitionIn = (schema: string) => {
 }
 
 /**
- * The function's name has a hash of its definition, so that each release calls its own. The default schemas share a name,
- * since a migration chooses between them only when it runs.
+ * The function's name has a hash of its definition, so that each release calls its own. The default schemas share a
+ * name, since a migration chooses between them only when it runs.
  */
 const nameIn = (schema: string) =>
   Names.queryFunctionPrefix +

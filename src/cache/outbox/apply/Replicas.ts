@@ -19,7 +19,8 @@ const urgentTimeout = 100
 
 /**
  * Asks the replicas which of these notes they have. The resulting function gives a note one digit for each replica: 1
- * if the replica has it. With `isUrgent`, a replica that does not answer within `patience` counts as lacking them all.
+ * if the replica has it. With `isUrgent`, a replica that does not answer within `urgentTimeout` counts as lacking them
+ * all.
  */
 export type CheckReplicas = (keys: ReadonlyArray<Key>, isUrgent: boolean) => Effect.Effect<(key: Key) => string>
 
@@ -29,7 +30,7 @@ const nothing: ReadonlySet<string> = new Set()
 
 /**
  * Makes the function that asks one replica. A replica whose last answer is overdue or has failed is suspect: it gets
- * one query at a time, and callers wait for it no longer than `patience`.
+ * one query at a time, and callers wait for it no longer than `urgentTimeout`.
  */
 const checkerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
   let isSuspect = false

@@ -1,7 +1,7 @@
 /**
- * Finds the lanes (the rules' queues) that have notes. While the notes are few, one query by the primary key, a glance,
- * sees them all. A backlog needs a survey, which asks each lane for its first notes, and whose cost grows with the
- * rules times the open transactions.
+ * Finds the lanes (the rules' queues) that have notes. While the notes are few, one query by the primary key, a peek,
+ * sees them all. A backlog needs a per-lane search, which asks each lane for its first notes, and whose cost grows with
+ * the rules times the open transactions.
  */
 import * as Effect from "effect/Effect"
 import type { Query } from "../connection/Session.js"
@@ -24,8 +24,8 @@ export interface Cursors {
   readonly ofAll: Cursor.Cursor
   readonly ofLane: (lane: Notes.Queue) => Cursor.Cursor
   /**
-   * True if `ofAll` may be far behind. A poll then asks lane by lane (`survey`), because the query over all rules would
-   * have to step over all the notes of other programs.
+   * True if `ofAll` may be far behind. A poll then asks lane by lane (`searchPerLane`), because the query over all
+   * rules would have to step over all the notes of other programs.
    */
   readonly isBehind: boolean
   /**
@@ -62,7 +62,7 @@ export interface Result extends Notes.VersionedSnapshot, Pick<Notes.PeekResult, 
    * the query over all rules can then take those that nobody has leased.
    */
   readonly needsWork: boolean
-  /** Whether the search has met the notes of several transactions. A survey always counts as busy. */
+  /** Whether the search has met the notes of several transactions. A per-lane search always counts as busy. */
   readonly isBusy: boolean
   /** The cursors for the next search. They stay as they were if this search has left a part of the notes out. */
   readonly cursors: Cursors
@@ -80,7 +80,7 @@ const headsAmong =
 /**
  * Asks each lane for its first notes.
  *
- * COMPAT(0.2.0, data): Its table has no transaction ids, so a layer that finds it always surveys.
+ * COMPAT(0.2.0, data): Its table has no transaction ids, so a layer that finds it always searches per lane.
  */
 export const searchPerLane = ({ cursors, lanes, notes, window }: Settings): Query<Result> => {
   const { awaitsReplicas = true, before, since = 0 } = window ?? {}
@@ -109,7 +109,10 @@ export const searchPerLane = ({ cursors, lanes, notes, window }: Settings): Quer
   })
 }
 
-/** Finds the notes with one query over all rules, or lane by lane with `survey` if they are too many for that query. */
+/**
+ * Finds the notes with one query over all rules, or lane by lane with `searchPerLane` if they are too many for that
+ * query.
+ */
 export const search = (settings: Settings): Query<Result> =>
   Effect.gen(function* () {
     const { cursors, isLeased, lanes, notes, window } = settings

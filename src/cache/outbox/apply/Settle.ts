@@ -1,9 +1,9 @@
 /** Applies one batch of taken notes, and removes, postpones or sets aside each of them. */
 import * as Effect from "effect/Effect"
 import type { NoMoreServers } from "../../../core/model/GhostDBError.js"
-import { quoted } from "../../../core/model/shown.js"
 import type { Health } from "../check/Health.js"
 import type { Query } from "../connection/Session.js"
+import { describe } from "../declare/Rule.js"
 import { inOrder, prepare, type Target } from "./Apply.js"
 import type { Note, Notes, NoteUpdate, Taken } from "./Notes.js"
 import type * as Replicas from "./Replicas.js"
@@ -93,10 +93,16 @@ export const settle = (
         }
 
         firstOutage ??= outage
-        if (outage !== undefined) reports.push(health.warn("notes wait for the cache", outage.message))
+        if (outage !== undefined)
+          reports.push(health.warn("invalidations are postponed until the cache answers", outage.message))
         const [reason] = rejected.values()
         if (reason !== undefined) {
-          reports.push(health.warn(`the rule ${quoted(name)} cannot apply some notes, which are set aside`, reason))
+          reports.push(
+            health.warn(
+              `some invalidations for ${describe(target.rule)} have failed, and are set aside until a layer starts`,
+              reason
+            )
+          )
         }
         for (const outcome of ["applied", "postponed", "rejected"] as const) {
           reports.push(health.count(name, outcome, counts[outcome]))

@@ -1,11 +1,12 @@
 /**
- * Lets waiting writers give way if the cache is silent, or the layer's queries are stalled. A library keeps its
+ * Lets waiting writers give way if the cache is unresponsive, or the layer's queries are stalled. A library keeps its
  * connection until its commit has returned, so these writers would leave the application's other callers without a
  * connection. A transaction that awaits such a writer could also reach `idle_in_transaction_session_timeout`.
  *
- * The outbox's own commands cannot tell that the cache is silent: they may be queued behind large replies of a healthy server, or another
- * process may have leased the writer's notes. So a writer's long wait starts probes, which are reads with a
- * `readTimeout`. On Redis they also remove their keys, because a server that prepares a failover answers only reads.
+ * The outbox's own commands cannot tell that the cache is unresponsive: they may be queued behind large replies of a
+ * healthy server, or another process may have leased the writer's notes. So a writer's long wait starts probes, which
+ * are reads with a `readTimeout`. On Redis they also remove their keys, because a server that prepares a failover
+ * answers only reads.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -32,10 +33,10 @@ const keysOfProbe = 16
 const checkInterval = 10
 
 const reasons = {
-  queue: "the cache is silent, and another caller needs its connection",
-  transaction: "the cache is silent, and a transaction on another connection may be waiting for this write",
+  queue: "the cache is unresponsive, and another caller needs the writer's database connection",
+  transaction: "the cache is unresponsive, and a transaction on another connection may be waiting for this write",
   stall:
-    "the layer's queries get no answer, and another caller needs its connection. A pooler in session mode needs two slots for the layer of each process"
+    "the layer's queries get no answer, and another caller needs the writer's database connection. A pooler in session mode needs two slots for the layer of each process"
 }
 
 /** `backends` are the strict back ends that the outbox invalidates. The probes end with the scope. */
@@ -80,14 +81,14 @@ export const make = (
     })
 
     yield* Effect.gen(function* () {
-      // The probes go on during a silence, so that later writers can give way at once.
+      // The probes go on while the cache is unresponsive, so that later writers can give way at once.
       if (!isUnresponsive) yield* isAwaited.await
       yield* Effect.zipRight(Effect.exit(probe), isAwaited.close)
       yield* RealTime.sleep(pause)
       // A writer's fiber lacks the layer's logger, so the warning is logged here.
       const reason = unlogged
       unlogged = undefined
-      if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its notes", reason)
+      if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its invalidations", reason)
     }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
     const untilBlockingOthers = (reasonAfter: (waited: number) => string | undefined): Wait =>

@@ -1,6 +1,6 @@
 /**
- * Asks PostgreSQL whether a load's queries read a table's `ignoredColumns`, for audits in tests. A query is only planned,
- * with the table hidden behind a `WITH`, so the answer needs no rows.
+ * Asks PostgreSQL whether a load's queries read a table's `ignoredColumns`, for audits in tests. A query is only
+ * planned, with the table hidden behind a `WITH`, so the answer needs no rows.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -20,7 +20,10 @@ const marked = (column: string) =>
 /** The codes by which PostgreSQL refuses a query's text, and not the role that has sent it. */
 const invalidQueryCodes = /^42(?!501)/
 
-/** The message with which PostgreSQL has refused a query. It is empty if there is a plan, and undefined after any other failure. */
+/**
+ * The message with which PostgreSQL has refused a query. It is empty if there is a plan, and undefined after any other
+ * failure.
+ */
 const refusalOf = (plan: Either.Either<unknown, Failure>) => {
   if (Either.isRight(plan)) return ""
   return hasCode(plan.left, invalidQueryCodes) ? String(driverErrorOf(plan.left)) : undefined

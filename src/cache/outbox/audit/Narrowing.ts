@@ -7,7 +7,9 @@ import * as Effect from "effect/Effect"
 import { literal } from "../declare/Quote.js"
 import * as Shadows from "./Shadows.js"
 
-/** Gives the texts of some expressions with the query's parameters, perhaps in a time zone, or undefined if that fails. */
+/**
+ * Gives the texts of some expressions with the query's parameters, perhaps in a time zone, or undefined if that fails.
+ */
 export type Evaluate = (
   expressions: ReadonlyArray<string>,
   zone?: string
@@ -43,8 +45,8 @@ const zones = ["Etc/GMT+12", "Etc/GMT-14"]
 const withoutTimestamps = `regexp_replace(ghostdb_row, ${literal("\\d{4}-\\d\\d-\\d\\d[ T][\\d:.]+[+-][\\d:]+")}, '', 'g')`
 
 /**
- * Whether a query finds the same rows in every time zone. The application's sessions may have another than this one, and
- * the load has named the rows that it has found there.
+ * Whether a query finds the same rows in every time zone. The application's sessions may have another than this one,
+ * and the load has named the rows that it has found there.
  */
 const ignoresZone = Effect.fnUntraced(function* (evaluate: Evaluate, query: string) {
   const thrice = Array.from({ length: 3 }, () => digest(query, withoutTimestamps))
@@ -56,7 +58,7 @@ const ignoresZone = Effect.fnUntraced(function* (evaluate: Evaluate, query: stri
   return new Set(varies ? all.map(countOf) : all).size === 1
 })
 
-/** Whether the query depends on unnamed rows of `table`. `hidable` are the tables whose rows can be reordered. */
+/** Whether the query depends on unnamed rows of `table`. `shadowable` are the tables whose rows can be reordered. */
 const dependsOnOthers = Effect.fnUntraced(function* (
   evaluate: Evaluate,
   text: string,

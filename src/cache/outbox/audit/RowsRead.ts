@@ -9,7 +9,9 @@ import * as Narrowing from "./Narrowing.js"
 import * as Replay from "./Replay.js"
 import type * as Shadows from "./Shadows.js"
 
-/** An expression for `Difference.state`, without the declarations. Each version of a row has its own `xmin` and `ctid`. */
+/**
+ * An expression for `Difference.state`, without the declarations. Each version of a row has its own `xmin` and `ctid`.
+ */
 const stateOf = (tables: ReadonlyArray<Shadows.Table>): string => {
   const versions = tables.map(
     ({ name, schema }) =>

@@ -1,6 +1,6 @@
 /**
- * Rewrites a query so that it sees only some rows or columns of its tables. A `WITH` of a table's name hides that table,
- * so the query needs no parsing. It does not hide the table from views, functions and policies.
+ * Rewrites a query so that it sees only some rows or columns of its tables. A `WITH` of a table's name hides that
+ * table, so the query needs no parsing. It does not hide the table from views, functions and policies.
  */
 import * as ColumnKinds from "../declare/ColumnKinds.js"
 import { identifier, literal, qualified } from "../declare/Quote.js"

@@ -30,7 +30,8 @@ export const coarse = (option: string | undefined): string => {
     candidateSchema: string
   ) => `case when has_schema_privilege(${namespace(candidateSchema)}, 'usage') then
     concat(to_regclass(${literal(Names.notes(candidateSchema))})::oid, '/', to_regclass(${literal(Names.newNotesIndex(candidateSchema))})::oid) end`
-  // Layers that name a default schema and layers that name none share one function for their queries, and so one stamp.
+  // Layers that name a default schema and layers that name none share one function for their queries, and so one
+  // version.
   const candidateSchemas = Names.candidateSchemas(option !== undefined && Names.isDefault(option) ? undefined : option)
   const [first, last] = Names.functions("")
   return `concat_ws(' ', ${candidateSchemas.map(tables).join(", ")}, (select sum(hashtext(xmin::text)) from pg_proc

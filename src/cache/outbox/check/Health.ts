@@ -5,10 +5,10 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
-import { quoted } from "../../../core/model/shown.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import * as Instrument from "../../../core/runtime/Instrument.js"
 import * as Names from "../declare/Names.js"
+import { describe, named, type Rule } from "../declare/Rule.js"
 import type { Installation } from "./Installation.js"
 
 /** The shortest pause between two checks of the installation, in milliseconds. */
@@ -55,10 +55,15 @@ const metricsOf = (rule: string) => {
   }
 }
 
-export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect.Effect<Health> =>
+export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.Effect<Health> =>
   Effect.map(Effect.clock, (clock) => {
     const now = () => Fibers.now(clock)
-    const metrics = new Map(rules.map((rule) => [rule, metricsOf(rule)]))
+    const queues = new Map(
+      rules.map((rule) => {
+        const queue = rule.kinds === undefined ? rule.name : Names.queue(rule.name)
+        return [queue, { ...metricsOf(queue), subject: describe(rule) }]
+      })
+    )
     const errors = Instrument.counter("ghostdb.outbox.errors", "Failed attempts to read or write the outbox")
     const alarmEnds = new Map<string, number>()
     let poll = { at: now(), ages: new Map() as ReadonlyMap<string, number> }
@@ -84,14 +89,15 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
     const publish = (at: number) =>
       Effect.gen(function* () {
         const mayBeHealthy = !isUnhealthy()
-        for (const [rule, { healthy, lag }] of metrics) {
+        for (const [rule, { healthy, lag, subject }] of queues) {
           const age = poll.ages.get(rule)
           const millis = Math.max(0, at - poll.at + (age === undefined ? -pollInterval : age * 1000))
           const isInstalled = !check.broken.includes(rule) && at - check.at < pollInterval + 6 * checkInterval
           const isHealthy = mayBeHealthy && millis <= maxLag && isInstalled && at >= (alarmEnds.get(rule) ?? -Infinity)
           yield* Metric.update(lag, millis / 1000)
           yield* Metric.update(healthy, isHealthy ? 1 : 0)
-          if (millis > maxLag) yield* warn(`the rule ${quoted(rule)} is late`, `${Math.round(millis / 1000)} seconds`)
+          if (millis > maxLag)
+            yield* warn(`invalidation for ${subject} is late`, `${Math.round(millis / 1000)} seconds`)
         }
       })
 
@@ -108,28 +114,36 @@ export const make = (rules: ReadonlyArray<string>, pollInterval: number): Effect
       checked: ({ broken, lastLoss, outdated }) =>
         Effect.gen(function* () {
           check = { at: now(), broken: broken.map(Names.queue) }
-          const names = (some: ReadonlyArray<string>) => some.map(quoted).join(", ")
           if (broken.length > 0) {
-            const remedy = "mend the rule or run the SQL of Outbox.migration, then flush the cache"
-            yield* alarm(`changes are not noted for ${names(broken)}: a table, column or trigger is missing`, remedy)
+            const some = named(rules, broken)
+            yield* alarm(
+              `changes ${some.every(({ kinds }) => kinds) ? "to" : "for"} ${describe(...some)} are not recorded`,
+              "a table, column or trigger is missing. Check the names in your code, run the SQL of Outbox.migration, then flush the cache"
+            )
           }
           for (const [release, some] of Object.entries(outdated)) {
-            yield* warn(`${release} has installed triggers for ${names(some)}`, "run the SQL of Outbox.migration")
+            yield* warn(
+              `${release} has installed triggers for ${describe(...named(rules, some))}`,
+              "run the SQL of Outbox.migration"
+            )
           }
           if (lastLoss !== undefined && lastLoss.at !== reportedLoss && lastLoss.age < lossReportWindow) {
             reportedLoss = lastLoss.at
             // A running process raises the alarm for the full time, since with a long `pollInterval` it may learn of a
             // loss long after it.
-            for (const rule of rules) raise(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
+            for (const rule of queues.keys()) raise(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
             const when = new Date(lastLoss.at).toISOString()
-            yield* alarm("a write has left no note", `it was at ${when}. PostgreSQL's log says why. Flush the cache`)
+            yield* alarm(
+              "a trigger has failed to record a change",
+              `it was at ${when}. PostgreSQL's log says why. Flush the cache`
+            )
           }
           hasChecked = true
           yield* publish(now())
         }),
       count: (rule, outcome, rows) =>
         Effect.suspend(() => {
-          const counter = metrics.get(rule)?.[outcome]
+          const counter = queues.get(rule)?.[outcome]
           if (outcome === "rejected" && rows > 0) raise(rule, now() + alarmTime)
           return counter === undefined ? Effect.void : Metric.incrementBy(counter, rows)
         }),

@@ -15,7 +15,7 @@ import * as LostCommits from "./LostCommits.js"
 
 export interface Installation extends Inspection.Inspection, LostCommits.Observation {
   readonly schema: string
-  /** The values of `CatalogVersions.exact` and of `Watch.roughStamp` from before the rules were inspected. */
+  /** The values of `CatalogVersions.exact` and of `Watch.coarseVersion` from before the rules were inspected. */
   readonly exactVersion: string
   readonly coarseVersion: string
   /** The file of the table of notes. It gets another one when it is truncated or made anew. */
@@ -63,7 +63,7 @@ export type Reader = <E>(query: LostCommits.Query<E>) => Effect.Effect<Installat
  */
 export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>, trustsRestarts = false): Reader => {
   const withServerInfo = LostCommits.make(trustsRestarts)
-  /** The last inspection. `place` identifies the server and the schema that were inspected. */
+  /** The last inspection. `cacheKey` identifies the server and the schema that were inspected. */
   let last: { readonly cacheKey: string; readonly inspection: Inspection.Inspection } | undefined
   return (query) =>
     withServerInfo(query, (history) =>

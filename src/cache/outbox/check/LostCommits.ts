@@ -24,7 +24,7 @@ const baseFields = {
   branch: "current_setting('neon.timeline_id', true)"
 }
 
-/** The signs that stand in for the start time if restarts are trusted. */
+/** The fields that stand in for the start time if restarts are trusted. */
 const restartStableFields = {
   system: "(pg_control_system()).system_identifier",
   // A promotion or a point-in-time recovery begins a new timeline. The control file shows that only after a checkpoint.
@@ -33,7 +33,7 @@ const restartStableFields = {
 
 type Name = keyof typeof baseFields | keyof typeof restartStableFields
 
-/** What a server has said of itself. A sign is absent if the server refuses it or has none. */
+/** What a server has said of itself. A field is absent if the server refuses it or has none. */
 export type ServerInfo = { readonly [Field in Name]?: string }
 
 /** Reads the text of a {@link WithServerInfo}'s expression. */
@@ -72,8 +72,8 @@ export type WithServerInfo = <A, E>(
 ) => Effect.Effect<A, E>
 
 /**
- * Makes a {@link WithServerInfo}. Any sign that the server refuses is left out from then on, since a hosted service may lack a
- * function, and a role may lack a right.
+ * Makes a {@link WithServerInfo}. Any field that the server refuses is left out from then on, since a hosted service
+ * may lack a function, and a role may lack a right.
  */
 export const make = (trustsRestarts = false): WithServerInfo => {
   let allowed = Object.entries({ ...baseFields, ...(trustsRestarts && restartStableFields) })
@@ -84,8 +84,8 @@ export const make = (trustsRestarts = false): WithServerInfo => {
     }
     const isAllowed = ([, field]: readonly [string, string]) =>
       Effect.catchIf(Effect.as(query(`select ${field}::text`), true), isRefusal, () => Effect.succeed(false))
-    // A pooler in trouble may refuse every query for a while. So a sign is dropped only if the query then succeeds with
-    // the remaining ones.
+    // A pooler in trouble may refuse every query for a while. So a field is dropped only if the query then succeeds
+    // with the remaining ones.
     const withFewer = Effect.gen(function* () {
       const left = yield* Effect.zipRight(query("select 1"), Effect.filter(allowed, isAllowed))
       const result = yield* attempt(left)

@@ -70,7 +70,7 @@ export interface Marks {
    */
   readonly start: (backlog: Effect.Effect<unknown>) => Effect.Effect<void>
   /**
-   * Takes the findings of a later check, in the same order. It makes one attempt to invalidate the tables that are
+   * Takes the table states of a later check, in the same order. It makes one attempt to invalidate the tables that are
    * unreliable or whose marks have changed; a failure is retried in the background.
    */
   readonly update: (tableStates: ReadonlyArray<TableState>, change?: Change) => Effect.Effect<void>
@@ -141,7 +141,7 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
 
     /**
      * Runs `work` for the tables that are at `step`, and moves each to the step that `next` returns. A table whose
-     * finding `update` has replaced meanwhile keeps the step that `update` has set.
+     * state `update` has replaced meanwhile keeps the step that `update` has set.
      */
     const runStep = <A, E>(
       step: Table["step"],

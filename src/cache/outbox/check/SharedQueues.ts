@@ -6,7 +6,7 @@
 import { quoted } from "../../../core/model/shown.js"
 import * as Names from "../declare/Names.js"
 import { array, identifier, literal } from "../declare/Quote.js"
-import type { Rule } from "../declare/Rule.js"
+import { describe, type Rule } from "../declare/Rule.js"
 import * as TableTags from "../declare/TableTags.js"
 
 /** A rule that is installed on a table. The table's partitions and children do not count. */
@@ -18,7 +18,7 @@ export interface Installed {
 }
 
 /**
- * An expression for the JSON of each {@link Installed} that may write to the queues of these rules. `home` is an
+ * An expression for the JSON of each {@link Installed} that may write to the queues of these rules. `schemaOid` is an
  * expression for the oid of the outbox's schema.
  */
 export const installed = (schemaOid: string, rules: ReadonlyArray<string>): string => {
@@ -49,8 +49,8 @@ export const warning = (rule: Rule, others: ReadonlyArray<Installed>): string =>
   const removals = [...new Set(others.map(({ rule }) => `Outbox.removal(${quoted(rule)})`))].join(" and ")
   const leftover = "If the other table is a leftover, drop it or its triggers ghostdb_on_*, and flush the cache"
   return rule.kinds === undefined
-    ? `GhostDB outbox: the rule ${quoted(rule.name)} is also installed on ${listed}, and each note is applied only once. ` +
-        `If another cache is made of that table, both keep old values: give each program's rule a name of its own, run the SQL of ${removals} when no process uses the old name, and flush the caches. ${leftover}`
-    : `GhostDB outbox: values that read ${Names.table(rule)} are not cached, because it shares its notes with ${listed}, whose program may discard them. ` +
+    ? `GhostDB outbox: ${describe(rule)} is also installed on ${listed}, and each change invalidates only one cache. ` +
+        `If another cache depends on that table, both keep old values: give each program's rule a name of its own, run the SQL of ${removals} when no process uses the old name, and flush the caches. ${leftover}`
+    : `GhostDB outbox: values that read ${describe(rule)} are not cached, because it shares its queue of changes with ${listed}, whose program may discard them. ` +
         `Give Outbox.table the option schema in each program, run the SQL of ${removals} when no process uses a declaration without it, and flush the caches. ${leftover}`
 }

@@ -28,7 +28,10 @@ export interface Watch {
   readonly current: () => Installation.Installation
   /** The schemas that the outbox may be in. */
   readonly candidateSchemas: ReadonlyArray<string>
-  /** The expression of `CatalogVersions.ofServer`, by which a query on the notes notices a migration or another server. */
+  /**
+   * The expression of `CatalogVersions.coarseWithStartTime`, by which a query on the notes notices a migration or
+   * another server.
+   */
   readonly coarseVersion: () => string
   /** Reads the installation at once. */
   readonly check: Query<void>
@@ -48,7 +51,7 @@ export const make = ({ health, installation, onChecked, option, query, read, rul
     yield* health.checked(current)
     const isUsed = yield* Effect.makeLatch(false)
     const names = rules.map(({ name }) => name)
-    const stamp = CatalogVersions.exact(option, names)
+    const exactVersion = CatalogVersions.exact(option, names)
     const [withStart, withoutStart] = [
       CatalogVersions.coarseWithStartTime(option, true),
       CatalogVersions.coarseWithStartTime(option, false)
@@ -62,7 +65,7 @@ export const make = ({ health, installation, onChecked, option, query, read, rul
     })
     const checkIfChanged = Effect.gen(function* () {
       const [row] = yield* query<Record<"stamp" | "rough" | "start", string>>(
-        `select ${stamp} as stamp, ${coarseVersion()} as rough, concat(${start()}) as start`
+        `select ${exactVersion} as stamp, ${coarseVersion()} as rough, concat(${start()}) as start`
       )
       if (row?.stamp !== current.exactVersion || row.start !== (current.serverInfo.startedAt ?? "")) return yield* check
       current = { ...current, coarseVersion: row.rough }

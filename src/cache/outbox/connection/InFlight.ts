@@ -1,6 +1,6 @@
 /** Counts the uses of a pool's connections that have not ended, such as checkouts, transactions or queries. */
 export class InFlight {
-  /** The holds that have not ended, the oldest first, each by its number. */
+  /** The uses that have not ended, the oldest first, each by its number. */
   readonly #open = new Set<number>()
   #next = 0
 
@@ -8,14 +8,14 @@ export class InFlight {
     return this.#open.size
   }
 
-  /** Counts a hold, and gives the function that ends it. */
+  /** Counts a use, and gives the function that ends it. */
   begin(): () => void {
     const own = this.#next++
     this.#open.add(own)
     return () => void this.#open.delete(own)
   }
 
-  /** Makes the test of whether a hold from before this call is still open. */
+  /** Makes the test of whether a use from before this call is still open. */
   watchEarlier(): () => boolean {
     const next = this.#next
     return () => {

@@ -13,8 +13,8 @@ const hasListen = (sql: SqlClient.SqlClient): sql is SqlClient.SqlClient & Liste
 export const isPossible = (sql: SqlClient.SqlClient): Effect.Effect<boolean> => Effect.succeed(hasListen(sql))
 
 /**
- * Runs `wake` for each notification, and ends when there has been none for `silence` milliseconds: the driver does not
- * tell when its connection is lost. Never ends if the client cannot listen.
+ * Runs `wake` for each notification, and ends when there has been none for `idleTimeout` milliseconds: the driver does
+ * not tell when its connection is lost. Never ends if the client cannot listen.
  */
 export const untilIdle = (
   sql: SqlClient.SqlClient,

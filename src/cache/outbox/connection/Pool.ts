@@ -59,7 +59,8 @@ export interface Connection {
   /** Whether the application holds this connection, and goes on with it after the outbox's query. */
   readonly isBorrowed?: boolean | undefined
   /**
-   * Gives up a connection that has fallen silent, and says whether the caller must interrupt its query or let it end.
+   * Gives up a connection that has stopped responding, and says whether the caller must interrupt its query or let it
+   * end.
    */
   readonly abandon: () => "leave" | "interrupt"
 }

@@ -1,8 +1,8 @@
 /**
  * Runs one query of the outbox on the layer's pool. Each query has a short transaction of its own, so that the defaults
  * of the user's sessions do not apply to it, and the outbox holds no connection and no lock while it waits for the
- * cache. The frequent queries, of polls and of writers who wait, are sent bare, in one round trip, as long as that
- * works.
+ * cache. The frequent queries, of polls and of writers who wait, are sent in autocommit mode, in one round trip, as
+ * long as that works.
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -27,12 +27,13 @@ type Run = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Query<Re
 export interface Session extends Run {
   /**
    * Runs a query in one round trip, without `begin` and the planner settings, and falls back to a transaction if that
-   * does not work. The query must touch the notes only where {@link isNotSerializable} holds, and have {@link levelColumn} in
-   * its first row. If it writes, it must also evaluate {@link isNotSerializableWithSettings}, which applies the settings for its commit.
+   * does not work. The query must touch the notes only where {@link isNotSerializable} holds, and have
+   * {@link levelColumn} in its first row. If it writes, it must also evaluate {@link isNotSerializableWithSettings},
+   * which applies the settings for its commit.
    */
   readonly autocommit: Run
   /**
-   * Whether the last bare query has run under `REPEATABLE READ`. There, a query fails if it locks a row that has
+   * Whether the last autocommit query has run under `REPEATABLE READ`. There, a query fails if it locks a row that has
    * changed since its snapshot.
    */
   readonly isRepeatableRead: () => boolean
@@ -92,7 +93,7 @@ type Configuration = ReturnType<typeof configure>
 
 const currentLevel = "current_setting('transaction_isolation')"
 
-/** The column by which a bare query tells the isolation level that it has run at. */
+/** The column by which an autocommit query tells the isolation level that it has run at. */
 export const levelColumn = `${currentLevel} as level`
 
 /**
@@ -167,16 +168,16 @@ export const withoutTimeout =
 export const make = (pool: Pool): Session => {
   /**
    * True once the user's sessions prove to have another isolation level, if the driver takes several statements in one
-   * text. A bare query then sets its own {@link level} in the same round trip, for its own transaction only.
+   * text. An autocommit query then sets its own {@link level} in the same round trip, for its own transaction only.
    */
   let setsLevel = false
   /** True once they prove to be serializable, if the driver does not. Every query then gets a transaction. */
   let needsTransaction = false
   let isRepeatableRead = false
   /**
-   * True from when a query gets no answer until a call of `bare` gets one. Meanwhile every query gets a transaction,
-   * which sets a timeout on the server. Without that timeout, backends would pile up while the table of notes is
-   * locked.
+   * True from when a query gets no answer until a call of `autocommit` gets one. Meanwhile every query gets a
+   * transaction, which sets a timeout on the server. Without that timeout, backends would pile up while the table of
+   * notes is locked.
    */
   let hasTimedOut = false
   const pending = new InFlight()

@@ -1,7 +1,7 @@
 /**
- * Gets rid of a connection that has fallen silent. `@effect/sql-pg` has no public way to close a connection: after an
- * interruption the connection goes back into the pool, where the user's next query would hang on it. So this file, and
- * no other of the outbox, uses a private member: the `pg` of a reserved connection, which is the client of
+ * Gets rid of a connection that has stopped responding. `@effect/sql-pg` has no public way to close a connection: after
+ * an interruption the connection goes back into the pool, where the user's next query would hang on it. So this file,
+ * and no other of the outbox, uses a private member: the `pg` of a reserved connection, which is the client of
  * node-postgres.
  */
 import type * as SqlClient from "@effect/sql/SqlClient"
@@ -31,7 +31,7 @@ const abandon = (connection: unknown): "leave" | "interrupt" => {
   return "leave"
 }
 
-/** Gives the function that gets rid of a silent connection of this client. */
+/** Gives the function that gets rid of an unresponsive connection of this client. */
 export const abandoner = (_sql: SqlClient.SqlClient): Effect.Effect<typeof abandon> => Effect.succeed(abandon)
 
 /** Warns if the client's connections cannot be closed. */
@@ -41,7 +41,7 @@ export const check = (sql: SqlClient.SqlClient): Effect.Effect<void, SqlError.Sq
     const connection = yield* Effect.uninterruptible(Effect.scoped(sql.reserve))
     if (isOfPg(connection)) return
     yield* Effect.logWarning(
-      "GhostDB outbox: it cannot close the connections of this SQL client, so one that falls silent keeps its place in the pool until it breaks. " +
+      "GhostDB outbox: the layer cannot close the connections of this SQL client, so one that stops responding stays in the pool until it breaks. " +
         "Turn TCP keepalive on, give the pool more than one connection, or use a version of @effect/sql-pg that is built on node-postgres"
     )
   })

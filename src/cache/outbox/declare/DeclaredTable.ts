@@ -207,7 +207,7 @@ const warnUnwatched = ({ backend, holder }: Dependencies, table: string) =>
     backend.context,
     holder.holdsTags
       ? `GhostDB outbox: values that read the table ${table} are not cached, because nothing would invalidate them. ` +
-          "Give the table to Outbox.migration, and to an Outbox.layer that runs in this process with the store's client, or mend what that layer has logged"
+          "Give the table to Outbox.migration, and to an Outbox.layer that runs in this process with the store's client, or, if you have, fix the problem that the layer has logged"
       : `GhostDB outbox: the store ${shown(holder.name)} cannot hold tags, so its values that read a table are not cached; give it expiry: "exact"`
   )
 

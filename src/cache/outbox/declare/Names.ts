@@ -53,7 +53,9 @@ export const newNotesIndex = (schema: string): string => qualified(schema, "ghos
 /** The names of the functions of `QueryFunction.ts` begin with this. */
 export const queryFunctionPrefix = "ghostdb_queries_"
 
-/** The condition that a row of `pg_proc` is such a function, of any release. It is a range, so that the index serves it. */
+/**
+ * The condition that a row of `pg_proc` is such a function, of any release. It is a range, so that the index serves it.
+ */
 export const isQueryFunction = `proname between '${queryFunctionPrefix}0' and '${queryFunctionPrefix}g'`
 
 /** The sequence that holds the time of the last lost note, in milliseconds since 1970. */

@@ -6,11 +6,12 @@ import type * as Types from "effect/Types"
 import { unknownOptions } from "../../../core/model/GhostDBConfig.js"
 import type { GhostDBService } from "../../../core/model/GhostDBService.js"
 import { refuseOldSchema } from "../../../core/model/oldSchema.js"
-import { illegal, shown } from "../../../core/model/shown.js"
+import { illegal, quoted, shown } from "../../../core/model/shown.js"
 import * as Redaction from "../../../core/telemetry/Redaction.js"
 import * as Owners from "../../context/Owners.js"
 import * as Internals from "../../store/Internals.js"
 import type { Kind } from "./ColumnKinds.js"
+import { qualified } from "./Quote.js"
 
 /**
  * The columns that a rule needs, each with a schema that decodes its text: `Schema.String`, `Schema.NumberFromString`,
@@ -132,6 +133,21 @@ export interface Rule {
   /** What the layer logs about the rule's options. */
   readonly warnings?: ReadonlyArray<string> | undefined
 }
+
+/**
+ * Names rules in a message as the user wrote them: `the table "todos", the rule "names"`. A declared table's `name`
+ * would not do, since it is sanitized, truncated and followed by hashes. Its declarations are named only once.
+ */
+export const describe = (...rules: ReadonlyArray<Rule>): string => {
+  const texts = rules.map(({ kinds, name, schema, table }) =>
+    kinds === undefined ? `the rule ${quoted(name)}` : `the table ${qualified(schema, table)}`
+  )
+  return [...new Set(texts)].join(", ")
+}
+
+/** Those of the rules that have one of these names. */
+export const named = (rules: ReadonlyArray<Rule>, names: ReadonlyArray<string>): ReadonlyArray<Rule> =>
+  rules.filter(({ name }) => names.includes(name))
 
 const known: { readonly [Name in keyof RuleOptions<Columns, unknown>]-?: true } = {
   name: true,

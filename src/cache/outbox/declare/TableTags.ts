@@ -77,7 +77,7 @@ export const expired = (table: string, row: Json, secrets: ReadonlyArray<string>
 }
 
 /**
- * Replaces the tags of a column's values by the tag of the whole column, if there are more than `mostValues` or that
+ * Replaces the tags of a column's values by the tag of the whole column, if there are more than `maxValues` or that
  * tag is in the list anyway. It also works on the tags' keys.
  */
 export const collapse = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {

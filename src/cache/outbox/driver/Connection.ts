@@ -35,7 +35,7 @@ export interface PoolActivity {
 }
 
 /**
- * Whom a write through the pool holds up. It keeps no connection while it waits, but its caller may hold one, as in the
+ * Whom a write through the pool blocks. It keeps no connection while it waits, but its caller may hold one, as in the
  * midst of a transaction. No driver tells whose a checkout or a transaction is, so each from before the write counts.
  */
 const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): BlockedCallers => {
@@ -88,8 +88,8 @@ export class Connection implements Sender, Lendable {
   }
 
   /**
-   * Tracks steps that write or control a transaction, and gives their ending. `heldUp` says whom their wait holds up,
-   * apart from the callers that a `Holding` knows of.
+   * Tracks steps that write or control a transaction, and gives their completion hook. `blockedCallers` says whom their
+   * wait blocks, apart from the callers that a `CheckoutContext` knows of.
    */
   follow(steps: ReadonlyArray<Steps.Step>, blockedCallers: BlockedCallers): CompletionHook | undefined {
     const [before, holder, lender] = [this.#transaction, this.#holder, this.#checkout?.lender]
@@ -162,7 +162,7 @@ export class Connection implements Sender, Lendable {
         if (isOver) return
         isOver = true
         release()
-        // The held statements must not run in the outbox's fiber, since an audit would attribute them to that fiber's
+        // The queued statements must not run in the outbox's fiber, since an audit would attribute them to that fiber's
         // loads.
         queueMicrotask(takeBack)
       }

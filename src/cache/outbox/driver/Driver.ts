@@ -68,7 +68,7 @@ const insteadOfBun = "pg or postgres.js, which also run on Bun"
 export const hook = <D extends Driver>(driver: D): D => {
   const found = hooked(driver)
   if (found.usage?.isWrapped !== true && isOfBun(driver)) {
-    const warning = `GhostDB outbox: Bun's SQL client is not supported, and its transactions do not wait for their notes. Use ${insteadOfBun}`
+    const warning = `GhostDB outbox: Bun's SQL client is not supported, and its transactions return before the cache is invalidated. Use ${insteadOfBun}`
     Effect.runSync(Effect.logWarning(warning))
   }
   if (found.usage?.isWrapped === false && found.writer !== undefined) Writers.add(found.writer)

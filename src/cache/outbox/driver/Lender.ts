@@ -108,7 +108,10 @@ export const outsideTransactionOnly = (lease: Lease, isShared = true): Lease => 
     async (text: string, parameters: ReadonlyArray<Value>) => {
       if (!isReleased) checked ??= check()
       await checked
-      if (isReleased) throw new Error("the application has its connection back")
+      if (isReleased)
+        throw new Error(
+          "the outbox's query was not sent, because its borrowed connection was returned to the application"
+        )
       return send(text, parameters)
     }
   return {

@@ -16,7 +16,7 @@ const both = (one: Wait, other: Wait): Wait =>
   one && other ? Promise.all([one, other]).then(() => {}) : (one ?? other)
 
 export class Order {
-  /** The last statement that has an ending, until it has ended. */
+  /** The last statement that has a completion hook, until it has ended. */
   #running: object | undefined
   /** Resolves when the outcomes of all ended statements are given. It is undefined if none is left. */
   #outcomes: Wait
@@ -29,7 +29,7 @@ export class Order {
     return this.#behind > 0
   }
 
-  /** Gives the ending of the statement that is sent now, in place of its own. */
+  /** Gives the completion hook of the statement that is sent now, in place of its own. */
   keep(completionHook: CompletionHook | undefined): CompletionHook | undefined {
     if (completionHook === undefined && this.#running === undefined && this.#outcomes === undefined) return undefined
     if (completionHook !== undefined) this.#running = completionHook

@@ -26,7 +26,7 @@ export interface PGlite extends Queryable {
  */
 const leaseOf = async (pglite: PGlite): Promise<Lease> => {
   // These two statements detect an open transaction, since only there does a local setting outlast its statement.
-  // `ifIdle` would not do: it compares timestamps, and a test may have stopped the clock.
+  // `outsideTransactionOnly` would not do: it compares timestamps, and a test may have stopped the clock.
   await pglite.exec("select set_config('ghostdb.probe', 'on', true)")
   const [probe] = await pglite.exec("select 1 where current_setting('ghostdb.probe', true) = 'on'")
   if (probe?.rows.length !== 0) throw unseenTransaction()

@@ -93,7 +93,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
       Query.isCallback(callback)
         ? client.connect((...parts: Array<unknown>) => callback(...parts.map(own)))
         : client.connect()?.then(own),
-    // It must not overtake the statements that are held back during a loan.
+    // It must not overtake the statements that are queued during a loan.
     end: (...parts: Array<unknown>) => whenFree(connection, () => Object(client).end(...parts))
   })
   // The errors of a shared client are the application's, which may rely on them to end the process.

@@ -8,8 +8,8 @@ interface Client {
 
 /**
  * The process ids of a pool's working connections, or undefined once it has ended. The pool's events would tell too
- * late of a connection that it closes. Without the private members, the list is empty. So it is if the user's name has a
- * dot, as Supavisor needs, because the ids that this pooler makes up look real.
+ * late of a connection that it closes. Without the private members, the list is empty. So it is if the user's name has
+ * a dot, as Supavisor needs, because the ids that this pooler makes up look real.
  */
 export const backendPidsOf = (pool: object): ReadonlyArray<number> | undefined => {
   const { _clients = [], ending }: { _clients?: ReadonlyArray<Client>; ending?: boolean } = pool

@@ -57,8 +57,8 @@ const leaseOf = (
 }
 
 /**
- * Leases a client that the outbox has checked out itself. It closes the connection if that falls silent, or may be left
- * in the outbox's transaction.
+ * Leases a client that the outbox has checked out itself. It closes the connection if that stops responding, or may be
+ * left in the outbox's transaction.
  */
 export const ofOwn = (client: Client & { readonly release: (isBroken: boolean) => void }, isShared: boolean): Lease => {
   const own = leaseOf(
@@ -67,8 +67,8 @@ export const ofOwn = (client: Client & { readonly release: (isBroken: boolean) =
     (isBroken) => client.release(isBroken)
   )
   const lease = { ...own, abandon: () => client.end(ignore) }
-  // The pool may hand out a client that was released with an open transaction, so `ifIdle` checks unless pg reports the
-  // client as idle.
+  // The pool may hand out a client that was released with an open transaction, so `outsideTransactionOnly` checks
+  // unless pg reports the client as idle.
   return client.getTransactionStatus?.() === "I" ? lease : outsideTransactionOnly(lease, isShared)
 }
 

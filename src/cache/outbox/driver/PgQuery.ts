@@ -34,7 +34,7 @@ export const hook =
     if (isClientsObject && Predicate.hasProperty(query, "submit")) {
       const wasHeld = sender.isLent
       sender.runOrQueue(() => {
-        // Nobody would close a stream that was destroyed while it was held back, so it would keep the connection.
+        // Nobody would close a stream that was destroyed while it was queued, so it would keep the connection.
         if (wasHeld && Object(query).destroyed === true) return
         sender.observe(statement)
         self.query(...parts)

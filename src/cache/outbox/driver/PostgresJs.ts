@@ -145,7 +145,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
       return Leases.ofPool(client, sharing)
     }
   })
-  const hold = () => {
+  const beginCheckout = () => {
     const endCheckout = traffic.checkouts.begin()
     lender.serve()
     return endCheckout
@@ -158,7 +158,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
       (sender) => {
         const transaction = client.begin(...withHookedBody(parts, sender))
         original = transaction
-        return transaction.finally(hold()).finally(traffic.transactions.begin())
+        return transaction.finally(beginCheckout()).finally(traffic.transactions.begin())
       },
       traffic
     )
@@ -181,7 +181,7 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     return hook(sql, { sender: connection }, { release, ...Object.fromEntries(disposers) }, guard)
   }
   const reserve = (...parts: Array<unknown>) => {
-    const [original, endCheckout] = [client.reserve(...parts), hold()]
+    const [original, endCheckout] = [client.reserve(...parts), beginCheckout()]
     const reserved = original.then(
       (sql) => hookReserved(sql, endCheckout),
       (error: unknown) => {

@@ -19,10 +19,11 @@ export type CompletionHook = (hasFailed: boolean) => Promise<void> | undefined
 export interface Sender {
   /**
    * Records a statement that goes to the driver right now. It gives undefined for most, such as reads, and the hook
-   * then leaves them to the driver alone. The hook drops the ending of a cursor or a `COPY`, whose end it cannot see.
+   * then leaves them to the driver alone. The hook drops the completion hook of a cursor or a `COPY`, whose end it
+   * cannot see.
    */
   readonly observe: (statement: Statement) => CompletionHook | undefined
-  /** Whether the outbox has borrowed the connection. Statements must then go through `inTurn`. */
+  /** Whether the outbox has borrowed the connection. Statements must then go through `runOrQueue`. */
   readonly isLent: boolean
   /** Runs an operation of the user's at once, or in its turn after the outbox has returned the connection. */
   readonly runOrQueue: (run: () => void) => void
@@ -35,7 +36,7 @@ export const directSender = (observe: Sender["observe"]): Sender => ({
   runOrQueue: (run) => run()
 })
 
-/** {@link Sender.runOrQueue} for an operation with a result. If it is held back, the caller gets a promise of that. */
+/** {@link Sender.runOrQueue} for an operation with a result. If it is queued, the caller gets a promise of that. */
 export const whenFree = <A>(sender: Sender, run: () => A): A | Promise<Awaited<A>> =>
   sender.isLent
     ? new Promise<Awaited<A>>((resolve) =>
@@ -44,7 +45,8 @@ export const whenFree = <A>(sender: Sender, run: () => A): A | Promise<Awaited<A
     : run()
 
 /**
- * Gives the driver's result or error after the statement's `ending`. Both take as many steps, which keeps their order.
+ * Gives the driver's result or error after the statement's `completionHook`. Both take as many steps, which keeps their
+ * order.
  */
 export const withCompletionHook = <A>(result: Promise<A>, completionHook: CompletionHook | undefined): Promise<A> =>
   completionHook === undefined

@@ -19,7 +19,7 @@ export const mayWrite = (writer: Outboxes.Writer, text: string): boolean => {
     : outboxes.some(({ forStatements }) => forStatements?.([text]) !== undefined)
 }
 
-/** Whom a writer's wait holds up. `Outboxes.GivingWay` explains the members. */
+/** Whom a writer's wait blocks. `Outboxes.GivingWay` explains the members. */
 export interface BlockedCallers {
   readonly hasQueue: () => boolean
   readonly hasTransaction?: (() => boolean) | undefined

@@ -26,7 +26,7 @@ export const layout: Layout = {
 }
 
 /**
- * A rule's trigger function of 0.2.0. `TriggerFunction.marksOf` recognizes its source as it does the current
+ * A rule's trigger function of 0.2.0. `TriggerFunction.sourceFragmentsOf` recognizes its source as it does the current
  * function's.
  */
 export const triggerFunction = (schema: string, rule: string): string =>

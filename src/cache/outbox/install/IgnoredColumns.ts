@@ -10,9 +10,9 @@ import { array, identifier, literal } from "../declare/Quote.js"
 import type { Rule } from "../declare/Rule.js"
 
 /**
- * A row of more stored bytes than this counts as changed. PostgreSQL does not read a large value for an update of another
- * column, so comparing it could exceed the writer's `statement_timeout`, or the server's memory. The limit is low because
- * the size before compression is unknown.
+ * A row of more stored bytes than this counts as changed. PostgreSQL does not read a large value for an update of
+ * another column, so comparing it could exceed the writer's `statement_timeout`, or the server's memory. The limit is
+ * low because the size before compression is unknown.
  */
 const largestRow = 256 * 1024
 

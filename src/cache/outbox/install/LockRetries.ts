@@ -5,7 +5,10 @@
  */
 import { dollarQuoted } from "../declare/Quote.js"
 
-/** One step of a migration. Both members are expressions for texts of SQL, and may use the variable `home`. */
+/**
+ * One step of a migration. Both members are expressions for texts of SQL, and may use the SQL variable `home`, which is
+ * the outbox's schema.
+ */
 export interface Step {
   /**
    * A query for the tables that `work` will alter. `member` is the table, and `is_exclusive` says whether readers must
@@ -87,9 +90,9 @@ const stopVacuums = `
         end loop;`
 
 /**
- * The SQL that locks a step's tables. A longer wait (`patience`) does not help against a long transaction, so it is
- * used only if the transactions that blocked the last attempt have ended. Once the attempt holds one table, it stops
- * waiting for the next before PostgreSQL would abort a writer for a deadlock with it.
+ * The SQL that locks a step's tables. A longer wait (the SQL variable `patience`) does not help against a long
+ * transaction, so it is used only if the transactions that blocked the last attempt have ended. Once the attempt holds
+ * one table, it stops waiting for the next before PostgreSQL would abort a writer for a deadlock with it.
  */
 const lockTables = `
         is_patient := not exists (select from pg_locks where virtualtransaction = any (blockers));
@@ -175,7 +178,7 @@ begin
         raise lock_not_available using
           message = format('GhostDB outbox: other sessions have kept %s locked for a minute: try again later', coalesce(target::text, 'a table')),
           hint = case when may_commit then 'The steps before this one are committed.'
-            else 'Nothing is changed. Outside a transaction, the statement needs the table of only one rule at a time.' end;
+            else 'Nothing is changed. Outside a transaction, the statement locks only one of your tables at a time.' end;
       end if;
     end;
     if may_commit and done < cardinality(works) then commit; end if;

@@ -151,7 +151,9 @@ const drop = (schema: string, name: string) => `
     ${dropNotes(schema, name)}
   end if;`
 
-/** Drops the functions for the layers' queries if no rule is left, since they would keep the schema from being dropped. */
+/**
+ * Drops the functions for the layers' queries if no rule is left, since they would keep the schema from being dropped.
+ */
 const dropQueryFunctions = (schema: string) => {
   const inSchema = `from pg_proc where pronamespace = to_regnamespace(${literal(identifier(schema))})`
   return `

@@ -11,7 +11,7 @@ export interface Range {
 }
 
 /**
- * The SQL fragments that find the notes of one queue. `place` is a note's position in it, and `filter` selects its
+ * The SQL fragments that find the notes of one queue. `position` says where a note is in it, and `filter` selects its
  * notes.
  */
 export interface QueueSql {

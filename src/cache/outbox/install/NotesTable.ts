@@ -10,8 +10,8 @@
  * | `data`      | the rule's columns of one row, or an array of them, which is a packed note                         |
  * | `size`      | how many rows that is                                                                              |
  * | `due`       | when a process may take the note: at once, when its lease has ended, or never                      |
- * | `xid`       | the transaction that wrote the note, which is its place in the queue of new notes                  |
- * | `postponed` | the transaction that last postponed it, which is its place in the queue of postponed notes         |
+ * | `xid`       | the transaction that wrote the note, which is its position in the queue of new notes               |
+ * | `postponed` | the transaction that last postponed it, which is its position in the queue of postponed notes      |
  * | `replicas`  | once it has been applied: a digit for each replica, 1 if that had the note by then                 |
  * | `error`     | why it is set aside                                                                                |
  */
@@ -38,8 +38,8 @@ export const locks = (schema: string): string => `
   where member is not null and to_regclass(${literal(Names.newNotesIndex(schema))}) is null`
 
 /**
- * Warns if a publication has the table of notes, as one `FOR ALL TABLES` does. A subscriber halts at the first change of
- * a table or a column that it lacks.
+ * Warns if a publication has the table of notes, as one `FOR ALL TABLES` does. A subscriber halts at the first change
+ * of a table or a column that it lacks.
  */
 const warnIfPublished = (schema: string) => `
     for step in select pubname from pg_publication_tables where schemaname = ${literal(schema)} and tablename = 'ghostdb_outbox' loop

@@ -87,7 +87,7 @@ const firstId = Names.firstId("txid_current()")
 
 /**
  * The PL/pgSQL that opens the cursor `packs` over all changed rows. Each row of the cursor is the data of one note,
- * with up to `packSize` changed rows. Its query is planned each time, for the number of changed rows.
+ * with up to `maxRowsPerNote` changed rows. Its query is planned each time, for the number of changed rows.
  */
 const openPacks = (rule: Rule) => {
   const texts = literal(`select ${["0", ...rule.columns.map((column) => textOf("r", rule, column))].join(", ")} from `)

@@ -7,9 +7,10 @@
  * made later inherit it. A partitioned table also has the triggers of `PartitionMoves.ts`.
  */
 
+import { quoted } from "../../../core/model/shown.js"
 import * as Names from "../declare/Names.js"
-import { array, identifier, literal } from "../declare/Quote.js"
-import type { Rule } from "../declare/Rule.js"
+import { array, literal } from "../declare/Quote.js"
+import { describe, type Rule } from "../declare/Rule.js"
 import * as Compat from "./Compat.js"
 import * as PartitionMoves from "./PartitionMoves.js"
 
@@ -47,7 +48,7 @@ export const statementTriggers = (rule: Rule): ReadonlyArray<string> =>
  * A query for the triggers that a table and its partitions or children should have, with the actual `tgenabled` of
  * each. The wanted `state` is a letter of `pg_trigger.tgenabled`: `O` fires for ordinary writes, `R` for those of
  * logical replication, and `A` for all. A trigger whose state is null must not exist. The query needs `root`, which is
- * the rule's table, and `packs`, which is the result of `canPack`.
+ * the rule's table, and `packs`, which is the result of `canUseStatementTriggers`.
  */
 const wantedOf = (rule: Rule, packs = "packs") => {
   const name = (event: Names.Event) => literal(Names.trigger(event, rule.name))
@@ -178,14 +179,19 @@ export const replaceOthers = (schema: string, rule: Rule): string => {
 
 /** Fails the migration for a rule whose notes could not be written, or would be wrong. */
 export const check = (schema: string, rule: Rule): string => {
-  const name = identifier(rule.name)
+  const subject = describe(rule)
   const columns = array(rule.columns, "name")
-  const before = literal(`the rule ${name} is also installed on the table `)
-  const after = literal(", which lacks one of its columns: give the rule another name, or run Outbox.removal first")
+  const removal = `run the SQL of Outbox.removal(${quoted(rule.name)}) first`
+  const [conflict, remedy, verb] =
+    rule.kinds === undefined
+      ? ["is also installed on", `give the rule another name, or ${removal}`, "names"]
+      : ["shares its trigger function with", removal, "is declared with"]
+  const before = literal(`${subject} ${conflict} the table `)
+  const after = literal(`, which lacks one of its columns: ${remedy}`)
   return `
   for step in select attname from (${membersOf("root")}) as members join pg_attribute on attrelid = member
   where attname = any (${columns}) and attgenerated = 'v' loop
-    raise exception using message = ${literal(`the rule ${name} names the virtual column `)} || quote_ident(step.attname)
+    raise exception using message = ${literal(`${subject} ${verb} the virtual column `)} || quote_ident(step.attname)
       || ', which is null in a trigger: make it stored, or name the columns that it is made of';
   end loop;
   -- All triggers of a rule's name share one function.

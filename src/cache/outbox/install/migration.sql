@@ -78,7 +78,7 @@ begin
   for step in select distinct tgrelid::regclass as other from pg_trigger
   where tgfoid in (to_regprocedure('"ghostdb"."ghostdb_note_names"()'), to_regprocedure('"ghostdb"."ghostdb_outbox_names"()')) loop
     if not array['id']::name[] <@ array(select attname from pg_attribute where attrelid = step.other) then
-      raise exception using message = 'the rule "names" is also installed on the table ' || step.other || ', which lacks one of its columns: give the rule another name, or run Outbox.removal first';
+      raise exception using message = 'the rule "names" is also installed on the table ' || step.other || ', which lacks one of its columns: give the rule another name, or run the SQL of Outbox.removal("names") first';
     end if;
   end loop;
   if to_regclass('"ghostdb"."ghostdb_outbox_new"') is null then
@@ -560,7 +560,7 @@ $ghostdb__$;
         raise lock_not_available using
           message = format('GhostDB outbox: other sessions have kept %s locked for a minute: try again later', coalesce(target::text, 'a table')),
           hint = case when may_commit then 'The steps before this one are committed.'
-            else 'Nothing is changed. Outside a transaction, the statement needs the table of only one rule at a time.' end;
+            else 'Nothing is changed. Outside a transaction, the statement locks only one of your tables at a time.' end;
       end if;
     end;
     if may_commit and done < cardinality(works) then commit; end if;

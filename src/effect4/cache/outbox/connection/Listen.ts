@@ -26,8 +26,8 @@ export const isPossible = (sql: SqlClient.SqlClient): Effect.Effect<boolean> =>
   })
 
 /**
- * Runs `wake` for each notification, and ends when there has been none for `idleTimeout` milliseconds: a connection can be
- * lost without an error. Never ends if the client cannot listen.
+ * Runs `wake` for each notification, and ends when there has been none for `idleTimeout` milliseconds: a connection can
+ * be lost without an error. Never ends if the client cannot listen.
  */
 export const untilIdle = (
   sql: SqlClient.SqlClient,

@@ -13,8 +13,8 @@ interface Counted {
 }
 
 /**
- * Gives the function that says what to do with the query of a silent connection. It is interrupted, and the driver does
- * the rest. But a client of `makeClient` has one connection and no pool, so nothing would replace that.
+ * Gives the function that says what to do with the query of an unresponsive connection. It is interrupted, and the
+ * driver does the rest. But a client of `makeClient` has one connection and no pool, so nothing would replace that.
  */
 export const abandoner = (sql: SqlClient.SqlClient): Effect.Effect<(connection: unknown) => "leave" | "interrupt"> => {
   const { config, poolStats }: Counted = Object(sql)
