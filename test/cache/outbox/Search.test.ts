@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import type * as Notes from "../../../src/cache/outbox/apply/Notes.js"
 import * as Search from "../../../src/cache/outbox/apply/Search.js"
 
-it.effect("a survey of no lanes leaves a cursor from which a glance can start", () =>
+it.effect("a search of no lanes leaves a cursor from which a peek can start", () =>
   Effect.gen(function* () {
     const moment = { snapshot: { next: 700, running: [] }, coarseVersion: "" }
     const notes: Pick<Notes.Notes, "heads"> = { heads: () => Effect.succeed({ ...moment, heads: [] }) }

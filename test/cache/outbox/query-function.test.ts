@@ -34,7 +34,7 @@ const roles = run(
   ...["layer", "stranger"].map((role) => `do 'begin create role ${role}; exception when duplicate_object then end'`)
 )
 
-/** Starts a layer with the guide's rights. It gives a write, which says how the layer has sent its glance and its delete. */
+/** Starts a layer with the guide's rights. It gives a write, which says how the layer has sent its peek and its delete. */
 const startLayer = (options: Outbox.LayerOptions = {}, home = "ghostdb") =>
   Effect.gen(function* () {
     yield* Effect.zipRight(roles, run(`grant select, update, delete on "${home}".ghostdb_outbox to layer`))

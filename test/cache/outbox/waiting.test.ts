@@ -179,7 +179,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* Effect.all([start([ofUsers()], noPolls), Outbox.awaitApplied])
         const { layer, lines } = recorder()
         yield* Effect.provide(inTransaction(Transactions.around(run("insert into users values (1)"))), layer)
-        assert.isTrue(lines.some(({ text }) => text.includes("cannot wait for its notes")))
+        assert.isTrue(lines.some(({ text }) => text.includes("cannot wait for its invalidations")))
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
 
