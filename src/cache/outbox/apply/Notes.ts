@@ -9,12 +9,12 @@ import { batchSize, leased } from "./Leases.js"
 import * as Peek from "./Peek.js"
 import type * as QueryFunction from "./QueryFunction.js"
 
-export interface Key {
+export interface PrimaryKey {
   readonly id: string
   readonly noted: string
 }
 
-export interface Note extends Key {
+export interface Note extends PrimaryKey {
   /** The JSON text of the rule's columns, for each changed row. */
   readonly rows: ReadonlyArray<string>
   /** The column `replicas`, which `NotesTable.ts` explains. */
@@ -40,7 +40,7 @@ export interface Queue {
 }
 
 /** The new state of a note that stays in the table. With an error it is set aside, and otherwise it is postponed. */
-export interface NoteUpdate extends Key {
+export interface NoteUpdate extends PrimaryKey {
   /** The rows that are left, if they are fewer than before. */
   readonly rows: ReadonlyArray<string> | undefined
   readonly replicas: string | null
@@ -141,15 +141,15 @@ export interface Notes {
     before: number | undefined
   ) => Query<Batch>
   /** The notes that a transaction has left for a rule, with their numbers of rows. */
-  readonly writtenBy: (xid: string, rule: string) => Query<ReadonlyArray<Key & { readonly size: string }>>
-  readonly read: (keys: ReadonlyArray<Key>) => Query<ReadonlyArray<Note>>
+  readonly writtenBy: (xid: string, rule: string) => Query<ReadonlyArray<PrimaryKey & { readonly size: string }>>
+  readonly read: (keys: ReadonlyArray<PrimaryKey>) => Query<ReadonlyArray<Note>>
   /** The keys of the given notes that exist in this database. */
-  readonly present: (keys: ReadonlyArray<Key>) => Query<ReadonlyArray<Key>>
+  readonly present: (keys: ReadonlyArray<PrimaryKey>) => Query<ReadonlyArray<PrimaryKey>>
   /**
    * Deletes notes, and gives their number. A note that was taken without a lease stays if another process has leased
    * it.
    */
-  readonly remove: (keys: ReadonlyArray<(Key | Own) & Pick<Taken, "isUnleased">>) => Query<number>
+  readonly remove: (keys: ReadonlyArray<(PrimaryKey | Own) & Pick<Taken, "isUnleased">>) => Query<number>
   readonly keep: (notes: ReadonlyArray<NoteUpdate>) => Query<unknown>
 }
 
@@ -166,7 +166,7 @@ export const retryRejected = (schema: string): string =>
 
 const key = "note.id::text, to_jsonb(note.noted) #>> '{}' as noted"
 
-const keysOf = (keys: ReadonlyArray<Key>) => JSON.stringify(keys.map(({ id, noted }) => ({ id, noted })))
+const keysOf = (keys: ReadonlyArray<PrimaryKey>) => JSON.stringify(keys.map(({ id, noted }) => ({ id, noted })))
 
 const given = "jsonb_to_recordset($1::text::jsonb) as given (id bigint, noted timestamptz)"
 
@@ -176,7 +176,7 @@ const given = "jsonb_to_recordset($1::text::jsonb) as given (id bigint, noted ti
  */
 const isGiven = `note.id = any (array(select id from ${given})) and (note.id, note.noted) in (select * from ${given})`
 
-type Stored = Key & { readonly data: string; readonly replicas: string | null }
+type Stored = PrimaryKey & { readonly data: string; readonly replicas: string | null }
 
 const noteOf = ({ data, id, noted, replicas }: Stored): Note => ({
   id,
@@ -369,7 +369,7 @@ export const make = (
         all.map(noteOf)
       ),
     present: (keys) =>
-      query<Key>(
+      query<PrimaryKey>(
         `select value ->> 'id' as id, value ->> 'noted' as noted from jsonb_array_elements($1::text::jsonb), lateral (
            select from ${notes} where id = (value ->> 'id')::bigint and noted = (value ->> 'noted')::timestamptz limit 1
          ) as found`,

@@ -37,7 +37,7 @@ export interface Settings {
 type Listed = readonly [rule: string, id: string, data: unknown]
 
 interface OwnNote {
-  readonly key: Notes.Key | Notes.Own
+  readonly key: Notes.PrimaryKey | Notes.Own
   readonly rows: ReadonlyArray<string>
 }
 
@@ -102,8 +102,8 @@ const addCommitListener = (sql: SqlClient.SqlClient, listener: CommitListener) =
   })
 
 /** Splits notes into batches by their numbers of rows. */
-const batchesOf = (notes: ReadonlyArray<Notes.Key & { readonly size: string }>) => {
-  const batches: Array<Array<Notes.Key>> = []
+const batchesOf = (notes: ReadonlyArray<Notes.PrimaryKey & { readonly size: string }>) => {
+  const batches: Array<Array<Notes.PrimaryKey>> = []
   let rows = Infinity
   for (const note of notes) {
     if (rows >= batchSize) {

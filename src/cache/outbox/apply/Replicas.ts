@@ -9,7 +9,7 @@ import type * as Scope from "effect/Scope"
 import * as Fibers from "../../../core/runtime/Fibers.js"
 import type { Health } from "../check/Health.js"
 import * as RealTime from "../connection/RealTime.js"
-import type { Key, Notes } from "./Notes.js"
+import type { Notes, PrimaryKey } from "./Notes.js"
 
 /**
  * For how many milliseconds a new note waits for a replica's answer. Readers of the primary need the invalidation at
@@ -22,9 +22,12 @@ const urgentTimeout = 100
  * if the replica has it. With `isUrgent`, a replica that does not answer within `urgentTimeout` counts as lacking them
  * all.
  */
-export type CheckReplicas = (keys: ReadonlyArray<Key>, isUrgent: boolean) => Effect.Effect<(key: Key) => string>
+export type CheckReplicas = (
+  keys: ReadonlyArray<PrimaryKey>,
+  isUrgent: boolean
+) => Effect.Effect<(key: PrimaryKey) => string>
 
-const textOf = ({ id, noted }: Key) => `${id} ${noted}`
+const textOf = ({ id, noted }: PrimaryKey) => `${id} ${noted}`
 
 const nothing: ReadonlySet<string> = new Set()
 
@@ -35,7 +38,7 @@ const nothing: ReadonlySet<string> = new Set()
 const checkerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
   let isSuspect = false
   let running = 0
-  return (keys: ReadonlyArray<Key>, isUrgent: boolean): Effect.Effect<ReadonlySet<string>> =>
+  return (keys: ReadonlyArray<PrimaryKey>, isUrgent: boolean): Effect.Effect<ReadonlySet<string>> =>
     Effect.gen(function* () {
       const wasSuspect = isSuspect
       if (wasSuspect && running > 0) return nothing

@@ -101,7 +101,7 @@ export const referrersOf = (table: Relation, tables: ReadonlyArray<Relation>) =>
     tables.filter((from) => from.oid === oid).map((from) => ({ from, pairs }))
   )
 
-const rowsOf = (table: Table, visibleRows: VisibleRows, tables: ReadonlyArray<Table>): string => {
+const visibleRowsSql = (table: Table, visibleRows: VisibleRows, tables: ReadonlyArray<Table>): string => {
   const from = `from ${qualified(table.schema, table.name)} as r`
   if (table.where === undefined) return `select * ${from}`
   const declared = `((select ${visibleRows === "all"}) or ${isDeclared(table.where)})`
@@ -151,7 +151,7 @@ export const withRows = (text: string, { seed, visibleRows, tables }: Options): 
   const order = seed === undefined ? "" : ` order by md5(r.ctid::text || '${seed}')`
   const replacements = tables.flatMap((table) => {
     const rows = visibleRows(table)
-    return rows === undefined ? [] : [[table, rowsOf(table, rows, tables) + order] as const]
+    return rows === undefined ? [] : [[table, visibleRowsSql(table, rows, tables) + order] as const]
   })
   return shadowTables(text, replacements)
 }

@@ -23,7 +23,7 @@ const oidsOf = (names: string) =>
  * The transaction's first query. It sets the timeout, and resolves the table names in `$1` and `$2` to oids before a
  * load's statement can change the `search_path`.
  */
-const prepare = `select ${oidsOf("$1")} as declared, ${oidsOf("$2")} as listed,
+const setupSql = `select ${oidsOf("$1")} as declared, ${oidsOf("$2")} as listed,
   set_config('statement_timeout', '${limits.statement}', true), set_config('jit', 'off', true)`
 
 /**
@@ -80,7 +80,7 @@ const inTransaction = (
   Effect.gen(function* () {
     yield* Effect.acquireRelease(run("begin read only"), () => Effect.ignore(run("rollback")))
     const lists = [names.declared, names.listed].map((list) => JSON.stringify(list))
-    const [oids] = yield* run<Record<keyof typeof names, string>>(prepare, lists)
+    const [oids] = yield* run<Record<keyof typeof names, string>>(setupSql, lists)
     const unknown = new Map<string, string>()
     for (const [text, parameters] of statements) {
       let reason: string | undefined = "its text may have several statements, of which one outlasts the transaction"

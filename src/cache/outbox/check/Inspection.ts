@@ -74,7 +74,7 @@ const rowOf = (rule: Rule) => ({
   kinds: rule.kinds && [...rule.kinds].map(([column_name, kind]) => ({ column_name, kind }))
 })
 
-const given = `select *, to_regclass(table_name) as root from jsonb_to_recordset($1::text::jsonb) as rules (
+const declaredRulesSql = `select *, to_regclass(table_name) as root from jsonb_to_recordset($1::text::jsonb) as rules (
     name text, table_name text, noter_name name, former_name name, columns name[], ignored name[], marks text[],
     of_row name, of_truncate name, of_update name, of_merge name, of_statements name[], kinds jsonb)`
 
@@ -102,7 +102,7 @@ const statesIn = (schemaOid: string) => {
     `(select count(*) from pg_trigger where tgrelid = member and tgfoid = noter and tgname = ${names} and tgenabled in (${states}))`
   const notifies = (triggerFunction: string, source: string) =>
     `tgfoid = ${triggerFunction} and strpos(${source}, 'pg_notify(') > 0`
-  const installedBy = Compat.installedBy({
+  const installedBy = Compat.outdatedReleaseSql({
     table: "root",
     source: "source",
     formerName: "former_name",
@@ -158,7 +158,7 @@ export const run = <E>(
     const names = rules.map(({ name }) => name)
     const schemaOid = `(select oid from pg_namespace where nspname = ${literal(schema)})`
     const [row] = yield* query<Row>(
-      `with given as materialized (${given})
+      `with given as materialized (${declaredRulesSql})
        select ${Fingerprint.of("select root::oid from given")} as fingerprint, ${WriteDetection.functions} as functions,
          ${SharedQueues.installed(schemaOid, names)}::text as installed, ${callableIn(schemaOid)} as callable,
          (select json_agg(state)::text from (${statesIn(schemaOid)}) as state) as states`,

@@ -18,12 +18,12 @@ export interface Client extends Leases.Client, ConnectionTarget {
 
 type PoolClient = Client & PoolClients.Client
 
-type OnClient = (error: unknown, client: PoolClient | undefined, done: unknown) => void
+type ConnectCallback = (error: unknown, client: PoolClient | undefined, done: unknown) => void
 
 export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off"> {
   readonly connect: {
     (): Promise<PoolClient>
-    (callback: OnClient): Promise<PoolClient | undefined> | undefined
+    (callback: ConnectCallback): Promise<PoolClient | undefined> | undefined
   }
   readonly once?: (event: "acquire", listener: (client: PoolClient) => void) => unknown
   readonly prependListener?: (event: "connect", listener: (client: PoolClient) => void) => unknown
@@ -44,9 +44,9 @@ const ignoreErrors = (emitter: Pick<Leases.Client, "on" | "off">): void => {
  * Checks a client out by a callback, which can listen to its errors from the very moment at which the pool stops to.
  * The `connect` of a subclass may ignore the callback, and give a promise instead.
  */
-const withClient = (pool: Pool, use: OnClient): undefined => {
+const withClient = (pool: Pool, use: ConnectCallback): undefined => {
   let isCalled = false
-  const once: OnClient = (...parts) => {
+  const once: ConnectCallback = (...parts) => {
     if (isCalled) return
     isCalled = true
     use(...parts)
@@ -190,7 +190,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
    */
   const throughConnect = (parts: Array<unknown>) => {
     let hasWaited = false
-    const connectForQuery = (use: OnClient) =>
+    const connectForQuery = (use: ConnectCallback) =>
       withClient(proxy, (error, client, done) => {
         hasWaited = client !== undefined && hooks.get(client)?.isOn() === true
         use(error, client && forQuery(client), done)

@@ -55,7 +55,7 @@ type Inspected = Readonly<Record<"table" | "source" | "formerName" | "ofUpdate" 
  * COMPAT(0.5.0, data): An expression for the earliest release whose triggers a rule still has, or null if it is up to
  * date.
  */
-export const installedBy = ({ formerName, ofMerge, ofUpdate, source, table }: Inspected): string => `case
+export const outdatedReleaseSql = ({ formerName, ofMerge, ofUpdate, source, table }: Inspected): string => `case
       when exists (select from pg_trigger where tgrelid = ${table}
         and (select proname from pg_proc where oid = tgfoid) = ${formerName}) then '0.2.0'
       when strpos(${source}, ${literal(TriggerFunction.releaseMarker)}) = 0 then '0.3.0'
