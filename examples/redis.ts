@@ -28,12 +28,9 @@ const program = Effect.gen(function* () {
 })
 
 // Only this layer knows of Redis.
-const Cache = Layer.unwrapEffect(
-  Effect.gen(function* () {
-    const redis = { url: yield* Config.redacted("REDIS_URL"), prefix: "shop:" }
-    const near = NearCache.layer({ capacity: 10_000, ttl: "1 minute", invalidations: Redis.invalidations(redis) })
-    return Layer.provide(near, Redis.layer(redis))
-  })
+const Cache = Layer.provide(
+  NearCache.layer({ capacity: 10_000, consistent: true }),
+  Redis.layerConfig({ url: Config.redacted("REDIS_URL"), prefix: Config.succeed("shop:") })
 )
 
 await Effect.runPromise(Effect.provide(program, Cache))

@@ -70,7 +70,7 @@ class Sources {
 }
 
 const unable =
-  "gateways, GhostDB's Go servers and older nodes do not confirm. On Redis, leave out Invalidations.throughNodes"
+  "gateways, GhostDB's Go servers and older nodes do not confirm. Over Redis.layer, leave out the option invalidations"
 
 const keysOf = (invalidation: Invalidation): ReadonlyArray<string> | null => {
   if (invalidation._tag === "All") return null

@@ -295,7 +295,7 @@ const stores = define({
   details: [
     "Programs report them with Stats.layer(). They are summed over the processes, each since its start. RELOADS replaced",
     "a value because of its age, and SAME found it unchanged: stores of plain JSON cannot count these.",
-    "SAVED credits each hit with the time of a recent load, and leaves out what hits, misses and writes cost.",
+    "SAVED credits each hit with the mean time of recent loads, and leaves out what hits, misses and writes cost.",
     "AUDITED hits were compared with a fresh load, by the option audit. An OUTDATED entry has missed an invalidation.",
     "Why reads missed, and why loads stored nothing, goes to standard error. CONCLUSION is empty if nothing follows."
   ],

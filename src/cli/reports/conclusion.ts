@@ -48,7 +48,7 @@ const ofEntries = new Map<string, string>(
       "Most lookups found no entry: if this lasts, look for keys that never repeat, deletes, evictions or a short TTL",
     expired: "Most misses found an expired entry: if older values will do, lengthen the TTL or set staleFor",
     invalidated:
-      "Most misses found an invalidated entry: look for frequent clears, and tags that are expired or evicted",
+      "Most misses found an invalidated entry: look for frequent clears, expired or evicted tags, and columns for ignoredColumns",
     version: "Most misses found another version's entry: if this outlasts a deployment, look for another writer",
     undecodable: "Most misses found an entry that does not fit the schema: mend the schema or the entry's writer"
   } satisfies { [Reason in MissReason]?: string })
