@@ -76,6 +76,7 @@ for (const [name, start, isSkipped] of [
           /^birch +reads +invalidated 29 \(96\.7%\), absent 1 \(3\.3%\)$/m,
           /^cedar +reads +transaction 30 /m,
           /^delta +reads +absent 30 \(100\.0%\)\nember/m,
+          /^birch +invalidations +value unchanged 29$/m,
           /^ember +loads +unfit 30 /m,
           /^fjord +reads +expired 29 /m,
           /^reads +expired +the entry's TTL had passed$/m,

@@ -48,7 +48,8 @@ const load = <A, E, R>(
   const counted = Effect.onExit(pending?.unstored(effect) ?? effect, (exit) =>
     Effect.sync(() => {
       const reason = Exit.isSuccess(exit) ? "bypassed" : reasonOfEnd(exit.cause)
-      if (reason !== "interrupted") call.loaded(missing.length, Fibers.now(caller.clock) - startedAt)
+      if (reason !== "interrupted")
+        call.loaded(missing.length, Fibers.now(caller.clock) - startedAt, Exit.isFailure(exit))
       call.notStored(reason, missing.length)
       call.received(reason)
       call.answeredBy = undefined

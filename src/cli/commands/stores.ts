@@ -49,6 +49,7 @@ const outcomesOf = (one: StoreSummary): ReadonlyArray<ReadonlyArray<string>> =>
   Object.entries({
     reads: listed(readParts(one)),
     loads: listed(loadParts(one)),
+    invalidations: one.unchangedAfterInvalidation ? `value unchanged ${count(one.unchangedAfterInvalidation)}` : "",
     audits: (one.failedAudits ?? 0) > 0 ? `failed ${count(one.failedAudits ?? 0)}` : ""
   })
     .filter(([, outcomes]) => outcomes !== "")

@@ -18,6 +18,15 @@ it.effect("a hit is no longer credited with an overload that has passed, and the
   }).pipe(Effect.provide(GhostDBTest))
 )
 
+it.effect("a hit is not credited with the time of a load that has failed", () =>
+  Effect.gen(function* () {
+    const read = prices.getOrElse("tea", Effect.as(TestClock.adjust(10), 1))
+    const failing = prices.getOrElse("coffee", Effect.zipRight(TestClock.adjust(2000), Effect.fail("timed out")))
+    yield* Effect.all([read, Effect.flip(failing), read])
+    expect(yield* stats).toMatchObject({ savedMillis: 10, loadMillis: 2010 })
+  }).pipe(Effect.provide(GhostDBTest))
+)
+
 const clients: Record<string, Layer.Layer<GhostDB>> = {
   "a client": GhostDBTest,
   "a near cache": Layer.provide(NearCache.layer({ capacity: 100, consistent: true, shareValues: true }), GhostDBTest)
