@@ -15,6 +15,12 @@ const memberOf = (json: unknown, name: string | number): unknown =>
 /** A text that is equal for lists with the same items in any order. */
 const asBag = (list: ReadonlyArray<unknown>): string => list.map(KeyText.json).sort().join()
 
+/** Whether a difference at this path lies in a list that has the same items in both values. */
+export const isReordered = (cached: unknown, loaded: unknown, [name, ...rest]: Path): boolean =>
+  name !== undefined &&
+  ((Array.isArray(cached) && Array.isArray(loaded) && asBag(cached) === asBag(loaded)) ||
+    isReordered(memberOf(cached, name), memberOf(loaded, name), rest))
+
 /**
  * Returns the paths at which the cached value differs from the loads, all given as parsed JSON. A part in which the
  * loads differ among themselves, such as a time stamp, is left out.

@@ -53,6 +53,14 @@ const memoized = (row: string) =>
 const sets = GhostDB.store("roles", Schema.ReadonlySet(Schema.String), options)
 const roles = (...names: ReadonlyArray<string>) => sets.getOrElse("1", Effect.succeed(new Set(names)))
 
+const teams = GhostDB.store(
+  "team",
+  Schema.Struct({ rows: Schema.Array(Schema.Struct({ id: Schema.Number })) }),
+  options
+)
+const team = (...ids: ReadonlyArray<number>) =>
+  teams.getOrElse("1", Effect.succeed({ rows: ids.map((id) => ({ id })) }))
+
 type Read = Effect.Effect<unknown, unknown, GhostDB>
 
 /** A read before and after a change that nobody has invalidated, and a part of the report. */
@@ -62,6 +70,8 @@ const faults: Record<string, readonly [before: Read, after: Read, report: string
     user("Bea"),
     'the key "user:1". It differs from a fresh load at $.name. '
   ],
+  "the order of rows": [team(1, 2), team(2, 1), "$.rows[1].id. A list has the same items in another order"],
+  "another row": [team(1, 2), team(2, 3), "$.rows[1].id. The entry"],
   "one key of a batch": [batch({ 1: "a", 2: "b" }), batch({ 1: "a", 2: "c" }), '"text:2"'],
   "a row that a batch no longer finds": [batch({ 1: "a", 2: "b" }), batch({ 1: "a" }), "leaves the key out"],
   "an item of a Set": [roles("a", "b"), roles("c", "a"), '"roles:1"'],
