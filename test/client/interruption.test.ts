@@ -88,9 +88,13 @@ const ways: Record<
     yield* arrived
   }),
   "Effect.race": Effect.fnUntraced(function* (commands, arrived) {
-    const ends = yield* Effect.forEach(commands, (command) => Effect.race(command, Effect.as(arrived, "lost")), {
-      concurrency: "unbounded"
-    }).pipe(Effect.orDie)
+    const ends = yield* Effect.forEach(
+      commands,
+      (command) => Effect.race(Effect.either(command), Effect.as(arrived, "lost")),
+      {
+        concurrency: "unbounded"
+      }
+    )
     assert.deepStrictEqual(
       ends,
       commands.map(() => "lost")
@@ -148,7 +152,7 @@ describe.concurrent("of many commands in flight on a connection, some are interr
       const keys = HostileServer.keysOf([node], node, count)
       for (const key of keys) node.values.set(key, key)
       yield* Effect.gen(function* () {
-        const winners = yield* Effect.forEach(keys, (key) => Effect.race(GhostDB.get(key), GhostDB.get(key)), {
+        const winners = yield* Effect.forEach(keys, (key) => Effect.raceFirst(GhostDB.get(key), GhostDB.get(key)), {
           concurrency: 10
         })
         assert.deepStrictEqual<unknown>(winners, keys.map(Option.some))
@@ -250,9 +254,14 @@ describe.concurrent("a command that is interrupted during", () => {
         yield* fail
         yield* fail
         yield* node.behave(behaviour)
-        yield* Effect.forEach(Arr.range(1, 20), () => Effect.timeoutOption(GhostDB.get("key"), "20 millis"), {
-          concurrency: "unbounded"
-        })
+        const ends = yield* Effect.forEach(
+          Arr.range(1, 20),
+          () => Effect.timeoutOption(GhostDB.get("key"), "20 millis"),
+          {
+            concurrency: "unbounded"
+          }
+        )
+        assert.isTrue(ends.every(Option.isNone))
         assert.strictEqual(yield* live, 1)
         yield* letGo
         yield* Effect.flip(Effect.zipRight(node.behave("answers HTTP 500", "badly"), GhostDB.get("key")))

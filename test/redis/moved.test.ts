@@ -105,6 +105,21 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
     )
   }
 
+  // No balancer is in between, since its end would close a leaked socket before `setup.ts` looks for one.
+  for (const [kind, sideOf, how] of kinds) {
+    it.scopedLive(`is looked for on connections that do not stay open: ${kind}`, () =>
+      Effect.gen(function* () {
+        const door = (yield* sideOf(100)).doors[0]!
+        yield* reads(yield* processOf({ url: urlOf(door), ...how }), 100)
+        const info = Effect.map(call(door, "info", "stats"), String)
+        const accepted = Effect.map(info, (text) => Number(/total_connections_received:(\d+)/.exec(text)?.[1]))
+        const before = yield* accepted
+        // One connection may be the subscription to a Sentinel. A check has had its answer when the next one begins.
+        yield* poll(accepted, (now) => now >= before + 3, "the address is checked twice")
+      })
+    )
+  }
+
   it.scopedLive("is followed if it is the name of a first node of the program's client, and resolves anew", () =>
     Effect.gen(function* () {
       const [blue, green] = yield* Effect.all([aCluster(100), aCluster(120)], { concurrency: 2 })

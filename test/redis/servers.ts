@@ -11,6 +11,7 @@ import { Redis } from "ioredis"
 import { freePort } from "../support/ports.js"
 import { poll } from "../support/until.js"
 import { cliProgram, serverProgram } from "./programs.js"
+import { afterLastTo } from "./sockets.js"
 
 /** Listens on loopback; `port` 0 lets the system choose. */
 export const listen = (server: Net.Server, port: number) =>
@@ -41,13 +42,16 @@ const vacated = (port: number) =>
     if (before !== undefined) await once(before, "exit")
   })
 
-/** Runs a server until the scope closes. If it ends at once, that is a defect which shows its log. */
+/**
+ * Runs a server until the scope closes, and in this folder's tests until its clients have left too. If it ends at once,
+ * that is a defect which shows its log.
+ */
 const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, never, Scope.Scope> =>
   Effect.gen(function* () {
     yield* vacated(port)
     const child = yield* Effect.acquireRelease(
       Effect.sync(() => spawn(serverProgram, args, { stdio: ["ignore", "pipe", "pipe"] })),
-      (child) => Effect.sync(() => void child.kill("SIGKILL"))
+      (child) => Effect.sync(() => afterLastTo(port, () => child.kill("SIGKILL")))
     )
     let log = ""
     for (const output of [child.stdout, child.stderr]) {

@@ -47,7 +47,7 @@ export const shared = (kind: Kind): Effect.Effect<ReadonlyArray<number>> =>
       new Promise((resolve, reject) => {
         // The runner's own process starts the servers, and a missing program would end it without a word.
         if (!isInstalled) throw new Error("this test needs Redis, and must be skipped unless `isInstalled` holds")
-        Http.get({ socketPath: socket(), path: `/${kind}` }, (reply) => {
+        Http.get({ socketPath: socket(), path: `/${kind}`, agent: false }, (reply) => {
           let text = ""
           reply.on("data", (chunk) => {
             text += chunk

@@ -81,7 +81,7 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
       const db = yield* Scope.extend(Redis.make({ client, ...patient }), scope)
       yield* db.flush
       source.child.kill("SIGSTOP")
-      yield* Effect.ignore(Effect.timeout(db.get("key"), 10))
+      expect((yield* Effect.timeoutOption(db.get("key"), 10))._tag).toBe("None")
       yield* Scope.close(scope, Exit.void)
       const connect = yield* Effect.acquireRelease(
         Effect.sync(() => vi.spyOn(Client.prototype, "connect")),

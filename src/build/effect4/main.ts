@@ -84,6 +84,6 @@ write(
     .replace("test: {", `test: { testNamePattern: /^(?!.*(?:${Object.keys(excluded.tests).map(escaped).join("|")}))/s,`)
     // `test/setup.ts` is dropped. It restores what `layer` of @effect/vitest changes in `it`, and the tests' own
     // version of `layer` changes nothing.
-    .replace('setupFiles: ["./test/setup.ts"],', "")
+    .replace('"./test/setup.ts", ', "")
 )
 if (!process.argv.includes("--sources")) await build()

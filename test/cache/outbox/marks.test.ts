@@ -150,6 +150,50 @@ describe.each(Object.entries(changes))("if a table has changed in %s", (name, fi
   )
 })
 
+/** For each change of the database and of a table: the steps that follow, and the entries that stay valid. */
+const updates: ReadonlyArray<readonly [Marks.Change, keyof typeof changes, ReadonlyArray<Step>, valid: string]> = [
+  ["in place", "nothing", [], "first,second"],
+  ["in place", "the first mark", steps, "second"],
+  ["in place", "its reliability", ["invalidate", "record"], "second"],
+  ["moved", "nothing", [], "first,second"],
+  ["moved", "the first mark", ["invalidate", "record"], "second"],
+  ["moved", "its reliability", ["invalidate", "record"], "second"],
+  ["rewound", "nothing", ["invalidate", "record"], ""],
+  ["rewound", "the first mark", ["invalidate", "record"], ""],
+  ["rewound", "its reliability", ["invalidate", "record"], ""]
+]
+
+for (const [change, name, taken, valid] of updates) {
+  it.effect(`a database that is ${change}, with a change in ${name}: no old entry is served during any step`, () =>
+    Effect.gen(function* () {
+      const { first, other } = yield* running
+      const served: Array<readonly [Step, string]> = []
+      for (const step of steps)
+        first.ahead.set(
+          step,
+          Effect.map(first.hits, (hits) => void served.push([step, hits]))
+        )
+      yield* first.update(changes[name], change)
+      expect(served).toEqual(taken.map((step) => [step, valid]))
+      expect([yield* first.hits, yield* other.hits]).toEqual([valid, valid])
+    }).pipe(inCluster)
+  )
+}
+
+for (const [change, left] of [
+  ["in place", "first,second"],
+  ["moved", "second"],
+  ["rewound", ""]
+] as const) {
+  it.effect(`a database that is ${change}, after another process has recorded its marks, leaves "${left}"`, () =>
+    Effect.gen(function* () {
+      const { first, other } = yield* running
+      yield* Effect.all([leftBy(findingsOf("ba")), other.fill, first.update(findingsOf("ba"), change)])
+      expect([yield* first.hits, yield* other.hits]).toEqual([left, left])
+    }).pipe(inCluster)
+  )
+}
+
 it.effect.each(steps)("a change that is found while the step %s is under way is invalidated too", (step) =>
   Effect.gen(function* () {
     const { first, other } = yield* running

@@ -1,7 +1,7 @@
 /** How many round trips a writer's wait takes, and what becomes of a query whose connection breaks. */
 import { SqlClient } from "@effect/sql"
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Effect, Fiber, Layer } from "effect"
+import { Effect, Fiber, Layer, Option } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Cursor from "../../../src/cache/outbox/apply/Cursor.js"
 import * as Notes from "../../../src/cache/outbox/apply/Notes.js"
@@ -10,13 +10,14 @@ import * as Pool from "../../../src/cache/outbox/connection/Pool.js"
 import * as Session from "../../../src/cache/outbox/connection/Session.js"
 import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
-import { until } from "../../support/until.js"
+import { poll, until } from "../../support/until.js"
 import {
   cached,
   count,
   drained,
   fill,
   hasSessions,
+  inTransaction,
   intercepted,
   isolated,
   leaveOpen,
@@ -76,6 +77,22 @@ const observed = (rules: ReadonlyArray<Outbox.Rule>, isKilled: (at: number) => b
     return sent
   })
 
+/** Whether a writer goes on querying, and has still not returned afterwards. */
+const keepsWaiting = <A, E>(writer: Fiber.Fiber<A, E>, sent: ReadonlyArray<string>) =>
+  Effect.gen(function* () {
+    const enough = sent.length + 3
+    const exit = yield* poll(Fiber.poll(writer), (exit) => Option.isSome(exit) || sent.length >= enough)
+    return Option.isNone(exit)
+  })
+
+/** The states in which other processes may have left a note, each with the assignments that lead to it. */
+const noteStates = Object.entries({
+  free: "due = due",
+  leased: "due = 'infinity'",
+  postponed: "postponed = txid_current()",
+  "postponed and leased": "postponed = txid_current(), due = 'infinity'"
+})
+
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("awaitApplied", (it) => {
     it.effect("takes one round trip, and one more if there are notes of any rules", () =>
@@ -120,10 +137,31 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const take = Effect.orDie(other(run(`update ${notes} set due = 'infinity'`)))
         const sent = yield* observed([ofUsers("users", yield* intercepted(take))])
         const writer = yield* Effect.fork(Effect.zipRight(run("insert into users values (1)"), Outbox.awaitApplied))
-        const looksAgain = until(Effect.sync(() => having(sent, "'lease'").length > 1))
-        assert.isUndefined(yield* Effect.race(looksAgain, Fiber.await(writer)), "the writer has returned")
+        yield* poll(count("due = 'infinity'"), (taken) => taken === 1)
+        assert.isTrue(yield* keepsWaiting(writer, sent), "the writer has returned")
         assert.strictEqual(yield* count(), 1)
         yield* Effect.zipRight(run(`delete from ${notes}`), Fiber.join(writer))
+      }).pipe(isolated())
+    )
+
+    it.effect("returns only when both of two notes are applied, whether each is free, leased or postponed", () =>
+      Effect.gen(function* () {
+        const sent = yield* observed([ofUsers()])
+        yield* Effect.zipRight(run("insert into users values (1), (2)"), Outbox.awaitApplied)
+        for (const pair of noteStates.flatMap((first) => noteStates.map((second) => [first, second]))) {
+          const states = pair.map(([name]) => name).join(", then ")
+          yield* fill(users, [1, 2])
+          for (const [at, [, assignments]] of pair.entries()) {
+            const write = `update users set name = name || '+' where id = ${at + 1}`
+            yield* inTransaction(run(write, `update ${notes} set ${assignments} where xid = txid_current()`))
+          }
+          const writer = yield* Effect.fork(Effect.zipRight(Outbox.awaitApplied, cached(users, [1, 2])))
+          if (states.includes("leased")) {
+            assert.isTrue(yield* keepsWaiting(writer, sent), `the writer has returned: ${states}`)
+            yield* run(`update ${notes} set due = '-infinity' where due = 'infinity'`)
+          }
+          assert.deepStrictEqual([yield* Fiber.join(writer), yield* count()], [[], 0], states)
+        }
       }).pipe(isolated())
     )
 

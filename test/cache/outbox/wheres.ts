@@ -1,5 +1,5 @@
 /** Kinds of query, each with a right declaration and with mistakes, for the audit of `where` and of ignored columns. */
-import { Redacted } from "effect"
+import { Record, Redacted } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 
 export const todos = Outbox.table("todos", { id: "integer", org_id: "integer", author: "integer", parent: "integer" })
@@ -63,7 +63,7 @@ export const schema = `
   create policy own on notes using (org_id = current_setting('app.org')::int);
   do $$ begin create role tenant; exception when duplicate_object then null; end $$;
   grant usage on schema public to tenant;
-  grant select on notes to tenant`
+  grant select on notes, people to tenant`
 
 export type Row = Readonly<Record<string, number>>
 
@@ -129,6 +129,27 @@ const asTenant = (role: Statement): Kind["statements"] => [
   ["select set_config('app.org', $1, true)", "7"],
   ["select * from notes"]
 ]
+
+/** A kind whose load first makes a query that is rightly declared, so that its settings come between two queries. */
+const afterQuery = ({ right, statements, wrong }: Kind): Kind => {
+  const withPerson =
+    (declare: Declare): Declare =>
+    (rows) => [people.where({ id: 1 }), ...declare(rows)]
+  return {
+    statements: [["select name from people where id = $1", 1], ...statements],
+    ...(right && { right: withPerson(right) }),
+    wrong: Record.map(wrong, ([declare, report]) => [withPerson(declare), report] as const)
+  }
+}
+
+const inArchive = byOrg(
+  [["set local search_path = archive"], ["select org_id from todos where org_id = $1", 9]],
+  archive,
+  "todos",
+  9
+)
+
+const underPolicy = byOrg(asTenant(["set local role tenant"]), notes, "notes")
 
 const ofClub = only(players.where({ club: 7 }), teams.all)
 
@@ -212,15 +233,18 @@ export const kinds: Readonly<Record<string, Kind>> = {
     "archive.todos",
     9
   ),
-  "a search_path": byOrg(
-    [["set local search_path = archive"], ["select org_id from todos where org_id = $1", 9]],
-    archive,
-    "todos",
-    9
-  ),
+  "a search_path": inArchive,
   partitions: byOrg([["select * from events where org_id = $1", 7]], events, "events"),
-  "a policy, after set role": byOrg(asTenant(["set local role tenant"]), notes, "notes"),
+  "a policy, after set role": underPolicy,
   "a policy, after set_config": byOrg(asTenant(["select set_config('role', $1, true)", "tenant"]), notes, "notes"),
+  "a search_path between two queries": afterQuery(inArchive),
+  "a role between two queries": afterQuery(underPolicy),
+  "a set_config between two queries": afterQuery(
+    byOrg([
+      ["select set_config('app.org', $1, true)", "7"],
+      ["select id from todos where org_id = current_setting('app.org')::int"]
+    ])
+  ),
 
   "Prisma's names": {
     statements: [

@@ -122,7 +122,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             const writer = yield* Effect.fork(Effect.zipRight(write, isCached(1)))
             yield* isAsked
             const reader = yield* Effect.fork(promised(() => db.run("select")))
-            yield* Effect.timeoutOption(Fiber.await(writer), 1000)
+            assert.isTrue((yield* Effect.timeoutOption(Fiber.await(writer), 1000))._tag === "None")
             yield* answers.open
             assert.isFalse(yield* Fiber.join(writer))
             yield* Fiber.join(reader)

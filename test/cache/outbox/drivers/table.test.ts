@@ -7,7 +7,7 @@ import * as Postgres from "../../../support/postgres.js"
 import { until } from "../../../support/until.js"
 import { serverLayer } from "../support.js"
 import { install, kinds, outcomeOf, rename } from "./kinds.js"
-import { exec, fill, isCached, pairs, promised, secondPool, setUps, startIdle, withCache } from "./support.js"
+import { drivers, exec, fill, isCached, pairs, promised, secondPool, setUps, startIdle, withCache } from "./support.js"
 
 const prepared = (connect, setUp = secondPool) =>
   Effect.gen(function* () {
@@ -18,8 +18,36 @@ const prepared = (connect, setUp = secondPool) =>
     return { raw, driver }
   })
 
+const neighbours = [
+  [],
+  ["select * from items"],
+  ["set local lock_timeout = 0"],
+  ["update owners set id = 0 where false"]
+]
+
+/** Texts in which a write of item 1 has each kind of statement before and after it. */
+const texts = neighbours.flatMap((before) => neighbours.map((after) => [...before, rename(1), ...after].join("; ")))
+
 describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
+    for (const [name, connect] of Object.entries(drivers)) {
+      it.effect(`${name}: a text of several statements has invalidated when it returns, wherever its write is`, () =>
+        withCache(() =>
+          Effect.gen(function* () {
+            const { driver } = yield* prepared(connect)
+            // The pool of postgres.js refuses a transaction that begins by a statement.
+            const inTransactions = name === "postgres.js" ? [] : texts.slice(0, neighbours.length)
+            for (const text of [...texts, ...inTransactions.map((text) => `begin; ${text}; commit; select 1`)]) {
+              yield* fill(1)
+              assert.isTrue(yield* isCached(1))
+              yield* promised(() => exec(driver, text))
+              assert.isFalse(yield* isCached(1), text)
+            }
+          })
+        )
+      )
+    }
+
     for (const { connect, name, use } of pairs) {
       it.effect(`${name}: a write has invalidated when it returns, and gives what it gives without the hook`, () =>
         withCache((log, ofSharing) =>
