@@ -44,6 +44,8 @@ export interface Value {
   ended: number
   /** When its `dependsOn` has returned. Such a load reads its rows only after that. */
   declaredAt?: number
+  /** The tag that its load gives to `dependsOn`. */
+  declaredTag?: string | undefined
   /** Whether its caller has given up on it, or its write has stored nothing. */
   isAbandoned: boolean
   /** Whether all its callers were interrupted during its load (L8). */

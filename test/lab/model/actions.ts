@@ -229,6 +229,7 @@ const read = (scene: Scene, action: Read): Act => {
       )
       const values = made.map(([value]) => value)
       const ids = values.map(({ id }) => id)
+      for (const value of values) value.declaredTag = dependsOn
       for (const change of refresh?.changes ?? []) change.value = values[0]!
       scene.say(
         `  loads ${values.map(({ entry, id }) => `${entry.name} #${id}`).join(", ")}${kind === "value" ? "" : ` (${kind})`}`
