@@ -10,6 +10,7 @@ import { Effect, Exit, Fiber, Option, Redacted, Scope } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client, Cluster } from "ioredis"
 import { vi } from "vitest"
+import { recorder } from "../support/recorder.js"
 import { pem } from "../support/tls.js"
 import { isInstalled } from "./programs.js"
 import { freePort, kill, listen, masters, type Server, sentinelOf, start, untilReply } from "./servers.js"
@@ -127,7 +128,9 @@ describe.skipIf(!isInstalled)("with the program's own client", () => {
     Effect.gen(function* () {
       const one = yield* server
       const client = new Client({ host, port: one.port, db: Number.NaN, lazyConnect: true })
-      const db = yield* Redis.make({ client, attemptTimeout: "1 minute", deadline: "1 minute" })
+      const { layer, lines } = recorder()
+      const db = yield* Effect.provide(Redis.make({ client, attemptTimeout: "1 minute", deadline: "1 minute" }), layer)
+      expect(lines).toEqual([])
       expect(yield* db.put("key", 1)).toBe("STORED")
       yield* untilReply(one, ["info", "keyspace"], /db0:keys=1/)
     })

@@ -63,7 +63,7 @@ export const schema = `
   create policy own on notes using (org_id = current_setting('app.org')::int);
   do $$ begin create role tenant; exception when duplicate_object then null; end $$;
   grant usage on schema public to tenant;
-  grant select on notes, people to tenant`
+  grant select on notes to tenant`
 
 export type Row = Readonly<Record<string, number>>
 

@@ -42,7 +42,12 @@ const examine =
       }
       const found = yield* Narrowing.tablesOf(evaluate, text, named, seed)
       if (found.length === 0) return undefined
-      const [rows] = yield* Replay.valuesOf(run, [stateOf(tables)])
+      // The load may have taken a role that cannot read the tables of its earlier queries.
+      const [rows] = yield* Effect.catchIf(
+        Replay.valuesOf(run, [stateOf(tables)]),
+        (error) => hasCode(error, /^42501$/),
+        () => Effect.zipRight(undo, Replay.valuesOf(run, [stateOf(named)]))
+      )
       const values = named.map(({ where = new Map() }) => [...where].map((some) => some.flat().sort()).sort())
       return {
         tables: found.map(({ shown, where = new Map() }) => ({
