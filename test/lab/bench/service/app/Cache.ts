@@ -25,6 +25,6 @@ export interface Cache {
 
 export const ignored = (): Effect.Effect<void> => Effect.void
 
-/** How long every cache keeps an entry, and how many entries it may hold in memory. No run reaches either limit. */
+/** How long every store keeps an entry, and how many entries it may hold in memory. No run reaches either limit. */
 export const ttlMillis = 3_600_000
 export const capacity = 10_000
