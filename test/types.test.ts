@@ -32,10 +32,7 @@ const refused = [
   [`GhostDB.put("k", Symbol())`, "value is a symbol, which JSON cannot hold"],
   [`GhostDB.put("k", () => 1)`, "value is a function, which JSON cannot hold"],
   [`GhostDB.put("k", new Date())`, "value is a Date, which JSON cannot hold: GhostDB.store encodes it"],
-  [
-    `GhostDB.put("k", new Map([["a", 1]]))`,
-    "value is a Map or Set, which JSON cannot hold: GhostDB.store encodes it"
-  ],
+  [`GhostDB.put("k", new Map([["a", 1]]))`, "value is a Map or Set, which JSON cannot hold: GhostDB.store encodes it"],
   [`GhostDB.put("k", Promise.resolve(1))`, "value must be run first: it is not a value yet"],
   [
     `GhostDB.put("k", {} as { readonly at: ReadonlyArray<{ readonly day: Date }> })`,

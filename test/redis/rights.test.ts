@@ -84,7 +84,7 @@ const needsNoMore = Effect.fnUntraced(function* (options: Redis.RedisOptions, se
 describe.skipIf(!isInstalled)("the rights that the guide lists are enough", () => {
   it.scopedLive("in another database", () =>
     Effect.gen(function* () {
-      const rights = documented("the cache", "a database other than 0", "`Redis.invalidations`")
+      const rights = documented("the cache", "a database other than 0", "a near cache's channel")
       const one = yield* start(yield* freePort, ...user(...rights))
       yield* needsNoMore({ url: `redis://127.0.0.1:${one.port}/2` }, [one])
     })
@@ -92,7 +92,7 @@ describe.skipIf(!isInstalled)("the rights that the guide lists are enough", () =
 
   it.scopedLive("under Sentinel", () =>
     Effect.gen(function* () {
-      const master = yield* start(yield* freePort, ...user(...documented("the cache", "`Redis.invalidations`")))
+      const master = yield* start(yield* freePort, ...user(...documented("the cache", "a near cache's channel")))
       const sentinel = yield* sentinelOf(master.port, "sentinel down-after-milliseconds main 600000")
       const rights = documented("the Sentinels' user").map((right) => right.replace(/^\+(switch|promoted)/, "&$&"))
       yield* Effect.promise(() => sentinel.client.acl("SETUSER", "app", "on", ">secret", ...rights))
@@ -104,7 +104,7 @@ describe.skipIf(!isInstalled)("the rights that the guide lists are enough", () =
 
   it.scopedLive("on a Cluster, while the slot of the keys is moving", () =>
     Effect.gen(function* () {
-      const rights = documented("the cache", "a Cluster", "`Redis.invalidations`")
+      const rights = documented("the cache", "a Cluster", "a near cache's channel")
       const { options, servers } = yield* masters([16382, 16383], ...user(...rights))
       const [source, target] = servers.map(({ client }) => client)
       yield* Effect.promise(async () => {

@@ -28,5 +28,7 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
     )
   }
   // COMPAT(0.7.0, programs): A Redis client of a copy of that release has no `channel`.
-  return none("its client is of an earlier release. Pass invalidations: Redis.invalidations(…)")
+  return none(
+    "its client comes from another copy of this package, and offers no channel. Pass invalidations: Redis.invalidations(…)"
+  )
 }

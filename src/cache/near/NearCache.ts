@@ -51,7 +51,7 @@ export interface NearCacheStats {
    *
    * @since 0.8.0
    */
-  readonly confirmations?: number
+  readonly confirmations?: number | undefined
 }
 
 /**

@@ -25,7 +25,7 @@ export const parts: Readonly<Record<string, Part>> = {
   },
   tracking: {
     name: "near caches are not told of writes",
-    file: "src/redis/tracking/Conversation.ts",
+    file: "src/redis/tracking/Resp3Client.ts",
     find: "onKeys(Array",
     put: "void (Array"
   }
