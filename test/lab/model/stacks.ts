@@ -54,14 +54,16 @@ export const build = (
       if (program.tenants === "by fiber") return Effect.succeed([wrapped(db, ofFiber)])
       return Effect.succeed([0, 1].map((tenant) => wrapped(db, (key) => Effect.succeed(`tenant-${tenant}:${key}`))))
     }
+    const consistent = layer.listens && layer.consistent && !plan.isReleased
+    // In half of the programs, a consistent near cache takes its client's channel. The others name one.
+    const hasClientChannel = consistent && program.seed % 2 === 0
     const near = NearCache.layer({
       capacity: layer.isTiny ? 2 : 100,
       ttl: Duration.millis(layer.ttl),
       absenceTtl: layer.absenceTtl === undefined ? undefined : Duration.millis(layer.absenceTtl),
       shareValues: layer.shareValues,
-      ...(layer.listens && layer.consistent && !plan.isReleased
-        ? { consistent: true }
-        : { invalidations: layer.listens && cache.invalidations(code) })
+      ...(consistent && { consistent }),
+      invalidations: hasClientChannel ? undefined : layer.listens && cache.invalidations(code)
     })
     return Effect.map(Effect.provideService(Layer.build(near), GhostDB, db), (context) => [
       Context.get(context, GhostDB)
