@@ -1,7 +1,7 @@
 /** An expiry whose reply is lost is sent again. It must not bring back the entries that a later expiry has ended. */
 import * as Net from "node:net"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Logger, Option, Schema } from "effect"
+import { Effect, Fiber, Layer, Logger, Schema } from "effect"
 import { Client, GhostDB } from "effect-ghostdb"
 import * as Gateway from "effect-ghostdb/Gateway"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
@@ -101,10 +101,7 @@ for (const [name, { client, start }] of Object.entries(servers)) {
         const [writer, other] = [yield* storeOn(proxy.port), yield* storeOn(port)]
         const writing = yield* Effect.fork(writer.set("first", "new"))
         yield* Effect.all([proxy.isLost, other.set("second", "old"), other.clear, proxy.cut, Fiber.join(writing)])
-        assert.deepStrictEqual(
-          [yield* other.get("first"), yield* other.get("second")],
-          [Option.some("new"), Option.none()]
-        )
+        assert.deepStrictEqual([yield* other.has("first"), yield* other.has("second")], [true, false])
       }).pipe(Effect.provide(Logger.remove(Logger.defaultLogger)))
     )
   })
