@@ -33,30 +33,34 @@ const formOf = ([headings, ...lines]: Array<Array<string>>) => [
   ])
 ]
 
+/** The first heading of each table, by its name in `--only`. */
+const headings = {
+  service: "a whole service",
+  reads: "read",
+  writes: "work",
+  mix: "reads for each write",
+  drivers: "a plain read",
+  request: "five reads in a row",
+  consistent: "consistent ÷ no near cache",
+  calls: "call"
+}
+
 describe.runIf(isInstalled && isLinux)("the benchmark", () => {
-  it.runIf(Postgres.isInstalled)(
-    "prints the tables of the guide's page, with a figure in each cell that has one there",
+  // Each table has a run of its own, because on a busy machine all of them take longer than one command may.
+  it.runIf(Postgres.isInstalled).each(Object.entries(headings))(
+    "prints the guide's table for --only %s, with a figure in each cell that has one there",
     { timeout: 900_000 },
-    async () => {
-      const tables = ["service", "reads", "writes", "mix", "drivers", "request", "consistent", "calls"]
-      const { code, stderr, stdout } = await bench(tables.map((name) => `--only ${name}`).join(" "))
+    async (name, heading) => {
+      const { code, stderr, stdout } = await bench(`--only ${name}`)
       expect(code, stdout + stderr).toBe(0)
       const page = readFileSync(join(root, "examples/guide/speed.md"), "utf8")
-      const [printed, written] = [stdout, page].map((markdown) => tablesOf(markdown).map(formOf))
-      for (const heading of [
-        "a whole service",
-        "read",
-        "work",
-        "reads for each write",
-        "a plain read",
-        "five reads in a row",
-        "consistent ÷ no near cache",
-        "call"
-      ]) {
-        const [one, other] = [printed, written].map((tables) => tables?.find(([first]) => first?.[0] === heading))
-        expect(one, heading).toBeDefined()
-        expect(one).toEqual(other)
-      }
+      const [printed, written] = [stdout, page].map((markdown) =>
+        tablesOf(markdown)
+          .map(formOf)
+          .find(([first]) => first?.[0] === heading)
+      )
+      expect(printed).toBeDefined()
+      expect(printed).toEqual(written)
     }
   )
 
