@@ -4,8 +4,6 @@
  * service. A full run needs `redis-server`, and also compiles and runs the other programs and the service's tests.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
-import { spawn } from "node:child_process"
-import { once } from "node:events"
 import { readdirSync, readFileSync, rmSync } from "node:fs"
 import { delimiter, dirname, join } from "node:path"
 import process from "node:process"
@@ -13,6 +11,7 @@ import { Effect } from "effect"
 import { freePort, start, urlOf } from "../../redis/servers.js"
 import * as examples from "../../support/examples.js"
 import { type Edition, editions } from "./editions.js"
+import * as job from "./job.js"
 import * as support from "./support.js"
 import * as tools from "./tools.js"
 
@@ -39,14 +38,8 @@ const env = {
 
 /** Starts the web service on a port that the system assigns, changes a price, and ends it as Ctrl-C does. */
 const tryService = async (command: string, cwd: string) => {
-  const server = spawn("sh", ["-c", command], {
-    cwd,
-    env: { ...support.environment, ...env, PORT: "0" },
-    detached: true,
-    stdio: ["ignore", "pipe", "inherit"]
-  })
-  // The pipe closes when the last process of the group has ended.
-  const closed = once(server, "close")
+  const server = job.start(command, cwd, { ...support.environment, ...env, PORT: "0" })
+  server.stderr.pipe(process.stderr)
   const url = await new Promise<string>((resolve, reject) => {
     let printed = ""
     server.stdout.on("data", (text) => {
@@ -54,7 +47,7 @@ const tryService = async (command: string, cwd: string) => {
       const [, url] = /try: curl (http:\/\/127\.0\.0\.1:\d+)\/products/.exec(printed) ?? []
       if (url !== undefined) resolve(url)
     })
-    closed.then(() => reject(new Error(`the web service has ended:\n${printed}`)), reject)
+    server.closed.then(() => reject(new Error(`the web service has ended:\n${printed}`)), reject)
   })
   try {
     const total = async () => (await fetch(`${url}/total?id=1&id=2`)).json()
@@ -63,8 +56,7 @@ const tryService = async (command: string, cwd: string) => {
     const reply = await fetch(`${url}/prices`, { method: "PUT", headers: { "content-type": "application/json" }, body })
     deepStrictEqual([reply.status, await total()], [204, 17])
   } finally {
-    process.kill(-server.pid!, "SIGINT")
-    await closed
+    await server.interrupt()
   }
 }
 

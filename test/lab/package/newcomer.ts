@@ -1,13 +1,12 @@
 /** Follows README's first steps in an empty folder. The commands, the program and their output are README's own text. */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
-import { spawn } from "node:child_process"
-import { once } from "node:events"
 import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { basename, delimiter, dirname, join } from "node:path"
 import process from "node:process"
 import { importingRoot } from "../../../src/build/imports.js"
 import { programsOf } from "../../docs/programs.js"
 import { type Edition, editions } from "./editions.js"
+import * as job from "./job.js"
 import * as support from "./support.js"
 import * as tools from "./tools.js"
 
@@ -43,27 +42,20 @@ const inEmptyFolder = async (use: (folder: string) => Promise<void>) => {
 
 /** Runs README's `ghostdb serve` during `use`, and ends it as Ctrl-C does: by a signal to its group of processes. */
 const serving = async (cwd: string, env: Readonly<Record<string, string>>, use: () => Promise<void>) => {
-  const server = spawn("sh", ["-c", fromReadme(/^(npx ghostdb serve.*)$/m)], {
-    cwd,
-    env: { ...support.environment, ...env },
-    detached: true,
-    stdio: ["ignore", "ignore", "pipe"]
-  })
-  // The pipe closes when the last process of the group has ended.
-  const closed = once(server, "close")
+  const server = job.start(fromReadme(/^(npx ghostdb serve.*)$/m), cwd, { ...support.environment, ...env })
+  server.stdout.resume()
   await new Promise<void>((resolve, reject) => {
     let printed = ""
     server.stderr.on("data", (text) => {
       printed += text
       if (printed.includes("Ctrl-C ends them")) resolve()
     })
-    closed.then(() => reject(new Error(`ghostdb serve has ended:\n${printed}`)), reject)
+    server.closed.then(() => reject(new Error(`ghostdb serve has ended:\n${printed}`)), reject)
   })
   try {
     await use()
   } finally {
-    process.kill(-server.pid!, "SIGINT")
-    await closed
+    await server.interrupt()
   }
   ok(!existsSync(join(cwd, "gdb.conf")), "ghostdb serve has left its nodes file")
 }
