@@ -24,7 +24,7 @@ const messages: ReadonlyArray<HandoffMessages.Message> = [
   { _tag: "InvalidateMatching", filter: "AAAA" },
   { _tag: "InvalidateAll" },
   { _tag: "Confirm", owner: "a", id: 1 },
-  { _tag: "Settle", peers, away: 3 },
+  { _tag: "Settle", peers, away: 3, incarnation: "a" },
   { _tag: "Report", peers },
   { _tag: "TakeFences", keys: ["a"], isExact: true },
   { _tag: "ReleaseFences", unused: [["a", "fence"]] }
@@ -139,7 +139,7 @@ describe("a defect in an answer gives a 500, and one line in the log that quotes
 })
 
 describe("a client", () => {
-  const status = { IsBehind: true, Awaits: [] }
+  const status = { IsBehind: true, Awaits: [], Incarnation: "a" }
   const hints = { Term: 1, Id: 1, Known: 0, Written: ["a"], Listed: ["a"], Filter: "", Awaits: [] }
 
   it.scoped("takes a malformed reply to a handoff for a failure of that node", () =>

@@ -34,8 +34,16 @@ export type Message =
   | { readonly _tag: "InvalidateAll" }
   /** Lets a fallback node forget the hints with this id, because the owner has them. */
   | { readonly _tag: "Confirm"; readonly owner: string; readonly id: number }
-  /** Lets a returning owner serve again, because the client has tried to collect the hints of all its peers. */
-  | { readonly _tag: "Settle"; readonly peers: ReadonlyArray<Peer>; readonly away: number | undefined }
+  /**
+   * Lets a returning owner serve again, because the client has tried to collect the hints of all its peers.
+   * `incarnation` is that of the {@link Status} with which the handoff began.
+   */
+  | {
+      readonly _tag: "Settle"
+      readonly peers: ReadonlyArray<Peer>
+      readonly away: number | undefined
+      readonly incarnation?: string | undefined
+    }
   /** Tells an owner about peers whose hints it still awaits. Until it has all hints, it hides its older entries. */
   | { readonly _tag: "Report"; readonly peers: ReadonlyArray<Peer> }
   /**
@@ -68,6 +76,7 @@ const members = {
   Told: Schema.optional(Schema.String),
   Id: Schema.optional(Schema.Finite),
   Known: Schema.optional(Schema.Finite),
+  Incarnation: Schema.optional(Schema.String),
   Kept: Schema.optional(Ages),
   Unreached: Schema.optional(Ages),
   Keys: Schema.optional(Texts),
@@ -110,7 +119,7 @@ export const encode = (message: Message): Document => {
       // COMPAT(0.1.0, programs): `Known` marks the message. Only nodes of that release read its value, as one age for
       // all peers.
       const Known = Math.min(Number.MAX_SAFE_INTEGER, ...message.peers.map(({ age }) => age))
-      return { Known, Away: message.away, ...agesOf(message.peers) }
+      return { Known, Away: message.away, Incarnation: message.incarnation, ...agesOf(message.peers) }
     }
     case "Report":
       return agesOf(message.peers)
@@ -144,7 +153,7 @@ export const decode = (document: unknown): Message | Malformed => {
     // COMPAT(0.1.0, requests): A client of that release sends no list of peers, but one age for all of them. It does
     // not say which peers it has reached, so they count as a single peer that was reached.
     const peers = Kept === undefined ? [{ node: "", isReached: true, age: Known }] : peersOf(document)
-    return { _tag: "Settle", peers, away }
+    return { _tag: "Settle", peers, away, incarnation: document.Incarnation }
   }
   if (Kept !== undefined) return { _tag: "Report", peers: peersOf(document) }
   if (Keys !== undefined) return { _tag: "TakeFences", keys: Keys, isExact: IsExact === true }
@@ -158,18 +167,31 @@ export interface Status {
   readonly isBehind: boolean
   /** The peers whose hints (keys written in this node's absence) the node still awaits. A gateway names none. */
   readonly awaits: ReadonlyArray<string> | undefined
+  /**
+   * A name that changes with each start and each pause of the node. A gateway has none.
+   *
+   * COMPAT(0.7.0, programs): Nodes of that release have none either.
+   */
+  readonly incarnation?: string | undefined
 }
 
-const StatusDocument = Schema.Struct({ IsBehind: Schema.Boolean, Awaits: Schema.optional(Texts) })
+const StatusDocument = Schema.Struct({
+  IsBehind: Schema.Boolean,
+  Awaits: Schema.optional(Texts),
+  Incarnation: Schema.optional(Schema.String)
+})
 const isStatus = Schema.is(StatusDocument)
 
-export const encodeStatus = ({ awaits, isBehind }: Status): typeof StatusDocument.Type => ({
+export const encodeStatus = ({ awaits, incarnation, isBehind }: Status): typeof StatusDocument.Type => ({
   IsBehind: isBehind,
-  Awaits: awaits
+  Awaits: awaits,
+  Incarnation: incarnation
 })
 
 export const decodeStatus = (document: unknown): Status | undefined =>
-  isStatus(document) ? { isBehind: document.IsBehind, awaits: document.Awaits } : undefined
+  isStatus(document)
+    ? { isBehind: document.IsBehind, awaits: document.Awaits, incarnation: document.Incarnation }
+    : undefined
 
 /** The reply to `Collect`: which keys a fallback node has written for an owner. */
 export interface Hints {

@@ -59,6 +59,8 @@ export class Handoff {
   /** Tells which entries are hidden because they may be outdated. It is set while the node awaits a peer's hints. */
   quarantine: Quarantine | undefined
   #state: HandoffState.HandoffState
+  /** A name for the time since the node last started or paused. A handoff counts only if it began in that time. */
+  #incarnation = crypto.randomUUID()
   #filters = 0
 
   /** `past` is the state saved by the node's last run. With it, the node begins as `Returning` and needs a handoff. */
@@ -78,11 +80,13 @@ export class Handoff {
   }
 
   paused(since: number, now: number): void {
+    this.#incarnation = crypto.randomUUID()
     this.#enter(HandoffState.paused(this.#state, since, now))
   }
 
   /** Notes that the node has started again. Without `keep`, it has lost its entries and its hints. */
   started(keep: boolean, now: number): void {
+    this.#incarnation = crypto.randomUUID()
     this.#enter(keep ? HandoffState.left(this.#state, undefined) : HandoffState.wiped(this.#state))
     if (keep) return
     this.fallback = new Fallback(this.node, StartState.none(now))
@@ -121,6 +125,8 @@ export class Handoff {
         this.#invalidateAll(now)
         break
       case "Settle":
+        // COMPAT(0.7.0, requests): That release's clients name no incarnation.
+        if (message.incarnation !== undefined && message.incarnation !== this.#incarnation) break
         this.#apply(HandoffState.settled(this.#state, reportsOf(message.peers, now), lostAt, now), now)
         break
       case "Report":
@@ -131,7 +137,11 @@ export class Handoff {
       case "ReleaseFences":
         break
     }
-    return Messages.encodeStatus({ isBehind: HandoffState.isBehind(this.#state, lostAt), awaits: this.#awaits })
+    return Messages.encodeStatus({
+      isBehind: HandoffState.isBehind(this.#state, lostAt),
+      awaits: this.#awaits,
+      incarnation: this.#incarnation
+    })
   }
 
   // What the node's commands ask before they run.

@@ -555,3 +555,55 @@ describe("a node that has just started", () => {
       }))
   }
 })
+
+describe("a handoff that began before a node's last absence does not end that absence", () => {
+  const key = keyOf(["a", "b"])
+  const isSettle = (command: string, body: string) => command === "handover" && body.includes('"Known"')
+
+  // A late message makes the peers' hints look younger than they are, which matters if the peers have just started.
+  for (const uptime of ["1 second", "1 hour"] as const) {
+    for (const absence of ["pause", "restart"] as const) {
+      test(`its last message arrives after a ${absence}, on nodes that have run for ${uptime}`, (world) =>
+        Effect.gen(function* () {
+          const { drops, job, nodes, restart } = world
+          yield* job(putAll)
+          yield* TestClock.adjust(uptime)
+          yield* restart("a")
+          const frozenAt = yield* TestClock.currentTimeMillis
+          let held = ""
+          yield* job(put(key, "new"), (node, command, body) => {
+            if (isSettle(command, body)) held ||= body
+            return node === "a" && held !== "" ? "silence" : undefined
+          })
+          if (absence === "restart") yield* restart("a")
+          else nodes.a.unsafePaused(frozenAt, yield* TestClock.currentTimeMillis)
+          expect(yield* nodes.a.handle("handover", held)).toMatchObject({ status: 200 })
+
+          expect(yield* job(get(key))).toBeNull()
+          expect(drops).toEqual(["written_while_away"])
+        }))
+    }
+  }
+
+  for (const hasLostIt of [false, true]) {
+    test(`a client that ${hasLostIt ? "had" : "had not"} lost the node begins again`, (world) =>
+      Effect.gen(function* () {
+        const { client, drops, nodes, start, stop } = world
+        const clock = yield* Effect.clock
+        let settles = 0
+        const pausing: Way = (_, command, body) => {
+          const now = clock.unsafeCurrentTimeMillis()
+          if (isSettle(command, body) && ++settles === 1) nodes.a.unsafePaused(now - 600, now)
+          return undefined
+        }
+        const db = yield* client(pausing, { revive: Schedule.spaced("1 second") })
+        yield* passing(putAll(db))
+        yield* stop("a")
+        if (hasLostIt) yield* passing(get(key)(db))
+        yield* start("a")
+        yield* passing(Effect.sleep("3 seconds"))
+        expect(yield* passing(getAll(db))).toEqual(allOld)
+        expect([settles, drops]).toEqual([2, []])
+      }))
+  }
+})
