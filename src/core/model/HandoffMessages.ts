@@ -45,7 +45,7 @@ export type Message =
       readonly incarnation?: string | undefined
     }
   /** Tells an owner about peers whose hints it still awaits. Until it has all hints, it hides its older entries. */
-  | { readonly _tag: "Report"; readonly peers: ReadonlyArray<Peer> }
+  | { readonly _tag: "Report"; readonly peers: ReadonlyArray<Peer>; readonly incarnation?: string | undefined }
   /**
    * Asks a gateway for the fences of keys. This message shares the route `/handover`, but is no part of the handoff.
    */
@@ -122,7 +122,7 @@ export const encode = (message: Message): Document => {
       return { Known, Away: message.away, Incarnation: message.incarnation, ...agesOf(message.peers) }
     }
     case "Report":
-      return agesOf(message.peers)
+      return { Incarnation: message.incarnation, ...agesOf(message.peers) }
     case "TakeFences":
       return { Keys: message.keys, IsExact: message.isExact }
     case "ReleaseFences":
@@ -155,7 +155,7 @@ export const decode = (document: unknown): Message | Malformed => {
     const peers = Kept === undefined ? [{ node: "", isReached: true, age: Known }] : peersOf(document)
     return { _tag: "Settle", peers, away, incarnation: document.Incarnation }
   }
-  if (Kept !== undefined) return { _tag: "Report", peers: peersOf(document) }
+  if (Kept !== undefined) return { _tag: "Report", peers: peersOf(document), incarnation: document.Incarnation }
   if (Keys !== undefined) return { _tag: "TakeFences", keys: Keys, isExact: IsExact === true }
   if (Unused !== undefined) return { _tag: "ReleaseFences", unused: Unused }
   return { _tag: "Status", away }
@@ -168,7 +168,7 @@ export interface Status {
   /** The peers whose hints (keys written in this node's absence) the node still awaits. A gateway names none. */
   readonly awaits: ReadonlyArray<string> | undefined
   /**
-   * A name that changes with each start and each pause of the node. A gateway has none.
+   * A name that changes with each start of the node, and each pause that it notices. A gateway has none.
    *
    * COMPAT(0.7.0, programs): Nodes of that release have none either.
    */

@@ -125,11 +125,11 @@ export class Handoff {
         this.#invalidateAll(now)
         break
       case "Settle":
-        // COMPAT(0.7.0, requests): That release's clients name no incarnation.
-        if (message.incarnation !== undefined && message.incarnation !== this.#incarnation) break
+        if (this.#isEarlier(message.incarnation)) break
         this.#apply(HandoffState.settled(this.#state, reportsOf(message.peers, now), lostAt, now), now)
         break
       case "Report":
+        if (this.#isEarlier(message.incarnation)) break
         this.#apply(HandoffState.reported(this.#state, reportsOf(message.peers, now)), now)
         break
       case "Status":
@@ -142,6 +142,11 @@ export class Handoff {
       awaits: this.#awaits,
       incarnation: this.#incarnation
     })
+  }
+
+  #isEarlier(incarnation: string | undefined): boolean {
+    // COMPAT(0.7.0, requests): That release's clients name no incarnation.
+    return incarnation !== undefined && incarnation !== this.#incarnation
   }
 
   // What the node's commands ask before they run.

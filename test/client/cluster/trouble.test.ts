@@ -585,6 +585,26 @@ describe("a handoff that began before a node's last absence does not end that ab
     }
   }
 
+  test("a report on an awaited peer that arrives after a pause costs no entry", ({ drops, job, nodes, restart }) =>
+    Effect.gen(function* () {
+      yield* job(putAll)
+      yield* restart("a")
+      yield* TestClock.adjust("1 second")
+      expect(yield* job(get(key), without("b"))).toBeNull()
+      yield* TestClock.adjust("10 seconds")
+      const frozenAt = yield* TestClock.currentTimeMillis
+      let held = ""
+      yield* job(get(key), (node, _, body) => {
+        if (body.includes('"Kept"')) held ||= body
+        return node === "a" && held !== "" ? "silence" : undefined
+      })
+      nodes.a.unsafePaused(frozenAt, yield* TestClock.currentTimeMillis)
+      expect(yield* nodes.a.handle("handover", held)).toMatchObject({ status: 200 })
+
+      expect(drops).toEqual([])
+      expect(yield* job(getAll)).toEqual(allOld)
+    }))
+
   for (const hasLostIt of [false, true]) {
     test(`a client that ${hasLostIt ? "had" : "had not"} lost the node begins again`, (world) =>
       Effect.gen(function* () {
