@@ -164,6 +164,19 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
       })
     )
 
+    for (const style of ["ISO, DMY", "SQL, MDY", "SQL, DMY", "German", "Postgres, MDY", "Postgres, DMY"]) {
+      test(
+        `rows with timestamps are checked under the DateStyle ${style}`,
+        Effect.gen(function* () {
+          yield* run(`set datestyle = '${style}'`, "set timezone = 'Europe/Berlin'")
+          const instants = "now()::text, array['2020-01-01 20:00Z'::timestamptz]::text as list, to_json(now())"
+          const read = query(`select id, ${instants} from todos where org_id = 7`)
+          expect(yield* findingOf(load(readsOrg(7), read))).toBe("")
+          expect(yield* findingOf(load(readsOrg(8), read))).toBe("todos: org_id")
+        })
+      )
+    }
+
     test(
       "a load answers for its own statements, with the rows that it inherits",
       Effect.gen(function* () {

@@ -41,8 +41,18 @@ const certainlyDiffer = (whole: ReadonlyArray<string>, narrow: ReadonlyArray<str
 /** The westernmost and the easternmost time zone. A day in any zone lies within their days and this session's. */
 const zones = ["Etc/GMT+12", "Etc/GMT-14"]
 
+/** Patterns for the text of an instant, which depends on the session's `DateStyle`. */
+const instants = [
+  // The style ISO gives `2020-01-31 21:00:00+01`, and JSON has a `T` for the blank.
+  "\\d{4}-\\d\\d-\\d\\d[ T][\\d:.]+[+-][\\d:]+",
+  // The style SQL gives `01/31/2020 21:00:00 CET`, and German has dots in the date.
+  "\\d\\d[/.]\\d\\d[/.]\\d{4} [\\d:.]+ [\\w:+-]+",
+  // The style Postgres gives `Fri Jan 31 21:00:00 2020 CET`, or has the day before the month.
+  "\\w{3} \\w{2,3} \\w{2,3} [\\d:.]+ \\d{4} [\\w:+-]+"
+]
+
 /** A row without its instants, whose texts differ between time zones. */
-const withoutTimestamps = `regexp_replace(ghostdb_row, ${literal("\\d{4}-\\d\\d-\\d\\d[ T][\\d:.]+[+-][\\d:]+")}, '', 'g')`
+const withoutTimestamps = `regexp_replace(ghostdb_row, ${literal(instants.join("|"))}, '', 'g')`
 
 /**
  * Whether a query finds the same rows in every time zone. The application's sessions may have another than this one,
