@@ -58,10 +58,11 @@ export const postgresJs = (url: string, options = {}) =>
     (sql) => sql.end({ timeout: 0 })
   )
 
-/** A PGlite takes seconds to start, so the tests of a file share one, one after the other. */
+/** A PGlite takes seconds to start, so the test files of a worker share one. Each test gets its default settings. */
 let shared: PGlite | undefined
 export const pglite = promised(async () => {
   shared ??= new PGlite()
+  await shared.exec("reset all; set search_path = public")
   await shared.exec("drop schema if exists ghostdb, public cascade; create schema public")
   return shared
 })
