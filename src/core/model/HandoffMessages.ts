@@ -44,7 +44,10 @@ export type Message =
       readonly away: number | undefined
       readonly incarnation?: string | undefined
     }
-  /** Tells an owner about peers whose hints it still awaits. Until it has all hints, it hides its older entries. */
+  /**
+   * Tells an owner about peers whose hints it still awaits. Until it has all hints, it hides its older entries.
+   * `incarnation` is that of the {@link Status} which the client got before it visited them.
+   */
   | { readonly _tag: "Report"; readonly peers: ReadonlyArray<Peer>; readonly incarnation?: string | undefined }
   /**
    * Asks a gateway for the fences of keys. This message shares the route `/handover`, but is no part of the handoff.

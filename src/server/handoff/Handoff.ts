@@ -125,11 +125,11 @@ export class Handoff {
         this.#invalidateAll(now)
         break
       case "Settle":
-        if (this.#isEarlier(message.incarnation)) break
+        if (this.#isOfOtherIncarnation(message)) break
         this.#apply(HandoffState.settled(this.#state, reportsOf(message.peers, now), lostAt, now), now)
         break
       case "Report":
-        if (this.#isEarlier(message.incarnation)) break
+        if (this.#isOfOtherIncarnation(message)) break
         this.#apply(HandoffState.reported(this.#state, reportsOf(message.peers, now)), now)
         break
       case "Status":
@@ -144,7 +144,7 @@ export class Handoff {
     })
   }
 
-  #isEarlier(incarnation: string | undefined): boolean {
+  #isOfOtherIncarnation({ incarnation }: { readonly incarnation?: string | undefined }): boolean {
     // COMPAT(0.7.0, requests): That release's clients name no incarnation.
     return incarnation !== undefined && incarnation !== this.#incarnation
   }
