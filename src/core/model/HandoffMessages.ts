@@ -46,7 +46,7 @@ export type Message =
     }
   /**
    * Tells an owner about peers whose hints it still awaits. Until it has all hints, it hides its older entries.
-   * `incarnation` is that of the {@link Status} which the client got before it visited them.
+   * `incarnation` is that of the {@link Status} which the client got before it visited the peers.
    */
   | { readonly _tag: "Report"; readonly peers: ReadonlyArray<Peer>; readonly incarnation?: string | undefined }
   /**
