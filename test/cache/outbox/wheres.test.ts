@@ -168,11 +168,13 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
       test(
         `rows with timestamps are checked under the DateStyle ${style}`,
         Effect.gen(function* () {
-          yield* run(`set datestyle = '${style}'`, "set timezone = 'Europe/Berlin'")
-          const instants = "now()::text, array['2020-01-01 20:00Z'::timestamptz]::text as list, to_json(now())"
-          const read = query(`select id, ${instants} from todos where org_id = 7`)
-          expect(yield* findingOf(load(readsOrg(7), read))).toBe("")
-          expect(yield* findingOf(load(readsOrg(8), read))).toBe("todos: org_id")
+          const list = "'{2020-01-01 20:00Z, 0001-01-01 00:00Z, 9999-12-31 23:59Z}'::timestamptz[]"
+          const read = query(`select id, now()::text, ${list}::text, to_json(${list}) from todos where org_id = 7`)
+          for (const zone of ["Europe/Berlin", "+05:30"]) {
+            yield* run(`set datestyle = '${style}'`, `set timezone = '${zone}'`)
+            expect([zone, yield* findingOf(load(readsOrg(7), read))]).toEqual([zone, ""])
+            expect([zone, yield* findingOf(load(readsOrg(8), read))]).toEqual([zone, "todos: org_id"])
+          }
         })
       )
     }

@@ -41,22 +41,22 @@ const certainlyDiffer = (whole: ReadonlyArray<string>, narrow: ReadonlyArray<str
 /** The westernmost and the easternmost time zone. A day in any zone lies within their days and this session's. */
 const zones = ["Etc/GMT+12", "Etc/GMT-14"]
 
-/** Patterns for the text of an instant, which depends on the session's `DateStyle`. */
+/** Patterns for the text of an instant, which depends on the session's `DateStyle`. A zone may have no name. */
 const instants = [
-  // The style ISO gives `2020-01-31 21:00:00+01`, and JSON has a `T` for the blank.
-  "\\d{4}-\\d\\d-\\d\\d[ T][\\d:.]+[+-][\\d:]+",
+  // The style ISO gives `2020-01-31 21:00:00+01`, and JSON has a `T` instead of the space.
+  "\\d{4,}-\\d\\d-\\d\\d[ T][\\d:.]+[+-][\\d:]+",
   // The style SQL gives `01/31/2020 21:00:00 CET`, and German has dots in the date.
-  "\\d\\d[/.]\\d\\d[/.]\\d{4} [\\d:.]+ [\\w:+-]+",
+  "\\d\\d[/.]\\d\\d[/.]\\d{4,} [\\d:.]+ [\\w:+-]*",
   // The style Postgres gives `Fri Jan 31 21:00:00 2020 CET`, or has the day before the month.
-  "\\w{3} \\w{2,3} \\w{2,3} [\\d:.]+ \\d{4} [\\w:+-]+"
+  "\\w{3} \\w{2,3} \\w{2,3} [\\d:.]+ \\d{4,} [\\w:+-]*"
 ]
 
 /** A row without its instants, whose texts differ between time zones. */
-const withoutTimestamps = `regexp_replace(ghostdb_row, ${literal(instants.join("|"))}, '', 'g')`
+const withoutTimestamps = `regexp_replace(ghostdb_row, ${literal(`(?:${instants.join("|")})(?: BC)?`)}, '', 'g')`
 
 /**
- * Whether a query finds the same rows in every time zone. The application's sessions may have another than this one,
- * and the load has named the rows that it has found there.
+ * Whether a query has the same result in every time zone, apart from its instants. The application's sessions may have
+ * another zone than this one, and the load has named the rows that it has found there.
  */
 const ignoresZone = Effect.fnUntraced(function* (evaluate: Evaluate, query: string) {
   const thrice = Array.from({ length: 3 }, () => digest(query, withoutTimestamps))
