@@ -41,7 +41,10 @@ const certainlyDiffer = (whole: ReadonlyArray<string>, narrow: ReadonlyArray<str
 /** The westernmost and the easternmost time zone. A day in any zone lies within their days and this session's. */
 const zones = ["Etc/GMT+12", "Etc/GMT-14"]
 
-/** Patterns for the text of an instant, which depends on the session's `DateStyle`. A zone may have no name. */
+/**
+ * Patterns for the text of an instant, which depends on the session's `DateStyle`. A zone such as `+05:30` has no name.
+ * In the outermost zones, the last instant of 9999 has a year of five digits, and the first of the year 1 is BC.
+ */
 const instants = [
   // The style ISO gives `2020-01-31 21:00:00+01`, and JSON has a `T` instead of the space.
   "\\d{4,}-\\d\\d-\\d\\d[ T][\\d:.]+[+-][\\d:]+",
