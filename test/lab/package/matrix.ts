@@ -316,7 +316,7 @@ const runtimes = async (project: Project) => {
   await contract("Bun", "live", bun)
   await contract("Deno", "live", denoCommand)
   await workers(project)
-  await contract("Node 20", "fetch", () => Promise.resolve([process.execPath]))
+  await contract("Node 20", "fetch", async () => [await tools.node("20")])
   await contract("Bun", "fetch", bun)
   await contract("Deno", "fetch", denoCommand)
 }
