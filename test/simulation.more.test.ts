@@ -1,7 +1,9 @@
 import { setImmediate } from "node:timers/promises"
+import { isDeepStrictEqual } from "node:util"
 import { describe, expect, it } from "vitest"
 import * as Freshness from "./lab/simulation/freshness.js"
 import { violations } from "./lab/simulation/invariants.js"
+import * as LateMessages from "./lab/simulation/lateMessages.js"
 import * as Scenario from "./lab/simulation/Scenario.js"
 import * as World from "./lab/simulation/World.js"
 import { run } from "./support/program.js"
@@ -42,6 +44,25 @@ describe("the simulation", () => {
       await setImmediate()
     }
   }, 900_000)
+
+  // A node that heeds a `Settle` from before its pause loses entries in the worlds 13 and 17, and serves old values in
+  // the worlds 71 and 185.
+  it.each([
+    { seed: 13, by: "frozen" },
+    { seed: 17, by: "frozen" },
+    { seed: 71, by: "frozen" },
+    { seed: 185, by: "frozen" },
+    { seed: 15, by: "cut" },
+    { seed: 47, by: "cut" }
+  ])("breaks no invariant if the end of a handoff is late, in the world $seed ($by)", ({ by, seed }) => {
+    const { settle, ...world } = LateMessages.generate(seed)
+    const history = World.run(world)
+    const { _tag, until } = world.faults.at(-1)!
+    const late = history.executions.find(({ handover }) => isDeepStrictEqual(handover, settle.handover))
+    expect(_tag).toBe(by)
+    expect(late?.time).toBeGreaterThanOrEqual(until)
+    expect(violations(history)).toEqual([])
+  })
 
   it("runs the same with and without a trace", () => {
     for (const seed of [7, 11, 134]) {

@@ -88,7 +88,7 @@ const plotOf = (seed: number, { clients, nodes }: Cast, span: number): ReadonlyA
 }
 
 /** A client that lives for one operation. */
-const jobOf = (like: ClientPlan, name: string, startsAt: number): ClientPlan => ({
+export const jobOf = (like: ClientPlan, name: string, startsAt: number): ClientPlan => ({
   ...like,
   name,
   startsAt,

@@ -6,11 +6,14 @@
  *
  * `--fresh`: worlds of clients that read and change the same values in every way, instead of all commands.
  *
+ * `--late`: such worlds, in which the last message of a handoff arrives late.
+ *
  * `--scale`: a thousand clients and two hundred nodes.
  */
 import { parseArgs } from "node:util"
 import * as Freshness from "./freshness.js"
 import { violations } from "./invariants.js"
+import * as LateMessages from "./lateMessages.js"
 import * as Scenario from "./Scenario.js"
 import * as Scale from "./scale.js"
 import { shrink } from "./shrink.js"
@@ -27,11 +30,19 @@ const { values } = parseArgs({
     brief: { type: "boolean", default: false },
     fresh: { type: "boolean", default: false },
     "when-down": { type: "boolean", default: false },
+    late: { type: "boolean", default: false },
     scale: { type: "boolean", default: false }
   }
 })
 
-const generate = values["when-down"] ? Freshness.whenDown : values.fresh ? Freshness.generate : Scenario.generate
+/** The kinds of worlds that have a flag. */
+const kinds = [
+  ["late", LateMessages.generate],
+  ["when-down", Freshness.whenDown],
+  ["fresh", Freshness.generate]
+] as const
+
+const [kind, generate = Scenario.generate] = kinds.find(([flag]) => values[flag]) ?? []
 
 /** Runs a seed and prints the promises that it breaks. Returns true if there are none. */
 const check = (seed: number): boolean => {
@@ -41,6 +52,7 @@ const check = (seed: number): boolean => {
   if (first === undefined) return true
   console.log(`seed ${seed} breaks ${broken.map(({ invariant }) => invariant).join(", ")}: ${first.details[0]}`)
   if (!values.brief) console.log(story(shrink(scenario, first.invariant), first.invariant))
+  console.log(`replay all of it: npm run lab -- simulate ${kind ? `--${kind} ` : ""}--seed ${seed} --trace`)
   return false
 }
 

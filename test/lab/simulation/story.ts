@@ -14,7 +14,6 @@ export const story = (scenario: Scenario, invariant: string): string => {
     ...clients,
     ...history.trace.slice(0, 200).map((line) => `  ${line}`),
     `${invariant}:`,
-    ...details.slice(0, 5).map((line) => `  ${line}`),
-    `replay all of it: npm run lab -- simulate --seed ${scenario.seed} --trace`
+    ...details.slice(0, 5).map((line) => `  ${line}`)
   ].join("\n")
 }

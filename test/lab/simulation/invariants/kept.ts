@@ -1,6 +1,19 @@
 /** The promise about needless loss. */
 import type { History } from "../World.js"
-import { type Invariant, ownerByFile } from "./common.js"
+import { type Invariant, instant, ownerByFile } from "./common.js"
+
+/** Whether a cut has held a `Settle` for so long that the peers' hints seem to begin after the owner stopped. */
+const hintsLookTooYoung = ({ executions, scenario }: History, owner: string): boolean => {
+  const faults = scenario.faults.filter((fault) => "node" in fault && fault.node === owner)
+  return executions.some(({ handover, node, time }) => {
+    if (node !== owner || handover?.Known === undefined) return false
+    const hintsBegin = time - handover.Known
+    return (
+      faults.some(({ _tag, until }) => _tag === "cut" && until <= time && time < until + instant) &&
+      faults.some(({ _tag, at }) => _tag === "down" && at < hintsBegin)
+    )
+  })
+}
 
 /** Whether a node may have lost entries, or may rightly believe that they were replaced. */
 const mayHaveLost = ({ executions, nodes, scenario, views }: History, owner: string): boolean => {
@@ -27,6 +40,6 @@ export const whatNobodyReplacedIsServedAgain: Invariant = (history) => {
   if (last.outcome?._tag !== "ok" || !Array.isArray(last.outcome.answer)) return ["the kept entries could not be read"]
   return last.outcome.answer.flatMap((key) => {
     const owner = ownerByFile(history, key) ?? ""
-    return mayHaveLost(history, owner) ? [] : [`${key} is missing on ${owner}`]
+    return mayHaveLost(history, owner) || hintsLookTooYoung(history, owner) ? [] : [`${key} is missing on ${owner}`]
   })
 }
