@@ -47,7 +47,7 @@ const live = (name: string, test: () => Effect.Effect<unknown, unknown, Scope.Sc
 const run = <A>(thunk: () => Promise<A>) => Effect.promise(thunk)
 
 /** Starts `ghostdb ui` for these nodes, and returns its address. */
-const ui = (nodes: ReadonlyArray<string>, ...args: ReadonlyArray<string>) =>
+const startUi = (nodes: ReadonlyArray<string>, ...args: ReadonlyArray<string>) =>
   Effect.gen(function* () {
     const all = [main, "ui", "--interval", "300ms", "--nodes", nodes.join(","), ...args]
     const running = yield* start(process.execPath, all, { input: "open" })
@@ -55,12 +55,17 @@ const ui = (nodes: ReadonlyArray<string>, ...args: ReadonlyArray<string>) =>
     return { running, url: running.stdout().trim() }
   })
 
+/** Starts it with a timeout of a minute, because a busy machine would otherwise make live nodes look dead. */
+const ui = (nodes: ReadonlyArray<string>, ...args: ReadonlyArray<string>) => startUi(nodes, "--timeout", "1m", ...args)
+
 const open = (url: string, options: NonNullable<Parameters<Browser["newContext"]>[0]> = {}) =>
   Effect.gen(function* () {
     const context = yield* Effect.acquireRelease(
       run(() => browser.newContext({ viewport: { width: 1280, height: 1000 }, ...options })),
       (context) => run(() => context.close())
     )
+    // The limit only catches hangs. It must outlast the 30 seconds for which an idle page does not ask for stores.
+    context.setDefaultTimeout(90_000)
     const page = yield* run(() => context.newPage())
     const problems: Array<string> = []
     page.on("pageerror", (error) => problems.push(error.message))
@@ -91,6 +96,33 @@ const assertNothingIsCutOff = Effect.fnUntraced(function* (page: Page) {
     yield* run(() => page.setViewportSize({ width, height: 900 }))
     assert.deepStrictEqual(yield* run(() => page.evaluate(cutOff)), [], `at ${width} pixels`)
   }
+})
+
+/**
+ * Asserts that nothing moves while the page shows six more snapshots, each of which redraws the nodes' round trips.
+ * The table of nodes is left out, because a node that is slow for a moment moves to its top. A shift is recorded when
+ * it is drawn, so both ends of the watch wait for a frame.
+ */
+const assertUpdatesMoveNothing = Effect.fnUntraced(function* (page: Page) {
+  const watch = `(async () => {
+    const nodes = document.getElementById("nodes")
+    const drawn = () => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))
+    await drawn()
+    const shifts = []
+    const observer = new PerformanceObserver((list) => shifts.push(...list.getEntries()))
+    observer.observe({ type: "layout-shift" })
+    await new Promise((resolve) => {
+      let updates = 0
+      new MutationObserver(() => ++updates === 6 && resolve()).observe(nodes, { subtree: true, attributeFilter: ["d"] })
+    })
+    await drawn()
+    return [...shifts, ...observer.takeRecords()]
+      .flatMap(({ sources }) => sources)
+      .filter(({ node }) => !nodes.contains(node))
+      .map(({ node }) => node?.cloneNode().outerHTML ?? node?.textContent ?? "an element that is gone")
+  })()`
+  const moved = yield* run(() => page.evaluate<ReadonlyArray<string>>(watch))
+  assert.isEmpty(moved, `these have moved: ${[...new Set(moved)].join(" ")}`)
 })
 
 /** A process that has reloaded a value 20 times, and then hit it 40 times. It reports until the end. */
@@ -305,7 +337,7 @@ describe("the page", () => {
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 49 })
       const frozen = yield* RawServer.listen(() => undefined)
-      const { url } = yield* ui([...servers.map(({ address }) => address), frozen.address])
+      const { url } = yield* startUi([...servers.map(({ address }) => address), frozen.address])
       const { page } = yield* open(url)
       yield* run(() => page.getByText("49 of 50 live").waitFor())
       yield* run(() => rowOf(page, frozen.address).getByText("does not answer in time").waitFor())
@@ -380,7 +412,7 @@ describe("the page", () => {
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 30, metricsInterval: "500 millis" })
       const addresses = servers.map(({ address }) => address)
-      const { url } = yield* ui(addresses, "--timeout", "30s")
+      const { url } = yield* ui(addresses)
       const { page } = yield* open(url)
       yield* servers[20]!.stop
       yield* run(() => page.locator("#nodes tbody tr:first-child", { hasText: addresses[20] ?? "" }).waitFor())
@@ -399,7 +431,7 @@ describe("the page", () => {
     })
   )
 
-  live("what-if of the ring, 390 pixels wide without a sideways scroll, dark and light, and no layout shift", () =>
+  live("what-if of the ring, 390 pixels wide without a sideways scroll, dark and light; updates move nothing", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 5, metricsInterval: "200 millis" })
       const [stopped] = servers
@@ -411,9 +443,13 @@ describe("the page", () => {
       ] as const) {
         const { page, problems } = yield* open(url, { colorScheme })
         yield* run(() => page.locator("#shares tr").nth(5).waitFor())
+        // The note on the stores and the text under a node's state take room, so they must be final before the watch.
+        yield* run(() => page.getByText("add Stats.layer()").waitFor())
+        yield* run(() => page.locator("#nodes").getByText("protocol v2").nth(4).waitFor())
         if (name === "dark") {
           yield* stopped!.stop
-          yield* run(() => rowOf(page, stopped!.address).getByText("dead").waitFor())
+          // A request that is under way at the stop fails first, with a longer text.
+          yield* run(() => rowOf(page, stopped!.address).getByText("connection refused").waitFor())
         }
         yield* run(() => page.getByLabel("Add nodes").fill("10.0.0.9"))
         yield* run(() => page.getByRole("button", { name: "What if" }).click())
@@ -421,16 +457,7 @@ describe("the page", () => {
         assert.include(yield* run(() => page.locator("#shares").textContent()), "10.0.0.9")
         const back = yield* run(() => page.evaluate("getComputedStyle(document.body).backgroundColor"))
         assert.strictEqual(back, name === "dark" ? "rgb(20, 24, 27)" : "rgb(252, 252, 250)")
-        const shift = `new Promise((resolve) => {
-          let sum = 0
-          // A node that is slow for a moment moves to the top of the table.
-          const moves = ({ hadRecentInput, sources }) =>
-            !hadRecentInput && sources.some(({ node }) => !document.getElementById("nodes").contains(node))
-          new PerformanceObserver((list) => { for (const one of list.getEntries()) if (moves(one)) sum += one.value })
-            .observe({ type: "layout-shift" })
-          setTimeout(() => resolve(sum), 1500)
-        })`
-        assert.strictEqual(yield* run(() => page.evaluate(shift)), 0)
+        yield* assertUpdatesMoveNothing(page)
         assert.deepStrictEqual(problems, [])
       }
       const { page: phone } = yield* open(url, { viewport: { width: 390, height: 800 } })
@@ -539,7 +566,7 @@ for (const [name, servers, isSkipped] of [
         const read = (value: number, namespace = tenant) =>
           quotes.getOrElse("AMZN", Effect.succeed(value)).pipe(GhostDB.withNamespace(namespace), Effect.provide(client))
         yield* Effect.all([read(1), read(1, "other")])
-        const { page, problems } = yield* open((yield* ui(addresses, ...args, "--write", "--timeout", "1m")).url)
+        const { page, problems } = yield* open((yield* ui(addresses, ...args, "--write")).url)
         const fill = (name: string, text: string) =>
           run(() => page.getByRole("textbox", { name, exact: true }).fill(text))
         /** Presses buttons in turn, and gives the answer. */
