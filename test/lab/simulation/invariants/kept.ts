@@ -5,13 +5,13 @@ import { type Invariant, instant, ownerByFile } from "./common.js"
 /** Whether a cut has held a `Settle` for so long that the peers' hints seem to begin after the owner stopped. */
 const hintsLookTooYoung = ({ executions, scenario }: History, owner: string): boolean => {
   const faults = scenario.faults.filter((fault) => "node" in fault && fault.node === owner)
-  return executions.some(({ handover, node, time }) => {
+  return executions.some(({ handover, node, process, time }) => {
     if (node !== owner || handover?.Known === undefined) return false
     const hintsBegin = time - handover.Known
-    return (
-      faults.some(({ _tag, until }) => _tag === "cut" && until <= time && time < until + instant) &&
-      faults.some(({ _tag, at }) => _tag === "down" && at < hintsBegin)
-    )
+    const wasHeld = faults
+      .filter((fault) => fault._tag === "cut" && fault.client === process && fault.directions.includes("request"))
+      .some(({ until }) => until <= time && time < until + instant)
+    return wasHeld && faults.some(({ _tag, at }) => _tag === "down" && at < hintsBegin)
   })
 }
 
