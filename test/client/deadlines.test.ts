@@ -11,6 +11,10 @@ describe.concurrent("a cluster that never answers", () => {
     const context = yield* Layer.build(client(nodes, options))
     yield* Effect.provide(greet, context)
     yield* Effect.forEach(nodes, ({ behave }) => behave("accepts and never answers", "badly"))
+    // A slow greeting starts a ping, which later callers share. Its reply may be on its way, so the client must read it
+    // first. The event loop polls the sockets between these two turns.
+    yield* HostileServer.turn
+    yield* HostileServer.turn
     return { nodes, context }
   })
 
