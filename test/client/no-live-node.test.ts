@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Effect, Layer, Schedule } from "effect"
 import { type ClientOptions, GhostDB, GhostDBConfig } from "effect-ghostdb"
+import * as Clocks from "../support/Clocks.js"
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
 import { client, failureOf, greet, reasonsOf } from "../support/scene.js"
@@ -45,7 +46,11 @@ describe.concurrent("with no live node", () => {
 
   it.scopedLive("one probe serves all that wait, and there is at most one a second", () =>
     Effect.gen(function* () {
-      const { context, nodes } = yield* cluster()
+      // The client's time passes only when the test says so, since the volleys may take longer than a second.
+      const live = yield* Effect.clock
+      let nanos = 0n
+      const clock = Clocks.make({ wall: Date.now, monotonic: () => nanos, sleep: (duration) => live.sleep(duration) })
+      const { context, nodes } = yield* cluster().pipe(Effect.withClock(clock))
       yield* Effect.gen(function* () {
         yield* Effect.forEach(nodes, ({ behave }) => behave("answers HTTP 500", "badly"))
         const volley = Effect.all(
@@ -55,11 +60,18 @@ describe.concurrent("with no live node", () => {
         yield* volley
         const pings = () => nodes.map(({ requests }) => requests.filter(({ command }) => command === "ping").length)
         const probed = pings()
+        nanos += 999_000_000n
         yield* volley
         yield* failureOf(GhostDB.flush)
         assert.deepStrictEqual(pings(), probed)
+        nanos += 2_000_000n
+        yield* volley
+        assert.deepStrictEqual(
+          pings(),
+          probed.map((count) => count + 1)
+        )
         assert.strictEqual((yield* topologyNow).live.length, 0)
-      }).pipe(Effect.provide(context))
+      }).pipe(Effect.provide(context), Effect.withClock(clock))
     })
   )
 
