@@ -6,6 +6,7 @@ import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { nearCacheOn } from "../cache/near/processes.js"
+import { expectSharing } from "../cache/near/sharing.contract.js"
 import { start as fork, within } from "../cache/tables/scenes.js"
 import { inProcess } from "../support/clusters.js"
 import * as Link from "../support/Link.js"
@@ -131,6 +132,13 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       const reads = yield* Effect.replicateEffect(fork(read), 5)
       expect(yield* Effect.zipRight(link.thaw, Effect.forEach(reads, Fiber.join))).toEqual([1, 1, 1, 1, 1])
       expect((yield* callsOf(server, "ping")) - before).toBe(2)
+    })
+  )
+
+  it.scoped.each(["1", "2"])("lets 16 concurrent requests share their confirmations, with io-threads %s", (threads) =>
+    Effect.gen(function* () {
+      const server = yield* Effect.flatMap(freePort, (port) => start(port, "--io-threads", threads))
+      yield* expectSharing(yield* Redis.make({ url: urlOf(server), ...patient }))
     })
   )
 

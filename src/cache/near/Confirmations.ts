@@ -3,6 +3,7 @@
  * every write from before that read. Writers do nothing for it, and no clocks are compared.
  *
  * A confirmation is asked for with a ticket, which is a tick of `ReadGroups`. It serves all reads with earlier ticks.
+ * `Rounds.ts` decides when it is sent.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -12,8 +13,8 @@ import * as CircuitBreaker from "../../core/backend/CircuitBreaker.js"
 import type { ClientContext } from "../../core/backend/ClientContext.js"
 import * as ReadGroups from "../../core/backend/ReadGroups.js"
 import { warnOnce } from "../../core/backend/WarningLog.js"
-import * as AsyncContext from "../../core/runtime/AsyncContext.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
+import { Rounds } from "./Rounds.js"
 
 type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
 
@@ -48,6 +49,16 @@ export interface Confirmations {
   readonly end: () => void
 }
 
+/** A read, or a probe, that waits for a ticket after the tick `since`. */
+interface Waiter {
+  readonly since: number
+  readonly resume: () => void
+  /** False for a probe, and for a read whose timeout has ended. */
+  isReading: boolean
+}
+
+const timeoutOf = (readTimeout = Infinity) => (Number.isFinite(readTimeout) ? readTimeout : defaultTimeout)
+
 export const make = Effect.fnUntraced(function* (
   context: ClientContext,
   confirm: Confirm
@@ -55,11 +66,10 @@ export const make = Effect.fnUntraced(function* (
   /** The latest ticket that is on its way or confirmed, and the latest that is confirmed. */
   let [asked, confirmed] = [0, 0]
   let count = 0
-  let isDue = false
   /** A confirmation would be lost before the channel's first message, and after its end. */
   let isListening = false
   let lastingReason: string | undefined
-  let waiting: Array<{ readonly since: number; readonly resume: () => void }> = []
+  let waiting: Array<Waiter> = []
 
   /** Ends the waits that began before a ticket. */
   const release = (ticket: number) => {
@@ -74,10 +84,9 @@ export const make = Effect.fnUntraced(function* (
   const giveUp = (ticket: number) => {
     asked = confirmed
     release(ticket)
+    rounds.failed()
   }
-  const send = () => {
-    isDue = false
-    const ticket = ReadGroups.tick()
+  const send = (ticket: number) => {
     asked = ticket
     if (!isListening) return giveUp(ticket)
     confirm(ticket, (reason) => {
@@ -85,24 +94,35 @@ export const make = Effect.fnUntraced(function* (
       giveUp(ticket)
     })
   }
-  /** Sees to it that a ticket follows this tick. The reads that begin before the next microtask share it. */
-  const ask = (since: number) => {
-    if (since < asked || isDue) return
-    isDue = true
-    AsyncContext.outside(() => void Promise.resolve().then(send))
+  const clock = yield* Effect.clock
+  const rounds = new Rounds({
+    send,
+    isAwaited: () => waiting.some(({ isReading, since }) => isReading && since < asked),
+    now: () => Fibers.now(clock),
+    usesEventLoop: context.isInProcess !== true
+  })
+  /** Sees to it that a ticket follows this tick. */
+  const ask = (since: number, readTimeout: number | undefined) => {
+    if (since >= asked) rounds.request(timeoutOf(readTimeout))
   }
-  const wait = (since: number, breaker?: CircuitBreaker.Breaker<Confirm>) =>
+  const wait = (since: number, readTimeout?: number, breaker?: CircuitBreaker.Breaker<Confirm>) =>
     Fibers.async<void>((resume) => {
       if (since < confirmed) return resume(Effect.void)
-      const watched = breaker?.watch(confirm, () => resume(Effect.void))
-      waiting.push({
+      const watched = breaker?.watch(confirm, () => {
+        waiter.isReading = false
+        rounds.failed()
+        resume(Effect.void)
+      })
+      const waiter: Waiter = {
         since,
         resume: () => {
           watched?.end()
           resume(Effect.void)
-        }
-      })
-      ask(since)
+        },
+        isReading: breaker !== undefined
+      }
+      waiting.push(waiter)
+      ask(since, readTimeout)
     })
   /** Ends with a confirmation, and with nothing else, so that a channel which comes and goes does not pass for quick. */
   const probe = Effect.gen(function* () {
@@ -117,14 +137,14 @@ export const make = Effect.fnUntraced(function* (
     (breaker) => breaker
   )
 
-  const breakerFor = (readTimeout = Infinity) => breakerOf(Number.isFinite(readTimeout) ? readTimeout : defaultTimeout)
+  const breakerFor = (readTimeout: number | undefined) => breakerOf(timeoutOf(readTimeout))
 
   /** Waits for a confirmation of a read that counts as begun at the tick `since`, and says whether it has come. */
   const confirmSince = (since: number, readTimeout: number | undefined): Effect.Effect<boolean> => {
     if (since < confirmed) return Fibers.succeed(true)
     const breaker = breakerFor(readTimeout)
     if (breaker.isSilent(confirm)) return Fibers.succeed(false)
-    return Effect.flatMap(wait(since, breaker), () => {
+    return Effect.flatMap(wait(since, readTimeout, breaker), () => {
       if (since < confirmed) return Fibers.succeed(true)
       if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, isSilent), false)
       if (lastingReason === undefined) return Fibers.succeed(false)
@@ -142,7 +162,7 @@ export const make = Effect.fnUntraced(function* (
     beside: (caller, readTimeout, read) => {
       const ofGroup = ReadGroups.sinceOf(caller)
       if (ofGroup === undefined) return read
-      if (ofGroup >= confirmed && !breakerFor(readTimeout).isSilent(confirm)) ask(ofGroup)
+      if (ofGroup >= confirmed && !breakerFor(readTimeout).isSilent(confirm)) ask(ofGroup, readTimeout)
       return ReadGroups.reading(caller, read)
     },
     count: () => count,
@@ -155,6 +175,7 @@ export const make = Effect.fnUntraced(function* (
       confirmed = confirms
       lastingReason = undefined
       release(confirms)
+      rounds.confirmed(confirms)
     },
     end: () => {
       isListening = false

@@ -60,6 +60,8 @@ export const install = (): void => {
     clearTimeout: cancel(real.clearTimeout),
     clearImmediate: cancel(real.clearImmediate)
   })
+  // A near cache gathers its callers only with a `setImmediate` that has the members of the real one.
+  Object.assign(setImmediate, real.setImmediate)
   Math.random = () => (running ? running.random.next() : real.random())
 }
 
