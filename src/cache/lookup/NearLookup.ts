@@ -1,7 +1,6 @@
 /**
  * What a near cache changes in a lookup. Its memory answers a key if it has the entry and the versions of all its tags.
- * Any other key is read as it would be without a near cache, except that a read which cannot load still takes the held
- * versions from memory.
+ * For any other key, the held versions still come from memory, if that is consistent or the read cannot load.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -69,8 +68,8 @@ const withNamedTags = <A, E, R>(
 }
 
 /**
- * Runs the read of keys that memory has not answered. If a load may follow, their tags come from the servers too, in the
- * same round trip. Versions from memory would have to be read twice more: to trust a mismatch, and for the load.
+ * Runs the read of keys that memory has not answered. If a load may follow and memory is not consistent, their tags come
+ * from the servers too. Versions from such memory would be read twice more: to trust a mismatch, and for the load.
  */
 export const onServers = <A, E, R, B, F>(
   { asked, backend, entries, mayStore }: Call<A, E, R>,
@@ -80,7 +79,7 @@ export const onServers = <A, E, R, B, F>(
 ): Effect.Effect<B, F> => {
   const memory = backend.peek?.memory
   const mayLoadWithTags = mayStore && asked.way !== "get" && named.length + guessed.length > 0
-  return memory !== undefined && options.fresh !== true && mayLoadWithTags
+  return memory !== undefined && memory.isConsistent !== true && options.fresh !== true && mayLoadWithTags
     ? memory.bypassing(entries.settings.readTimeout, read({ ...options, skipsMemory: true }))
     : read(options)
 }

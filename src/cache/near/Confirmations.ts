@@ -41,6 +41,11 @@ export interface Confirmations {
     readTimeout: number | undefined,
     read: Effect.Effect<A, E>
   ) => Effect.Effect<A, E>
+  /**
+   * Asks for a confirmation at once, so that the caller can read from the servers meanwhile. The result is the wait of
+   * {@link confirm}, or undefined while the channel is silent.
+   */
+  readonly ahead: (caller: AnyFiber, readTimeout: number | undefined) => Effect.Effect<boolean> | undefined
   /** How many confirmations have come. */
   readonly count: () => number
   /** Takes each message of the channel, after the near cache has dropped what the message names. */
@@ -164,6 +169,12 @@ export const make = Effect.fnUntraced(function* (
       if (ofGroup === undefined) return read
       if (ofGroup >= confirmed && !breakerFor(readTimeout).isSilent(confirm)) ask(ofGroup, readTimeout)
       return ReadGroups.reading(caller, read)
+    },
+    ahead: (caller, readTimeout) => {
+      if (breakerFor(readTimeout).isSilent(confirm)) return undefined
+      const since = ReadGroups.sinceOf(caller) ?? ReadGroups.tick()
+      ask(since, readTimeout)
+      return Effect.suspend(() => confirmSince(since, readTimeout))
     },
     count: () => count,
     receive: ({ _tag, confirms }) => {

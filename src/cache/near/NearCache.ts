@@ -22,14 +22,15 @@ import * as BackgroundWrites from "../../core/runtime/BackgroundWrites.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as ClientMetrics from "../../core/telemetry/ClientMetrics.js"
 import { GhostDB } from "../../GhostDB.js"
+import { Admission } from "./Admission.js"
 import * as Confirmations from "./Confirmations.js"
 import * as NearCommands from "./NearCommands.js"
 import * as NearEntries from "./NearEntries.js"
 import type { ConsistentNearCacheOptions, NearCacheLayerOptions } from "./NearOptions.js"
 import * as NearOptions from "./NearOptions.js"
-import type * as NearReads from "./NearReads.js"
 import { NearRequests } from "./NearRequests.js"
 import { SweepTimer } from "./SweepTimer.js"
+import type { Tier } from "./Tier.js"
 
 export type { ConsistentNearCacheOptions, NearCacheLayerOptions, NearCacheOptions } from "./NearOptions.js"
 
@@ -163,13 +164,13 @@ const makeTier = (
   const holdsMisses = !settings.consistent || settings.invalidations?.missesNewKeys !== true
 
   const requests = new NearRequests(context)
-  const hold: NearReads.Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt, wasHeld) => {
+  const hold: Tier["hold"] = (key, read, { expiryOf, holdFor = Infinity }, sentAt, wasHeld) => {
     if (!isNotified) return
     if (read._tag === "Miss") {
       if (read.isOutage === true || read.isUnread === true || !holdsMisses) return
       // A miss is held without its fence (the token that guards a load's write), which would be too old for a later
       // load. The miss of a tag's version keeps its fence, which names the node's epoch.
-      if (ReservedKeys.isTagVersion(key)) holdEntry(key, read, settings.lifetime)
+      if (ReservedKeys.isTagVersion(key)) holdEntry(key, { ...read, isHeld: true }, settings.lifetime)
       else if (holdFor > 0) holdEntry(key, new Miss(), settings.absenceLifetime)
       return
     }
@@ -182,7 +183,7 @@ const makeTier = (
     const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
     const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
     const decoded = settings.shareValues ? entries.slotFor(key) : undefined
-    const held = Object.assign(new Hit(read.value), { decoded, kept: undefined })
+    const held = Object.assign(new Hit(read.value), { decoded, kept: undefined, isHeld: true as const })
     holdEntry(key, held, Math.min(holdFor, onServer, byItself))
   }
   const served = (keys: number) => {
@@ -220,11 +221,13 @@ const makeTier = (
     confirmations,
     requests,
     hold,
-    memory: { find: entries.find, keep: entries.keep, now, served },
+    memory: { find: entries.find, watch: entries.watch, keep: entries.keep, now, served },
     drop,
     setNotified,
     answerUntil: entries.answerUntil,
-    has: entries.has,
+    peek: entries.peek,
+    lifetime: settings.lifetime,
+    admission: new Admission(entries),
     find: (key: string, withTimeLeft: boolean) => {
       const found = entries.find(key, now())
       if (found !== undefined) served(1)

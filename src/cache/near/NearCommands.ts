@@ -8,8 +8,9 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import { logWarnings } from "../../core/model/misuse.js"
 import type { Ttl } from "../../core/model/Ttl.js"
 import * as NearReads from "./NearReads.js"
+import type { Tier as ForReads } from "./Tier.js"
 
-export interface Tier extends NearReads.Tier {
+export interface Tier extends ForReads {
   /** Drops a key after a write has ended. `result` is the node's answer; without one, a node may still carry it out. */
   readonly written: (key: string, result: string | undefined, ttl: Ttl | undefined) => void
   /** Tells other processes of written keys. */

@@ -1,7 +1,7 @@
 /**
  * Holds the entries of a near cache, and decides when each of them ends.
  */
-import type { Decoded, HeldRead } from "../../core/backend/Backend.js"
+import type { Decoded, HeldRead, Watch } from "../../core/backend/Backend.js"
 import type { Json } from "../../core/model/Json.js"
 import { Lru } from "../../core/runtime/Lru.js"
 import * as DecodedSize from "./DecodedSize.js"
@@ -14,8 +14,12 @@ import { ExpiryIndex } from "./ExpiryIndex.js"
 export interface NearEntries {
   /** What is held for a key at a time of the monotonic clock. */
   readonly find: (key: string, time: number) => HeldRead | undefined
-  /** Whether a key is held and has not expired. It does not count as a use. */
-  readonly has: (key: string) => boolean
+  /** Watches keys that have just been found. It points at their records, so that a check looks no key up. */
+  readonly watch: (keys: ReadonlyArray<string>) => Watch
+  /** What is held for a key, unless it expires by that time. It does not count as a use, and must not answer a read. */
+  readonly peek: (key: string, time: number) => HeldRead | undefined
+  /** Whether so many more keys of the average size would evict nothing. */
+  readonly hasRoomFor: (count: number) => boolean
   /** For how long a key that has been found is still held. */
   readonly timeLeft: (key: string) => number
   /** Holds a value for at most this time, unless the key is distrusted. Expired entries make room first. */
@@ -45,15 +49,27 @@ export interface NearEntries {
 }
 
 interface Held {
-  readonly value: HeldRead
+  /** It is cleared when the record leaves memory, since a watch may still point at the record. */
+  value: HeldRead | undefined
   expiresAt: number
   /** No renewal holds the value beyond this time, at which the server may end it. */
   readonly endsAt: number
   /** The bytes of the key, the JSON and the decoded value. */
-  readonly bytes: number
+  bytes: number
   readonly jsonBytes: number
-  readonly keptBytes: number
+  keptBytes: number
+  /** True if a watch has used the record since it was last due for eviction. That costs less than moving it up. */
+  isUsed: boolean
 }
+
+const takeUse = (record: Held): boolean => {
+  const { isUsed } = record
+  record.isUsed = false
+  return isUsed
+}
+
+/** A verdict and the versions of its tags take about this many times the bytes of the verdict alone. */
+const verdictRoom = 6
 
 const overheadOf = (key: string) => 64 + 2 * key.length
 
@@ -79,17 +95,32 @@ export const make = (
   now: () => number
 ): NearEntries => {
   const expiries = new ExpiryIndex()
+  const retire = (key: string, record: Held) => {
+    record.value = undefined
+    expiries.delete(key, record.expiresAt)
+  }
   const held = new Lru<string, Held>(
     capacity,
     maxBytes,
     (_, { bytes, keptBytes }) => bytes + keptBytes,
-    (key, { expiresAt }) => expiries.delete(key, expiresAt)
+    retire,
+    takeUse
   )
   const drop = (key: string) => {
     const found = held.get(key)
     if (found === undefined) return
     held.delete(key)
-    expiries.delete(key, found.expiresAt)
+    retire(key, found)
+  }
+  /** Gives a record other sizes, unless it would then not fit. */
+  const resize = (key: string, record: Held, bytes: number, keptBytes: number): boolean => {
+    if (bytes === record.bytes && keptBytes === record.keptBytes) return true
+    // A verdict is useless if it evicts the versions of the entry's tags.
+    if (bytes + verdictRoom * keptBytes > maxBytes) return false
+    held.delete(key)
+    record.bytes = bytes
+    record.keptBytes = keptBytes
+    return held.set(key, record)
   }
   let allDistrustedUntil = -Infinity
   const distrustAllUntil = (time: number) => {
@@ -109,7 +140,22 @@ export const make = (
       drop(key)
       return undefined
     },
-    has: (key) => (held.get(key)?.expiresAt ?? -Infinity) > now(),
+    watch: (keys) => {
+      const records = keys.map((key) => held.get(key))
+      return (time) => {
+        for (const record of records) {
+          if (record?.value === undefined || record.expiresAt <= time) return false
+          record.isUsed = true
+        }
+        return true
+      }
+    },
+    peek: (key, time) => {
+      const found = held.get(key)
+      return found !== undefined && found.expiresAt > time ? found.value : undefined
+    },
+    hasRoomFor: (count) =>
+      held.size + count <= capacity && held.total * (held.size + count) <= maxBytes * Math.max(held.size, 1),
     timeLeft: (key) => (held.get(key)?.expiresAt ?? 0) - now(),
     hold: (key, value, holdFor) => {
       const time = now()
@@ -125,11 +171,9 @@ export const make = (
       // Until a shared value is decoded, it is taken to be as large as its JSON.
       const decodedBytes = value._tag === "Hit" && value.decoded !== undefined ? jsonBytes : 0
       const bytes = overheadOf(key) + jsonBytes + decodedBytes
-      const before = held.get(key)
-      if (before !== undefined) expiries.delete(key, before.expiresAt)
-      const isHeld = expiresAt > time && held.set(key, { value, expiresAt, endsAt, bytes, jsonBytes, keptBytes: 0 })
-      if (isHeld) expiries.add(key, expiresAt)
-      else held.delete(key)
+      drop(key)
+      const record = { value, expiresAt, endsAt, bytes, jsonBytes, keptBytes: 0, isUsed: false }
+      if (expiresAt > time && held.set(key, record)) expiries.add(key, expiresAt)
     },
     renew: (key) => {
       const found = held.get(key)
@@ -140,18 +184,14 @@ export const make = (
     },
     keep: (key, kept, keptBytes) => {
       const found = held.get(key)
-      // The versions of the entry's tags take about as much again, and the verdict is useless if it evicts them.
-      if (found?.value._tag !== "Hit" || found.bytes + 2 * keptBytes > maxBytes) return
-      found.value.kept = kept
-      if (keptBytes !== found.keptBytes) held.set(key, { ...found, keptBytes })
+      if (found?.value?._tag === "Hit" && resize(key, found, found.bytes, keptBytes)) found.value.kept = kept
     },
     slotFor: (key) => {
       const makeRoom = (value: unknown) => {
         const found = held.get(key)
-        if (found?.value._tag !== "Hit" || found.value.decoded !== slot) return false
+        if (found?.value?._tag !== "Hit" || found.value.decoded !== slot) return false
         const bytes = overheadOf(key) + found.jsonBytes + DecodedSize.of(value, found.jsonBytes)
-        if (bytes === found.bytes) return true
-        return bytes + 2 * found.keptBytes <= maxBytes && held.set(key, { ...found, bytes })
+        return resize(key, found, bytes, found.keptBytes)
       }
       const slot: Decoded = { store: undefined, value: undefined, makeRoom }
       return slot
@@ -168,6 +208,7 @@ export const make = (
     },
     sweep: () => expiries.takeExpired(now(), drop),
     clear: () => {
+      for (const [, record] of held) record.value = undefined
       held.clear()
       expiries.clear()
     },

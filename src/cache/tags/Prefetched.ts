@@ -32,7 +32,9 @@ export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): S
     if (compared === undefined || (backend.isNear && compared.isFresh !== true)) continue
     for (const key of [...expected.named, ...expected.guessed, ...(compared.entry?.tagKeys ?? [])]) {
       const state = compared.states.get(key)
-      if (state !== undefined && state._tag !== "Unknown") states = (states ?? new Map()).set(key, state)
+      // The fence of a miss in memory is too old to make the version with.
+      const isUsable = state?._tag === "Version" || (state?._tag === "Missing" && state.isHeld !== true)
+      if (isUsable) states = (states ?? new Map()).set(key, state)
     }
   }
   return states ?? noStates

@@ -43,7 +43,7 @@ export interface Compared {
   readonly states: TagVersions.States
   /** This is the record of the entry that was found, if it has tags. */
   readonly entry?: Tagged | undefined
-  /** True if the read has bypassed near caches. */
+  /** True if the states come from the servers, or from memory that they have confirmed for this read. */
   readonly isFresh?: boolean | undefined
 }
 
@@ -62,7 +62,9 @@ export const validityOf = (
 ): KeyResult<Validity> => {
   let isInvalidated = false
   let staleSince = Infinity
-  for (const [at, key] of entry.tagKeys.entries()) {
+  let at = 0
+  for (const key of entry.tagKeys) {
+    const record = entry.seen[at++]
     const state = states.get(key) ?? TagState.unknown
     if (state._tag === "Unknown") {
       const { error } = state
@@ -70,7 +72,6 @@ export const validityOf = (
       isInvalidated = true
       continue
     }
-    const record = entry.seen[at]
     const verdict = TagState.compare(record, entry.loadedAt, state)
     if (typeof verdict === "number") staleSince = Math.min(staleSince, verdict)
     isInvalidated ||= verdict === "invalid"
@@ -96,6 +97,19 @@ const withoutHiddenTables = ({ context }: Backend, states: TagVersions.States): 
   return new Map(Array.from(states, ([key, state]) => [key, isHidden(key) ? TagState.unknown : state]))
 }
 
+/** The tags whose states in memory differ from an entry's record, unless another tag has ended the entry anyway. */
+const disputedOf = ({ loadedAt, seen, tagKeys }: Tagged, states: TagVersions.States): ReadonlyArray<string> => {
+  const disputed: Array<string> = []
+  for (const [at, key] of tagKeys.entries()) {
+    const state = states.get(key) ?? TagState.unknown
+    if (state._tag === "Unknown") return []
+    const verdict = TagState.compare(seen[at], loadedAt, state)
+    if (verdict !== "valid" && state.isHeld === true) disputed.push(key)
+    else if (verdict === "invalid") return []
+  }
+  return disputed
+}
+
 const nothingKnown: TagVersions.States = new Map()
 
 /**
@@ -108,13 +122,18 @@ export const check = (
   known = nothingKnown,
   fresh = false
 ): Effect.Effect<ReadonlyArray<KeyResult<Validity>>> => {
+  const trustsMemory = TagVersions.trustsMemory(backend, fresh)
   const judge = (read: TagVersions.States) => {
     const states = withoutHiddenTables(backend, read)
-    const all = entries.map((entry) => validityOf(backend, entry, states, fresh))
+    const all = entries.map((entry) => validityOf(backend, entry, states, fresh || trustsMemory))
+    if (fresh || !backend.isNear || !all.some(differs)) return Fibers.succeed(all)
     // An entry may be newer than the version that the near cache holds, so a mismatch is checked again on the server.
-    return backend.isNear && !fresh && all.some(differs)
-      ? check(backend, entries, nothingKnown, true)
-      : Fibers.succeed(all)
+    if (!trustsMemory) return check(backend, entries, nothingKnown, true)
+    const disputed = entries.flatMap((entry) => disputedOf(entry, states))
+    if (disputed.length === 0) return Fibers.succeed(all)
+    const undisputed = new Map(states)
+    for (const key of disputed) undisputed.delete(key)
+    return check(backend, entries, undisputed, true)
   }
   if (entries.every(({ tagKeys }) => tagKeys.every((key) => known.has(key)))) return judge(known)
   const unread = keysOf(entries).filter((key) => !known.has(key))

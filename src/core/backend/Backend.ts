@@ -131,6 +131,8 @@ export interface Backend extends Commands {
 
 /** A near cache's memory, in which a store finds an entry and the versions of its tags in one synchronous step. */
 export interface Memory {
+  /** True if the near cache is consistent, and heeds the option `trustsMemory`. */
+  readonly isConsistent?: boolean | undefined
   /** Whether memory may answer the running fiber now, only after {@link confirm}, or not at all, as inside a load. */
   readonly accessOf: (caller: Fiber.RuntimeFiber<unknown, unknown>) => "open" | "unconfirmed" | "closed"
   /** Waits for a confirmation, and says whether it has come. `readTimeout` is in milliseconds. */
@@ -141,14 +143,22 @@ export interface Memory {
   readonly now: () => number
   /** What is held for a key at that time. A held answer is never changed, only replaced. */
   readonly find: (key: string, now: number) => HeldRead | undefined
+  /** Watches keys that {@link find} has just found. */
+  readonly watch?: ((keys: ReadonlyArray<string>) => Watch) | undefined
   /** Sets the member `kept` of a held entry, if there is room for so many bytes. */
   readonly keep: (key: string, kept: object, bytes: number) => void
   /** Counts keys as hits, which {@link find} does not do. */
   readonly served: (keys: number) => void
 }
 
-/** An answer in a near cache's memory. `kept` is what a store has found out about the entry. */
-export type HeldRead = (Hit & { kept?: object | undefined }) | Miss
+/** Says whether memory still has the very answers that it had for some keys. That counts as a use of them. */
+export type Watch = (now: number) => boolean
+
+/**
+ * An answer in a near cache's memory. `kept` is what a store has found out about the entry or tag version, and `isHeld`
+ * tells it from an answer that has just come from a server.
+ */
+export type HeldRead = ((Hit & { kept?: object | undefined }) | Miss) & { readonly isHeld?: true | undefined }
 
 /** The members of the public service that take no key. */
 export type Admin = Omit<GhostDBService, keyof DataCommands>
@@ -193,6 +203,11 @@ export interface ReadManyOptions extends ReadOptions {
    * keys unread if their server is slow. `Guesses.ts` says when.
    */
   readonly isGuess?: ((key: string) => boolean) | undefined
+  /**
+   * The caller will compare an entry with these tag versions, and may load under them. So each answer of a consistent
+   * near cache either comes from confirmed memory and has `isHeld`, or comes from a request of this very read.
+   */
+  readonly trustsMemory?: boolean | undefined
   /** Says for which keys the caller can do without `withTimeLeft`, which costs Redis a command for each. */
   readonly knowsTimeLeft?: ((key: string) => boolean) | undefined
 }

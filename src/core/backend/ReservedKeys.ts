@@ -31,6 +31,8 @@ const kinds = /* @__PURE__ */ new Map<string, ReadonlyArray<"overwritten" | "vol
  */
 const kindOf = (key: string): string => {
   if (key.charCodeAt(0) !== 1) return ""
+  // Nearly all reserved keys are tags.
+  if (key.startsWith("\u0001tag:")) return "tag"
   const word = key.slice(1, Math.max(key.indexOf(":"), 0))
   if (word === "generation") return ""
   return /^\w+-generation$/.test(word) ? "generation" : word

@@ -27,7 +27,9 @@ export class Lru<K, V> {
     private readonly maxTotal = Infinity,
     private readonly sizeOf: (key: K, value: V) => number = () => 0,
     /** Called for each entry that is evicted to make room. */
-    private readonly onEvict: (key: K, value: V) => void = () => {}
+    private readonly onEvict: (key: K, value: V) => void = () => {},
+    /** Whether the least recently used entry counts as used instead of being evicted. It must not say so twice in a row. */
+    private readonly getsSecondChance: (value: V) => boolean = () => false
   ) {}
 
   /** The number of entries. */
@@ -76,8 +78,13 @@ export class Lru<K, V> {
     this.#append(link)
     while (this.#oldest !== undefined && (this.#entries.size > this.capacity || this.#total > this.maxTotal)) {
       const { key: oldest, value } = this.#oldest
-      this.delete(oldest)
-      this.onEvict(oldest, value)
+      if (this.getsSecondChance(value)) {
+        this.use(oldest)
+        this.use(key)
+      } else {
+        this.delete(oldest)
+        this.onEvict(oldest, value)
+      }
     }
     return true
   }

@@ -1,0 +1,82 @@
+/**
+ * How a consistent near cache reads entries and tag versions of which it has only some (the option `trustsMemory`). It
+ * fetches the others, and takes the rest from memory once that is confirmed. Both take one round trip together.
+ */
+import * as Either from "effect/Either"
+import type * as Fiber from "effect/Fiber"
+import type { KeyResult, Read, ReadManyOptions, Results } from "../../core/backend/Backend.js"
+import * as Guesses from "../../core/backend/Guesses.js"
+import * as ReadGroups from "../../core/backend/ReadGroups.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as Eager from "../../core/runtime/Eager.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import type { Confirmations } from "./Confirmations.js"
+import type { Fetch } from "./Fetch.js"
+import type { Tier } from "./Tier.js"
+
+/** Reading fewer keys than this again costs less than a confirmation. */
+const worthConfirming = 8
+
+type PartialRead = (
+  caller: Fiber.RuntimeFiber<unknown, unknown>,
+  keys: ReadonlyArray<string>,
+  options: ReadManyOptions
+) => Results<Read>
+
+export const make = ({ lifetime, memory, peek }: Tier, confirmations: Confirmations, fetch: Fetch): PartialRead => {
+  /**
+   * The keys to fetch. If memory lacks any, a request is sent anyway, and so it also renews the versions that are past
+   * half of their time: each would otherwise take a request when it expires. A held miss goes along for a new fence.
+   */
+  const toFetch = (keys: ReadonlyArray<string>): ReadonlyArray<string> => {
+    const now = memory.now()
+    const soon = Number.isFinite(lifetime) ? now + lifetime / 2 : now
+    const due = keys.filter((key) => peek(key, ReservedKeys.isTagVersion(key) ? soon : now)?._tag !== "Hit")
+    return due.some((key) => peek(key, now) === undefined) ? due : []
+  }
+
+  /** Fetches keys by a request of their own, even if all are guesses: memory has then lost what the entry needs. */
+  const fromServers = (keys: ReadonlyArray<string>, options: ReadManyOptions): Results<Read> => {
+    if (keys.length === 0) return Fibers.succeed([])
+    const { isGuess } = options
+    return fetch(keys, { ...options, skipsMemory: true, isGuess: isGuess && keys.every(isGuess) ? undefined : isGuess })
+  }
+
+  /** Completes the results from memory. What that has lost meanwhile, or cannot answer, takes a second request. */
+  const complete = (
+    keys: ReadonlyArray<string>,
+    fetched: ReadonlyMap<string, KeyResult<Read> | undefined>,
+    isConfirmed: boolean,
+    options: ReadManyOptions
+  ): Results<Read> => {
+    const now = memory.now()
+    const results = keys.map((key) => {
+      const held = isConfirmed && !fetched.has(key) ? memory.find(key, now) : undefined
+      return held === undefined ? fetched.get(key) : Either.right(held)
+    })
+    const lost = keys.filter((_, at) => results[at] === undefined)
+    memory.served(keys.length - fetched.size - lost.length)
+    return Eager.map(fromServers(lost, options), (others) => {
+      let next = 0
+      return results.map((result) => result ?? others[next++] ?? Guesses.unread)
+    })
+  }
+
+  return (caller, keys, options) => {
+    const { readTimeout } = options
+    const asked = toFetch(keys)
+    const spared = keys.length - asked.length
+    const confirmed = confirmations.covers(caller)
+      ? Fibers.succeed(true)
+      : spared >= worthConfirming
+        ? confirmations.ahead(caller, readTimeout)
+        : undefined
+    if (confirmed === undefined || spared === 0)
+      return confirmations.beside(caller, readTimeout, fromServers(keys, options))
+    const read = Eager.flatMap(fromServers(asked, options), (results) => {
+      const fetched = new Map(asked.map((key, at) => [key, results[at]]))
+      return Eager.flatMap(confirmed, (isConfirmed) => complete(keys, fetched, isConfirmed, options))
+    })
+    return ReadGroups.reading(caller, read)
+  }
+}
