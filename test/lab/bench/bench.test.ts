@@ -7,8 +7,7 @@ import { isInstalled } from "../../redis/programs.js"
 import * as Postgres from "../../support/postgres.js"
 import { isLinux } from "../../support/tools.js"
 import { root, run, succeed } from "../package/support.js"
-import { wrongOf } from "./service/figures.js"
-import { byCaller, sequence } from "./service/requests.js"
+import { sequence } from "./service/requests.js"
 
 // Effect 4's driver for PostgreSQL would have to be installed first.
 const bench = (args: string, env?: NodeJS.ProcessEnv) =>
@@ -35,7 +34,6 @@ const formOf = ([headings, ...lines]: Array<Array<string>>) => [
 
 /** The first heading of each table, by its name in `--only`. */
 const headings = {
-  service: "a whole service",
   reads: "read",
   writes: "work",
   mix: "reads for each write",
@@ -79,20 +77,5 @@ describe("the benchmark of a service", () => {
     const requests = sequence()(400, 5, 3)
     expect(requests).toEqual(sequence()(400, 5, 3))
     expect(requests.filter(({ method }) => method !== "GET")).toHaveLength(20)
-  })
-
-  it("gives each request to one caller, and no club to two", () => {
-    const requests = sequence()(400, 10, 16)
-    const queues = byCaller(requests, 16)
-    expect(queues.flat().sort((a, b) => a - b)).toEqual([...requests.keys()])
-    expect(queues.flatMap((queue) => [...new Set(queue.map((at) => requests[at]?.club))])).toHaveLength(16)
-  })
-
-  it("takes a response for wrong if it differs from the uncached one, or if both have failed", () => {
-    const requests = sequence()(3, 5, 3)
-    const blocks = (...responses: Array<string>) =>
-      responses.map((response) => ({ millis: 0, latencies: [0], responses: [response] }))
-    const wrong = wrongOf(requests, blocks("200 a", "200 old", "500 c"), blocks("200 a", "200 new", "500 c"))
-    expect(wrong).toEqual(requests.slice(1))
   })
 })

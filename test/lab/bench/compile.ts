@@ -1,7 +1,8 @@
 /** Compiles the sources with `tsc`, to measure what users run, without what TypeScript loaders add to each function. */
 import { execFile } from "node:child_process"
+import { createHash } from "node:crypto"
 import { existsSync } from "node:fs"
-import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises"
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from "node:fs/promises"
 import { dirname, join, relative } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { promisify } from "node:util"
@@ -34,19 +35,43 @@ const ownFolders = [`${bench}/calls`, `${bench}/service`]
 const ownModulesOf = (checkout: string): string =>
   join(checkout, existsSync(join(checkout, "src/effect4")) ? "src/effect4" : "src/build/effect4/replace/src")
 
+const caches = join(root, "node_modules", ".cache")
+
 /** A new folder that finds this project's packages. Removed with the scope. */
 export const temporary: Effect.Effect<string, never, Scope.Scope> = Effect.acquireRelease(
   Effect.promise(async () => {
-    const caches = join(root, "node_modules", ".cache")
     await mkdir(caches, { recursive: true })
     return mkdtemp(join(caches, "effect-ghostdb-bench-"))
   }),
   (directory) => Effect.promise(() => rm(directory, { recursive: true, force: true }))
 )
 
+/** Gives the text that `make` has made of the same inputs in an earlier run, so that only changed modules cost time. */
+const remembered = async (inputs: ReadonlyArray<unknown>, make: () => string): Promise<string> => {
+  const file = join(caches, "effect-ghostdb-modules", digestOf(inputs))
+  if (existsSync(file)) return readFile(file, "utf8")
+  const text = make()
+  await mkdir(dirname(file), { recursive: true })
+  // Another run must not find half a file.
+  await writeFile(`${file}.${process.pid}`, text)
+  await rename(`${file}.${process.pid}`, file)
+  return text
+}
+
+const digestOf = (inputs: ReadonlyArray<unknown>) => createHash("sha256").update(JSON.stringify(inputs)).digest("hex")
+
+/** The digest of all that a translation depends on, apart from its module. */
+const codemodVersion = async () => {
+  const build = join(root, "src/build")
+  const sources = (await readdir(build, { recursive: true })).filter((name) => name.endsWith(".ts")).sort()
+  const files = [join(effect4, "package.json"), ...sources.map((name) => join(build, name))]
+  return digestOf([ts.version, ...(await Promise.all(files.map((file) => readFile(file, "utf8"))))])
+}
+
 /** Gives a function that reads a module as the edition for Effect 4 has it. One named `X.v4.ts` replaces `X.ts`. */
 const translator = () => {
-  const surface = Surface.ofEffect(effect4)
+  const version = codemodVersion()
+  let surface: ReturnType<typeof Surface.ofEffect> | undefined
   return async (checkout: string, file: string) => {
     const replacements = [
       join(ownModulesOf(checkout), relative("src", file)),
@@ -54,7 +79,11 @@ const translator = () => {
     ]
     const replacement = replacements.find((path) => existsSync(path))
     if (replacement !== undefined) return readFile(replacement, "utf8")
-    const { text } = rewrite(file, await readFile(join(checkout, file), "utf8"), surface)
+    const source = await readFile(join(checkout, file), "utf8")
+    const text = await remembered([await version, file, source], () => {
+      surface ??= Surface.ofEffect(effect4)
+      return rewrite(file, source, surface).text
+    })
     // The codemod adds imports of this project's helpers. Up to 0.5.0, their folder was not in `core`.
     const isGrouped = existsSync(join(checkout, "src/core")) || !file.startsWith("src/")
     const helpers = `${relative(dirname(file), "src") || "."}/runtime/Lacking.js`
@@ -85,7 +114,8 @@ export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<str
           const source = await read(ownFolders.includes(folder) ? root : checkout, `${folder}/${name}`)
           const target = join(directory, folder, name.replace(/\.ts$/, ".js"))
           await mkdir(dirname(target), { recursive: true })
-          await writeFile(target, ts.transpileModule(source, { compilerOptions, fileName: name }).outputText)
+          const emit = () => ts.transpileModule(source, { compilerOptions, fileName: name }).outputText
+          await writeFile(target, await remembered([ts.version, config.compilerOptions, name, source], emit))
         }
       }
       const { entries }: typeof Entries = await import(pathToFileURL(join(checkout, "test/support/entries.ts")).href)

@@ -7,17 +7,19 @@
  *   --only NAME   one table of that page: `service`, `reads`, `writes`, `mix`, `drivers`, `request`, `consistent`, `calls`. Or
  *                 else one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`, `burst`,
  *                 `million`, `records`, `stalled`. Can be given several times
- *   --rounds N    rounds of each generation of processes, default 5, 9 for the tables, and 4 for the service
+ *   --rounds N    rounds of each generation of processes, default 5, 9 for the tables, and 8 for the service
  *   --millis N    length of a round, default 300, and 80 for the table
  *   --generations N   how often the processes are started anew, default as the scenario says
- *   --against DIR compares this package's rows with those of another checkout of it
+ *   --against DIR compares this package's rows with those of another checkout of it. `NAME=DIR` names it. The
+ *                 service takes several, and the rest uses the first
  *   --json        the report as JSON on standard output
  *   --effect 3    measures the tables on Effect 3, in place of Effect 4
  *   --compiler    compares hits with and without Effect 4's schema compiler, in place of the tables
- *   --full        all twelve mixes of the service, in place of three
- *   --mix W,D,C   one mix of the service: percent of writes, delay and callers. Can be given several times
- *   --contender NAME   one contender of the service, beside no cache. Can be given several times
- *   --warm-up N   requests to each of the service's contenders before the first mix, default 3,000
+ *   --full        fourteen mixes of the service, in place of three
+ *   --mix W,D,C,P mixes of the service: percent of writes, delay, callers and processes, as in `5/10,0,16,1`. Can be
+ *                 given several times
+ *   --contender A,B   the service's contenders, which are compared with the first. Can be given several times
+ *   --warm-up N   requests to each of the service's processes before its first mix, default 2,000
  *   --profile DIR writes a CPU profile of each of the service's contenders in each mix
  *   --page        writes the tables into their pages, or the scenarios' results into the README beside this file
  *
@@ -25,9 +27,9 @@
  * short rounds, and ratios are medians of the rounds' ratios. CPU time is the client process's, including garbage
  * collection. The code that runs is the JavaScript that `tsc` emits.
  */
-import { mkdir, mkdtemp, open, readFile, rm, writeFile } from "node:fs/promises"
+import { mkdir, mkdtemp, open, rm, writeFile } from "node:fs/promises"
 import { cpus, loadavg, tmpdir, type } from "node:os"
-import { basename, join } from "node:path"
+import { basename, join, resolve } from "node:path"
 import { pathToFileURL } from "node:url"
 import { parseArgs } from "node:util"
 import { NodeRuntime } from "@effect/platform-node"
@@ -64,7 +66,7 @@ const { values: args } = parseArgs({
     rounds: { type: "string" },
     millis: { type: "string" },
     generations: { type: "string" },
-    against: { type: "string" },
+    against: { type: "string", multiple: true, default: [] },
     json: { type: "boolean", default: false },
     effect: { type: "string", default: "4" },
     compiler: { type: "boolean", default: false },
@@ -76,6 +78,12 @@ const { values: args } = parseArgs({
     page: { type: "boolean", default: false }
   }
 })
+/** The other checkouts. One that is not given as `NAME=DIR` has the name of its folder. */
+const others = args.against.map((text) => {
+  const [, name, folder = text] = /^([^=/]+)=(.+)$/.exec(text) ?? []
+  return { name: name ?? basename(resolve(folder)), folder: resolve(folder) }
+})
+const against = others[0]?.folder
 /** The tables of the guide's page that `--only` can name, by whether they need PostgreSQL. */
 const [ofPostgres, ofCache] = [
   ["service", "reads", "writes", "mix", "drivers", "request"],
@@ -85,7 +93,7 @@ const tables = [...ofPostgres, ...ofCache]
 const isTable = !args.all && args.only.every((name) => tables.includes(name))
 const rounds = Number(args.rounds ?? (args.quick ? 1 : isTable ? 9 : 5))
 const millis = Number(args.millis ?? (isTable ? 80 : args.quick ? 100 : 300))
-const generations = (usual = 1) => Number(args.generations ?? (args.quick ? 1 : args.against === undefined ? usual : 6))
+const generations = (usual = 1) => Number(args.generations ?? (args.quick ? 1 : against === undefined ? usual : 6))
 /** CPU time that each contender uses to warm up before its rounds. */
 const warmUpMillis = args.quick ? 50 : 1000
 
@@ -142,22 +150,18 @@ const fail = (message: string) => {
   return Console.error(message)
 }
 
-const versionOf = (checkout: string) =>
-  Effect.promise(
-    async (): Promise<string> => JSON.parse(await readFile(join(checkout, "package.json"), "utf8")).version
-  )
-
 const runTable = Effect.gen(function* () {
   if (args.json) return yield* fail("--json needs --all, or --only with a scenario")
   if (args.effect !== "3" && args.effect !== "4") return yield* fail("--effect is 3 or 4")
-  if (args.compiler && (args.effect === "3" || args.page || args.against !== undefined)) {
+  if (args.compiler && (args.effect === "3" || args.page || against !== undefined)) {
     return yield* fail("--compiler needs Effect 4, and takes neither --page nor --against")
   }
-  const plan = Plan.of(args, args.against === undefined ? undefined : yield* versionOf(args.against))
+  const plan = Plan.of(
+    args,
+    others.map(({ name }) => name)
+  )
   if (typeof plan === "string") return yield* fail(plan)
-  if (args.page && (args.mix.length > 0 || args.contender.length > 0 || args.profile !== undefined)) {
-    return yield* fail("--page takes none of --mix, --contender and --profile")
-  }
+  if (args.page && args.profile !== undefined) return yield* fail("--page does not take --profile")
   const found = yield* version("redis-server", "--version")
   if (Option.isNone(found)) return yield* fail("the table needs redis-server; --all also measures without it")
   const isWanted = (part: string) => args.only.length === 0 || args.only.includes(part)
@@ -173,9 +177,13 @@ const runTable = Effect.gen(function* () {
     Effect.tap(compiled(checkout, effect), (directory) =>
       postgres !== undefined && effect === 4 ? installPackages(directory) : Effect.void
     )
+  const builds = new Map<string, string>()
+  for (const { folder, name } of others) builds.set(name, yield* prepared(folder))
+  const own = yield* prepared(root)
+  builds.set(Plan.ownBuild, own)
   const options: Options = {
-    own: yield* prepared(root),
-    against: args.against === undefined ? undefined : yield* prepared(args.against),
+    own,
+    against: others[0] && builds.get(others[0].name),
     generations: Number(args.generations ?? 1),
     rounds,
     millis,
@@ -195,12 +203,11 @@ const runTable = Effect.gen(function* () {
   if (postgres !== undefined && isWanted("service")) {
     const { profile, quick } = args
     if (profile !== undefined) yield* Effect.promise(() => mkdir(profile, { recursive: true }))
-    const rounds = Number(args.rounds ?? (quick ? 1 : 4))
-    const warmUp = Number(args["warm-up"] ?? (quick ? 0 : 3000))
-    const { faults, ofPage, ofRun } = yield* Service.make(postgres, { ...options, ...plan, profile, rounds, warmUp })
-    yield* Console.log(`${ofRun}\n`)
+    const rounds = Number(args.rounds ?? (quick ? 1 : 8))
+    const warmUp = Number(args["warm-up"] ?? (quick ? 0 : 2000))
+    const { faults, ...tables } = yield* Service.make(postgres, { ...plan, builds, profile, rounds, warmUp })
+    yield* show(tables)
     yield* Effect.forEach(faults, fail)
-    if (args.page) Page.writeTable("guide", ofPage)
   }
   if (postgres !== undefined && isWanted("reads")) yield* show(yield* Reads.make(postgres, options))
   if (postgres !== undefined && isWanted("writes")) yield* show(yield* Writes.make(postgres, options))
@@ -228,7 +235,7 @@ const runScenarios = Effect.gen(function* () {
   const scope = yield* Effect.scope
   const directory = yield* compiled(root)
   const compiledScript = (name: string) => scriptIn(directory, name)
-  const other = args.against === undefined ? undefined : yield* compiled(args.against)
+  const other = against === undefined ? undefined : yield* compiled(against)
   /** With another checkout, only the rows that `isCompared`, each followed by the same row of that checkout. */
   const withOrigin = <A extends object>(rows: ReadonlyArray<A>, isCompared: (row: A) => boolean) =>
     (other === undefined ? rows : rows.filter(isCompared)).flatMap((row) =>

@@ -4,6 +4,8 @@
 export interface Place {
   /** A row that runs on a node has the node's port here. */
   readonly redis: number
+  /** The nodes that a whole service uses in place of Redis. */
+  readonly nodes?: ReadonlyArray<number>
   readonly postgres: number
   readonly database: string
 }

@@ -6,19 +6,27 @@ import { createHash } from "node:crypto"
 import { Agent, request as send } from "node:http"
 import { host } from "../calls/Place.js"
 import { countingProxy } from "../calls/roundTrips.js"
+import { answerWith } from "./answering.js"
 import type { Block } from "./figures.js"
-import { byCaller, type Request } from "./requests.js"
+import { type Exchange, Judge } from "./judge.js"
+import type { Request } from "./requests.js"
+import * as Schedule from "./schedule.js"
+
+/** Sends the requests to the processes of the contender with this `id`. If it has several, reads race writes. */
+interface Call {
+  readonly type: "call"
+  readonly id: number
+  readonly ports: ReadonlyArray<number>
+  readonly requests: ReadonlyArray<Request>
+  readonly callers: number
+}
 
 export type Message =
   /** Starts a proxy. The answer is its port. */
   | { readonly type: "delay"; readonly port: number }
-  /** Sends the requests to all these services at the same time. The answer has a {@link Block} for each. */
-  | {
-      readonly type: "call"
-      readonly ports: ReadonlyArray<number>
-      readonly requests: ReadonlyArray<Request>
-      readonly callers: number
-    }
+  | Call
+  /** The answer is the {@link Block} of a contender's last call. Making it takes time, which is no part of the turn. */
+  | { readonly type: "report"; readonly id: number }
 
 const agent = new Agent({ keepAlive: true })
 
@@ -34,30 +42,56 @@ const call = (port: number, { body, method, path, token }: Request) =>
       .end(body)
   })
 
-const blockOf = async (port: number, requests: ReadonlyArray<Request>, callers: number): Promise<Block> => {
-  const latencies = requests.map(() => 0)
-  const responses = Array<Awaited<ReturnType<typeof call>>>(requests.length)
-  const queues = byCaller(requests, callers)
-  const start = performance.now()
-  await Promise.all(
-    queues.map(async (queue) => {
-      for (const at of queue) {
-        const sent = performance.now()
-        responses[at] = await call(port, requests[at]!)
-        latencies[at] = performance.now() - sent
-      }
-    })
-  )
-  const millis = performance.now() - start
-  const digestOf = (chunks: Array<Buffer>) => createHash("sha1").update(Buffer.concat(chunks)).digest("base64")
-  return { millis, latencies, responses: responses.map(({ chunks, status }) => `${status} ${digestOf(chunks)}`) }
+/** Sends a block. Its time ends at `idleAt`, when the first caller finds no more work. */
+const exchange = async ({ callers, ports, requests }: Call) => {
+  const exchanges = Array<Exchange & Awaited<ReturnType<typeof call>>>(requests.length)
+  const isRace = ports.length > 1
+  const sendOne = async (at: number) => {
+    const request = requests[at]!
+    const sentAt = performance.now()
+    const { chunks, status } = await call(ports[request.process % ports.length]!, request)
+    exchanges[at] = { request, sentAt, answeredAt: performance.now(), chunks, status }
+  }
+  const startedAt = performance.now()
+  let idleAt = Infinity
+  await Schedule.run(requests, callers, isRace ? Schedule.racing : Schedule.repeatable, sendOne, () => {
+    idleAt = Math.min(idleAt, performance.now())
+  })
+  return { exchanges, idleAt, isRace, startedAt }
 }
 
-const answer = async (message: Message) =>
-  message.type === "delay"
-    ? (await countingProxy(message.port)).port
-    : Promise.all(message.ports.map((port) => blockOf(port, message.requests, message.callers)))
+type Called = Awaited<ReturnType<typeof exchange>>
 
-process.on("message", async (message: Message) => process.send?.(await answer(message)))
-process.on("disconnect", () => process.exit())
-process.send?.("ready")
+const blockOf = ({ exchanges, idleAt, isRace, startedAt }: Called, judge: Judge): Block => {
+  for (const one of exchanges) judge.record(one)
+  let raced = 0
+  const responses = exchanges.map((one) => {
+    const body = Buffer.concat(one.chunks.splice(0))
+    if (!isRace || one.status !== 200) return `${one.status} ${createHash("sha1").update(body).digest("base64")}`
+    const { hasRaced, isOld } = judge.verdict(one, JSON.parse(body.toString()))
+    if (hasRaced) raced++
+    return isOld ? "200 old" : "200 fresh"
+  })
+  const latenciesOf = (isRead: boolean) =>
+    exchanges
+      .filter(({ request, sentAt }) => sentAt <= idleAt && (request.method === "GET") === isRead)
+      .map(({ answeredAt, sentAt }) => answeredAt - sentAt)
+  const pace = (idleAt - startedAt) / exchanges.filter(({ answeredAt }) => answeredAt <= idleAt).length
+  return { pace, reads: latenciesOf(true), writes: latenciesOf(false), responses, raced }
+}
+
+const lastCalls: Array<Called> = []
+const judges: Array<Judge> = []
+
+answerWith(async (message: Message) => {
+  switch (message.type) {
+    case "delay":
+      return (await countingProxy(message.port)).port
+    case "call":
+      judges[message.id] ??= new Judge()
+      lastCalls[message.id] = await exchange(message)
+      return "called"
+    case "report":
+      return blockOf(lastCalls[message.id]!, judges[message.id]!)
+  }
+})

@@ -51,6 +51,15 @@ const indexes = [
   "comments (event_id)"
 ].map((columns) => `create index on ${columns}`)
 
+/** How many activities {@link seed} gives each member. */
+export const seededActivities = 20
+
+/** The answer to an event that {@link seed} gives a member of its club, if any. */
+export const seededAnswer = (event: number, member: number): string | undefined => {
+  const reply = (member + ofClub.member - (event % ofClub.member)) % ofClub.member
+  return reply <= 17 ? ["yes", "yes", "no", "maybe"][(event + reply) % 4] : undefined
+}
+
 /** Creates and fills the tables. The last three are never cached, and so are not declared. */
 export const seed = `
   create table clubs (id uuid primary key, name text not null, about text not null, founded timestamptz not null);

@@ -1,27 +1,25 @@
-/** Runs the mixes. Each contender keeps one process for all of them, and all get the same requests in turns. */
+/** Runs the mixes. Each contender keeps its processes for all of them, and all get the same requests in turns. */
+import { availableParallelism } from "node:os"
 import { join } from "node:path"
-import { Array as Arr, Effect } from "effect"
-import { Redis } from "ioredis"
-import { host } from "../calls/Place.js"
-import { scriptIn } from "../compile.js"
+import { Array as Arr, Console, Effect } from "effect"
 import { turnsOf } from "../guide/measure.js"
 import type { Places } from "../guide/places.js"
-import { type ProcessError, script } from "../processes.js"
+import { started } from "./asking.js"
 import type * as Caller from "./caller.js"
+import { deploy } from "./deployment.js"
 import { type Block, type Figures, figuresOf, type Metered, wrongOf } from "./figures.js"
-import type { Contender, Mix } from "./plan.js"
+import { type Contender, type Mix, ownBuild } from "./plan.js"
 import { type Request, sequence, tour } from "./requests.js"
-import type * as Server from "./server.js"
+import type { Held } from "./server.js"
 
 export interface Options {
-  /** The compiled checkout, and that of `--against`. */
-  readonly own: string
-  readonly against: string | undefined
+  /** The compiled checkouts, by their names. */
+  readonly builds: ReadonlyMap<string, string>
   readonly contenders: ReadonlyArray<Contender>
   readonly mixes: ReadonlyArray<Mix>
   /** How many blocks of each mix are measured. */
   readonly rounds: number
-  /** How many requests each service gets before the first mix. With 0, nothing is sent that is not measured. */
+  /** How many requests each process gets before its first mix. With 0, nothing is sent that is not measured. */
   readonly warmUp: number
   /** The folder for CPU profiles. */
   readonly profile: string | undefined
@@ -29,129 +27,133 @@ export interface Options {
 
 export interface Result {
   readonly contender: Contender
+  readonly blocks: ReadonlyArray<Metered>
   readonly figures: Figures
+  /** What its first process's near cache holds after the mix. */
+  readonly held: Held | undefined
   /** The requests with a wrong response, including those of the warm-up before this mix. */
   readonly wrong: ReadonlyArray<Request>
 }
 
-/** One caller visits three clubs. More callers have a club each. */
-const clubsOf = (callers: number) => Math.max(3, callers)
+/** Callers that race crowd into three clubs. Otherwise each has to find a club in which nobody writes. */
+const clubsOf = ({ callers, processes }: Mix) => (processes > 1 ? 3 : Math.max(3, callers))
 
-/** The requests in a block. Concurrent callers need longer ones, because they do not all end at the same time. */
-const sizeOf = ({ callers, delay }: Mix) => (callers > 1 ? 300 : delay > 0 ? 100 : 200)
+/** The requests in a block. Concurrent callers need longer ones, beside which the start and the end weigh little. */
+const sizeOf = ({ callers, delay }: Mix) =>
+  callers > 1 ? 100 * Math.max(4, Math.ceil(callers / 4)) : delay > 0 ? 100 : 200
 
 /** A warm-up has many writes, because the code of writes and misses runs least, and so is optimized last. */
-const ofWarmUp = { writes: 10, size: 100 }
+const ofWarmUp = { writes: 10, size: 500, callers: 8 }
 
-/** Starts a script of this folder, and gives a function that asks it. */
-const started = <Message extends object>(from: string, name: string, ...args: ReadonlyArray<string>) =>
-  Effect.gen(function* () {
-    const { ask, receive } = yield* script(scriptIn(from, `service/${name}`), args)
-    yield* receive
-    return <Answer>(message: Message) => ask(message) as Effect.Effect<Answer, ProcessError>
-  })
+/** Whatever is not measured uses all cores. */
+const onAllCores = { concurrency: availableParallelism() }
 
-const forbidConfig = (port: number) =>
-  Effect.promise(async () => {
-    const redis = new Redis({ host, port })
-    await redis.acl("SETUSER", "default", "-config")
-    await redis.quit()
-  })
+const isSameSetUp = (one: Mix, other: Mix | undefined) =>
+  one.delay === other?.delay && one.processes === other.processes
+
+const progress = (step: string) => Console.error(`${Math.round(process.uptime())} s: ${step}`)
 
 /** The results of each mix, in the order of the contenders. */
 export const measure = Effect.fnUntraced(function* (places: Places, options: Options) {
-  const { mixes, profile, rounds, warmUp } = options
-  const askCaller = yield* started<Caller.Message>(options.own, "caller")
-  const services = yield* Effect.forEach(options.contenders, (contender) =>
-    Effect.gen(function* () {
-      const { meter, place } = yield* places
-      if (contender.forbidsConfig) yield* forbidConfig(place.redis)
-      const from = contender.isOfOther ? options.against! : options.own
-      const ask = yield* started<Server.Message>(from, "server", contender.cache)
-      return { ask, contender, meter, place, port: 0, wrong: Arr.empty<Request>() }
-    })
+  const { builds, mixes, profile, rounds, warmUp } = options
+  yield* progress("starting the services")
+  const askCaller = yield* started<Caller.Message>(builds.get(ownBuild)!, "caller")
+  const services = yield* Effect.forEach(
+    options.contenders,
+    (contender, id) =>
+      Effect.map(deploy(contender, builds.get(contender.build)!, places), (deployment) => ({
+        ...deployment,
+        id,
+        wrong: Arr.empty<Request>()
+      })),
+    onAllCores
   )
   type Service = (typeof services)[number]
+  const reference = services.find(({ contender }) => contender.cache === "none") ?? services[0]!
   const next = sequence()
 
-  const call = (to: ReadonlyArray<Service>, requests: ReadonlyArray<Request>, callers: number) =>
-    askCaller<ReadonlyArray<Block>>({ type: "call", ports: to.map(({ port }) => port), requests, callers })
-
-  const compare = (requests: ReadonlyArray<Request>, blocks: ReadonlyArray<ReadonlyArray<Block>>) =>
-    services.forEach(({ wrong }, at) => wrong.push(...wrongOf(requests, blocks[at]!, blocks[0]!)))
-
-  /** Services with one caller each run at the same time, which uses all cores. */
-  const unmeasured = Effect.fnUntraced(function* (requests: ReadonlyArray<Request>, callers: number) {
-    const groups = callers === 1 ? [services] : Arr.chunksOf(services, 1)
-    const blocks = yield* Effect.forEach(groups, (group) => call(group, requests, callers))
-    compare(requests, blocks.flat().map(Arr.of))
+  const take = Effect.fnUntraced(function* ({ id, turn }: Service, requests: ReadonlyArray<Request>, callers: number) {
+    const costs = yield* turn((ports) => askCaller({ type: "call", id, ports, requests, callers }))
+    return { ...costs, ...(yield* askCaller<Block>({ type: "report", id })) } satisfies Metered
   })
 
-  const metered = Effect.fnUntraced(function* (service: Service, requests: ReadonlyArray<Request>, callers: number) {
-    const count = service.ask<readonly [cpu: number, loads: number]>({ type: "count" })
-    const spent = yield* service.meter
-    const before = yield* count
-    const [block] = yield* call([service], requests, callers)
-    const after = yield* count
-    const { postgres, redis } = yield* spent
-    return { ...block!, postgres, redis, process: after[0] - before[0], loads: after[1] - before[1] } satisfies Metered
+  /** `responses` has those of each service. In a race, they may differ. */
+  const check = (mix: Mix, requests: ReadonlyArray<Request>, responses: ReadonlyArray<Block["responses"]>) => {
+    const expected = mix.processes === 1 ? responses[reference.id] : undefined
+    for (const { id, wrong } of services) wrong.push(...wrongOf(requests, responses[id]!, expected))
+  }
+
+  const unmeasured = Effect.fnUntraced(function* (mix: Mix, all: ReadonlyArray<Request>, callers: number) {
+    for (const requests of Arr.chunksOf(all, ofWarmUp.size)) {
+      const blocks = yield* Effect.forEach(services, (service) => take(service, requests, callers), onAllCores)
+      check(
+        mix,
+        requests,
+        blocks.map(({ responses }) => responses)
+      )
+    }
+  })
+
+  /** Lets each process read every key twice, because a near cache holds an entry from its second read on. */
+  const fill = Effect.fnUntraced(function* (clubs: number, processes: number) {
+    const once = Arr.makeBy(processes, (process) => tour(clubs).map((request) => ({ ...request, process }))).flat()
+    const caching = services.filter(({ contender }) => contender.cache !== "none")
+    for (const requests of Arr.chunksOf([...once, ...once], ofWarmUp.size)) {
+      const blocks = yield* Effect.forEach(caching, (service) => take(service, requests, ofWarmUp.callers), onAllCores)
+      caching.forEach(({ wrong }, at) => wrong.push(...wrongOf(requests, blocks[at]!.responses)))
+    }
   })
 
   /** Without a delay, no proxy stands between a service and its servers. */
-  const connect = Effect.fnUntraced(function* (delay: number, isFirst: boolean) {
+  const setUp = Effect.fnUntraced(function* (mix: Mix, before: Mix | undefined) {
+    const { delay, processes } = mix
     const reach = (port: number) => (delay === 0 ? Effect.succeed(port) : askCaller<number>({ type: "delay", port }))
-    for (const service of services) {
-      const [redis, postgres] = [yield* reach(service.place.redis), yield* reach(service.place.postgres)]
-      service.port = yield* service.ask<number>({ type: "serve", place: { ...service.place, redis, postgres } })
-    }
+    yield* Effect.forEach(services, ({ serve }) => serve(processes, reach), onAllCores)
     if (warmUp === 0) return
-    const clubs = Math.max(...mixes.filter((mix) => mix.delay === delay).map(({ callers }) => clubsOf(callers)))
-    // A near cache holds an entry from its second read on.
-    for (const requests of Arr.chunksOf([...tour(clubs), ...tour(clubs)], ofWarmUp.size)) yield* unmeasured(requests, 1)
-    // Most of the code is still optimized when a service connects anew.
-    for (let sent = 0; sent < (isFirst ? warmUp : warmUp / 4); sent += ofWarmUp.size) {
-      yield* unmeasured(next(ofWarmUp.size, ofWarmUp.writes, clubs), 1)
-    }
+    yield* progress("warming up")
+    const clubs = Math.max(...mixes.filter((other) => isSameSetUp(mix, other)).map(clubsOf))
+    yield* fill(clubs, processes)
+    // Most of the code is still optimized when a process connects anew.
+    const count = processes * (processes === before?.processes ? Math.ceil(warmUp / 4) : warmUp)
+    yield* unmeasured(mix, next(count, mix.writes === 0 ? 0 : ofWarmUp.writes, clubs), ofWarmUp.callers)
   })
 
-  const run = Effect.fnUntraced(function* (mix: Mix) {
-    const { callers, delay, writes } = mix
-    const block = () => next(warmUp === 0 ? 100 : sizeOf(mix), writes, clubsOf(callers))
+  const run = Effect.fnUntraced(function* (mix: Mix, before: Mix | undefined) {
+    const { callers, delay, processes, writes } = mix
+    const name = [writes, delay, callers, processes]
+    if (!isSameSetUp(mix, before)) yield* setUp(mix, before)
+    else if (warmUp > 0 && writes === 0 && before?.writes !== 0) yield* fill(clubsOf(mix), processes)
+    yield* progress(`mix ${name.join(",")}`)
+    const block = () => next(warmUp === 0 ? 100 : sizeOf(mix), writes, clubsOf(mix))
     // This opens the callers' connections, and loads what the writes of the mix before have invalidated.
-    if (warmUp > 0) yield* unmeasured(block(), callers)
+    if (warmUp > 0) yield* unmeasured(mix, block(), callers)
     const blocks = Arr.makeBy(rounds, block)
     const turns = services.map((service) => ({ service, done: Arr.empty<Metered>() }))
-    const take = ({ done, service }: (typeof turns)[number]) =>
-      Effect.map(metered(service, blocks[done.length]!, callers), (one) => done.push(one))
-    if (profile === undefined) yield* Effect.forEach(turnsOf(turns, rounds), take)
+    const takeNext = ({ done, service }: (typeof turns)[number]) =>
+      Effect.map(take(service, blocks[done.length]!, callers), (one) => done.push(one))
+    if (profile === undefined) yield* Effect.forEach(turnsOf(turns, rounds), takeNext)
     else {
       // A contender takes all its turns at once, so that its profile has no time of waiting for the others.
       for (const turn of turns) {
-        const { ask, contender } = turn.service
-        const file = join(profile, `${contender.name}-${writes}-${delay}-${callers}.cpuprofile`)
-        yield* ask({ type: "start profile" })
-        yield* Effect.forEach(blocks, () => take(turn))
-        yield* ask({ type: "save profile", file })
+        const { askFirst, contender } = turn.service
+        yield* askFirst({ type: "start profile" })
+        yield* Effect.forEach(blocks, () => takeNext(turn))
+        yield* askFirst({ type: "save profile", file: join(profile, `${contender.name}-${name.join("-")}.cpuprofile`) })
       }
     }
-    const requests = blocks.flat()
-    compare(
-      requests,
-      turns.map(({ done }) => done)
+    check(
+      mix,
+      blocks.flat(),
+      turns.map(({ done }) => done.flatMap(({ responses }) => responses))
     )
-    return turns.map(
-      ({ done, service: { contender, wrong } }): Result => ({
-        contender,
-        figures: figuresOf(requests, done),
-        wrong: wrong.splice(0)
-      })
+    const results = yield* Effect.forEach(turns, ({ done, service: { askFirst, contender, wrong } }) =>
+      Effect.map(
+        askFirst<Held | undefined>({ type: "held" }),
+        (held): Result => ({ contender, blocks: done, figures: figuresOf(done), held, wrong: wrong.splice(0) })
+      )
     )
+    return { mix, results }
   })
 
-  return yield* Effect.forEach(mixes, (mix, at) =>
-    Effect.gen(function* () {
-      if (mix.delay !== mixes[at - 1]?.delay) yield* connect(mix.delay, at === 0)
-      return { mix, results: yield* run(mix) }
-    })
-  )
+  return yield* Effect.forEach(mixes, (mix, at) => run(mix, mixes[at - 1]))
 }, Effect.scoped)

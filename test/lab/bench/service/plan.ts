@@ -1,54 +1,107 @@
 /** The contenders and the mixes of a run, as its options choose them. */
+import { Array as Arr } from "effect"
 import type { CacheName } from "./server.js"
 
-export interface Contender {
+interface Kind {
   /** Its name in `--contender` and in the file of a profile. */
   readonly name: string
   readonly label: string
   readonly cache: CacheName
+  /** How many nodes it has in place of Redis. */
+  readonly nodes?: number
   /** Whether its Redis refuses `CONFIG`, as hosted ones do. */
   readonly forbidsConfig?: boolean
-  /** Whether it runs on the checkout of `--against`. */
-  readonly isOfOther?: boolean
-  /** Whether it runs only if `--contender` names it. */
-  readonly isOptional?: boolean
 }
 
-/** `other` is the version of the checkout of `--against`. The first contender is what the others are compared with. */
-const contendersOf = (other: string | undefined): ReadonlyArray<Contender> => {
-  const ofOther = (cache: CacheName, label: string): ReadonlyArray<Contender> =>
-    other === undefined ? [] : [{ name: `other-${cache}`, label: `${label} of ${other}`, cache, isOfOther: true }]
-  return [
-    { name: "none", label: "no cache", cache: "none" },
-    ...ofOther("plain", "plain layer"),
-    ...ofOther("near-hour", "near cache"),
-    { name: "plain", label: "plain layer", cache: "plain" },
-    { name: "near", label: "near cache", cache: "near" },
-    { name: "near-no-config", label: "near cache, no `CONFIG`", cache: "near", forbidsConfig: true },
-    { name: "near-hour", label: "near cache, `ttl` of an hour", cache: "near-hour", isOptional: true },
-    { name: "ioredis", label: "ioredis by hand", cache: "ioredis" },
-    { name: "bentocache", label: "bentocache", cache: "bentocache" }
-  ]
+export interface Contender extends Kind {
+  /** The name of the checkout that its service and its nodes run from. */
+  readonly build: string
+}
+
+/** The name of this checkout among those of `--against`. */
+export const ownBuild = "this"
+
+/** A line's label, which names any other checkout. */
+export const labelIn = (build: string, label: string): string => (build === ownBuild ? label : `${label} of ${build}`)
+
+const ofPackage: ReadonlyArray<Kind> = [
+  { name: "plain", label: "plain layer", cache: "plain" },
+  { name: "near", label: "near cache", cache: "near" },
+  { name: "near-no-config", label: "near cache, no `CONFIG`", cache: "near", forbidsConfig: true },
+  { name: "near-hour", label: "near cache, `ttl` of an hour", cache: "near-hour" },
+  ...Arr.range(1, 8).flatMap((nodes): ReadonlyArray<Kind> => {
+    const where = nodes === 1 ? "1 node" : `${nodes} nodes`
+    return [
+      { name: `nodes-${nodes}`, label: `near cache, ${where}`, cache: "near", nodes },
+      { name: `plain-nodes-${nodes}`, label: `plain layer, ${where}`, cache: "plain", nodes }
+    ]
+  })
+]
+
+/** These delete their entries by hand, and promise no fresh values. */
+const byHand: ReadonlyArray<Kind> = [
+  { name: "map", label: "a `Map`", cache: "map" },
+  { name: "ioredis", label: "ioredis by hand", cache: "ioredis" },
+  { name: "bentocache", label: "bentocache", cache: "bentocache" }
+]
+
+export const mayBeOld = ({ cache }: Contender): boolean => byHand.some((kind) => kind.cache === cache)
+
+const kinds: ReadonlyArray<Kind> = [{ name: "none", label: "no cache", cache: "none" }, ...byHand, ...ofPackage]
+
+/** `near` names a contender of each checkout, and `near@old` that of one. An unknown name gives none. */
+const contendersOf = (text: string, others: ReadonlyArray<string>): ReadonlyArray<Contender> => {
+  const [name, only] = text.split("@")
+  const kind = kinds.find((one) => one.name === name)
+  if (kind === undefined) return []
+  return [...(ofPackage.includes(kind) ? others : []), ownBuild]
+    .filter((build) => only === undefined || build === only)
+    .map((build) => ({
+      ...kind,
+      build,
+      name: build === ownBuild ? kind.name : `${kind.name}@${build}`,
+      label: labelIn(build, kind.label)
+    }))
 }
 
 export interface Mix {
   /** The percentage of requests that write. */
   readonly writes: number
-  /** The milliseconds that are added to each round trip to either server. */
+  /** The milliseconds that are added to each round trip to any server. */
   readonly delay: number
   readonly callers: number
+  /** The processes of each contender. With two, reads race writes. */
+  readonly processes: number
 }
 
-/** Mixes with a delay come last, because the services connect anew for them. */
-const grid: ReadonlyArray<Mix> = [0, 1].flatMap((delay) =>
-  [1, 16].flatMap((callers) => [1, 5, 10].map((writes) => ({ writes, delay, callers })))
-)
+/** `5/10,0,16` names two mixes. A text that is no mix gives none. */
+const mixesOf = (text: string): ReadonlyArray<Mix> => {
+  if (!/^\d+(\/\d+)*(,\d+(\/\d+)*){2,3}$/.test(text)) return []
+  const [writes = [], delays = [], callers = [], processes = [1]] = text
+    .split(",")
+    .map((part) => part.split("/").map(Number))
+  const mixes = writes.flatMap((writes) =>
+    delays.flatMap((delay) =>
+      callers.flatMap((callers) => processes.map((processes) => ({ writes, delay, callers, processes })))
+    )
+  )
+  const isValid = ({ callers, delay, processes, writes }: Mix) =>
+    writes <= 50 && delay <= 1 && callers >= 1 && callers <= 64 && [1, 2].includes(processes)
+  return mixes.every(isValid) ? mixes : []
+}
 
-/** Whether a mix is in the short form, which the guide's page has. */
-export const isShort = ({ callers, delay, writes }: Mix): boolean => writes === 5 && (delay === 0 || callers === 1)
+/**
+ * Races come last, because they leave old entries in a hand-written cache. Mixes with the same delay stay together,
+ * because the services connect anew for another. Many writes and callers come first, since they warm the most code.
+ */
+const inOrder = (a: Mix, b: Mix) =>
+  a.processes - b.processes || a.delay - b.delay || b.writes - a.writes || b.callers - a.callers
 
-/** A mix's name in `--mix`. */
-const nameOf = ({ callers, delay, writes }: Mix): string => `${writes},${delay},${callers}`
+const usual = {
+  contenders: ["none,map,near,nodes-1,nodes-3,ioredis"],
+  mixes: ["0/5,0,16", "5,0,1"],
+  full: ["0/5/10,0/1,1/16", "5/10,0,16,2"]
+}
 
 interface Args {
   readonly full: boolean
@@ -56,19 +109,22 @@ interface Args {
   readonly contender: ReadonlyArray<string>
 }
 
-/** What the options choose, or else what is wrong with them. */
-export const of = ({ contender, full, mix }: Args, other: string | undefined) => {
-  const all = contendersOf(other)
-  const unknownOf = (kind: string, given: ReadonlyArray<string>, known: ReadonlyArray<string>) =>
-    given.filter((name) => !known.includes(name)).map((name) => `no ${kind} ${name}; there are ${known.join(" ")}`)
-  const names = all.map(({ name }) => name)
-  const [fault] = [...unknownOf("mix", mix, grid.map(nameOf)), ...unknownOf("contender", contender, names)]
-  return (
-    fault ?? {
-      contenders: all.filter(
-        ({ isOptional, name }, at) => at === 0 || (contender.length === 0 ? !isOptional : contender.includes(name))
-      ),
-      mixes: grid.filter((one) => (mix.length > 0 ? mix.includes(nameOf(one)) : full || isShort(one)))
-    }
-  )
+/** What the options choose, or else what is wrong with them. `others` are the names of the other checkouts. */
+export const of = ({ contender, full, mix }: Args, others: ReadonlyArray<string>) => {
+  const builds = [ownBuild, ...others]
+  if (new Set(builds).size < builds.length) return "two checkouts have the same name; use --against NAME=DIR"
+  const names = (contender.length > 0 ? contender : usual.contenders).flatMap((list) => list.split(","))
+  const unknown = names.find((name) => contendersOf(name, others).length === 0)
+  if (unknown !== undefined) {
+    return `no contender ${unknown}; there are ${kinds.map(({ name }) => name).join(" ")}, and the checkouts ${builds.join(" ")}`
+  }
+  const mixes = mix.length > 0 ? mix : full ? usual.full : usual.mixes
+  const invalid = mixes.find((text) => mixesOf(text).length === 0)
+  if (invalid !== undefined) {
+    return `no mix ${invalid}; give writes (0 to 50), delay (0 or 1), callers (1 to 64), and optionally processes (1 or 2)`
+  }
+  return {
+    contenders: names.flatMap((name) => contendersOf(name, others)),
+    mixes: mixes.flatMap(mixesOf).sort(inOrder)
+  }
 }

@@ -1,9 +1,30 @@
 /** The seeded requests that all contenders get. */
 import { idOf, ofClub, tokenOf } from "./data.js"
 
+/** The names of what writes change, from the numbers of the rows. A member's activities count as one row. */
+export const rows = {
+  reply: (event: number, member: number) => `reply ${event} ${member}`,
+  activities: (member: number) => `activities ${member}`,
+  event: (event: number) => `event ${event}`,
+  user: (user: number) => `user ${user}`
+}
+
+/** What a write does to a row. No other write and no seeded row has its `text`. */
+interface Change {
+  readonly row: string
+  readonly text?: string
+  readonly answer?: string
+}
+
 export interface Request {
   /** The number of the only club whose rows it reads and writes. */
   readonly club: number
+  /** The numbers of its user, and of the event that its path may name. */
+  readonly user: number
+  readonly event: number
+  /** Which of two processes gets it. */
+  readonly process: number
+  readonly change?: Change
   readonly method: "GET" | "PUT" | "POST"
   readonly path: string
   readonly token: string
@@ -20,14 +41,16 @@ interface Choice {
   readonly number: number
 }
 
-type Route = (choice: Choice) => readonly [method: Request["method"], path: string, body?: object]
+type Route = (choice: Choice) => readonly [method: Request["method"], path: string, body?: object, change?: Change]
 
 /** Requests are about a club's next events. */
 const nextEvents = 8
 
 const within = (kind: keyof typeof ofClub, club: number, number: number) =>
   club * ofClub[kind] + (number % ofClub[kind])
-const eventOf = ({ club, event }: Choice) => `events/${idOf("event", within("event", club, event))}`
+const userIn = ({ club, user }: Choice) => within("member", club, user)
+const eventIn = ({ club, event }: Choice) => within("event", club, event)
+const eventOf = (choice: Choice) => `events/${idOf("event", eventIn(choice))}`
 
 /** Each route with its share of the reads, in hundredths. */
 const reads: ReadonlyArray<readonly [number, Route]> = [
@@ -46,32 +69,49 @@ const reads: ReadonlyArray<readonly [number, Route]> = [
 const writes: ReadonlyArray<readonly [number, Route]> = [
   [
     13,
-    (choice) => [
-      "PUT",
-      `${eventOf(choice)}/reply`,
-      { answer: ["yes", "no", "maybe"][choice.number % 3], note: `Reply ${choice.number}` }
-    ]
+    (choice) => {
+      const answer = ["yes", "no", "maybe"][choice.number % 3]!
+      const text = `Reply #${choice.number}`
+      const row = rows.reply(eventIn(choice), userIn(choice))
+      return ["PUT", `${eventOf(choice)}/reply`, { answer, note: text }, { row, text, answer }]
+    }
   ],
   [
     4,
-    ({ club, number }) => [
-      "POST",
-      "activities",
-      { id: idOf("activity", 1e9 + number), sport: idOf("sport", within("sport", club, number)), minutes: 45 }
-    ]
+    (choice) => {
+      const id = idOf("activity", 1e9 + choice.number)
+      const sport = idOf("sport", within("sport", choice.club, choice.number))
+      return ["POST", "activities", { id, sport, minutes: 45 }, { row: rows.activities(userIn(choice)) }]
+    }
   ],
-  [2, (choice) => ["PUT", eventOf(choice), { title: `Session ${choice.number}` }]],
-  [1, ({ number }) => ["PUT", "me", { name: `Player ${number}`, shirt: number % 99 }]]
+  [
+    2,
+    (choice) => {
+      const text = `Session #${choice.number}`
+      return ["PUT", eventOf(choice), { title: text }, { row: rows.event(eventIn(choice)), text }]
+    }
+  ],
+  [
+    1,
+    (choice) => {
+      const text = `Player #${choice.number}`
+      return ["PUT", "me", { name: text, shirt: choice.number % 99 }, { row: rows.user(userIn(choice)), text }]
+    }
+  ]
 ]
 
 const requestOf = (route: Route, choice: Choice): Request => {
-  const { club, number, user } = choice
-  const [method, path, body] = route(choice)
+  const { club, number } = choice
+  const [method, path, body, change] = route(choice)
   return {
     club,
+    user: userIn(choice),
+    event: eventIn(choice),
+    process: number % 2,
+    ...(change && { change }),
     method,
     path: `/clubs/${idOf("club", club)}/${path}`,
-    token: tokenOf(within("member", club, user)),
+    token: tokenOf(userIn(choice)),
     ...(body && { body: JSON.stringify({ ...body, number }) })
   }
 }
@@ -121,12 +161,3 @@ export const sequence = () => {
     )
   }
 }
-
-/**
- * The positions of the requests that each caller makes, in their order. A club has one caller, so every response is the
- * same however the callers interleave.
- */
-export const byCaller = (requests: ReadonlyArray<Request>, callers: number): Array<Array<number>> =>
-  Array.from({ length: callers }, (_, caller) =>
-    requests.flatMap(({ club }, at) => (club % callers === caller ? [at] : []))
-  )

@@ -1,5 +1,5 @@
-/** The process of one contender. Its argument is a {@link CacheName}, and it answers each {@link Message}. */
-import { writeFileSync } from "node:fs"
+/** A process of one contender. Its argument is a {@link CacheName}, and it answers each {@link Message}. */
+import { readFileSync, writeFileSync } from "node:fs"
 import { createServer } from "node:http"
 import { Session } from "node:inspector/promises"
 import type { AddressInfo } from "node:net"
@@ -9,12 +9,17 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { host, type Place } from "../calls/Place.js"
+import { answerWith } from "./answering.js"
 import { Api } from "./app/Api.js"
+import type { Cache } from "./app/Cache.js"
 import * as Handlers from "./app/handlers.js"
+import * as OwnTime from "./ownTime.js"
+import * as Wire from "./wire.js"
 
 /** A process loads only the library that it measures. */
 const caches = {
   none: async () => (await import("./caches/none.js")).make,
+  map: async () => (await import("./caches/map.js")).make,
   plain: async () => (await import("./caches/ghostdb.js")).plain,
   near: async () => (await import("./caches/ghostdb.js")).near,
   "near-hour": async () => (await import("./caches/ghostdb.js")).nearForAnHour,
@@ -24,20 +29,50 @@ const caches = {
 
 export type CacheName = keyof typeof caches
 
+/** What a near cache holds, after so many seconds of its own turns. */
+export interface Held {
+  readonly entries: number
+  readonly bytes: number
+  readonly seconds: number
+}
+
+export interface Inspectable extends Cache {
+  readonly held?: Effect.Effect<Omit<Held, "seconds">>
+}
+
+/** What a turn has cost. CPU times are in microseconds. */
+export interface Turn {
+  readonly process: number
+  readonly mainThread: number
+  readonly loads: number
+  readonly sent: Wire.Sent
+}
+
 export type Message =
-  /** Ends the running service, if any, and starts one on these servers. The answer is its port. */
+  /** Ends the running service, if any. */
+  | { readonly type: "stop" }
+  /** Starts a service on these servers. The answer is its port. */
   | { readonly type: "serve"; readonly place: Place }
-  /** The answer is the process's CPU microseconds and its loads so far. */
-  | { readonly type: "count" }
+  | { readonly type: "begin turn" }
+  /** The answer is a {@link Turn}. */
+  | { readonly type: "end turn" }
+  /** The answer is {@link Held}, if there is a near cache. */
+  | { readonly type: "held" }
   | { readonly type: "start profile" }
   | { readonly type: "save profile"; readonly file: string }
 
+const clock = OwnTime.install()
+const wire = Wire.install()
+
 let loads = 0
+let held: (() => Promise<Held | undefined>) | undefined
 let stop = async () => {}
 
 const serve = async (place: Place) => {
-  await stop()
-  const cache = (await caches[process.argv[2] as CacheName]())(place)
+  wire.watch(place.postgres, "postgres")
+  wire.watch(place.redis, "redis")
+  for (const port of place.nodes ?? []) wire.watch(port, "node")
+  const cache: Inspectable = (await caches[process.argv[2] as CacheName]())(place)
   // Connections stay open during the other contenders' turns.
   const server = createServer({ keepAliveTimeout: 0 })
   const routes = HttpLayerRouter.addHttpApi(Api).pipe(Layer.provide(Handlers.layer(cache, () => loads++)))
@@ -46,25 +81,47 @@ const serve = async (place: Place) => {
     disableLogger: true,
     disableListenLog: true
   }).pipe(
-    Layer.provide(cache.layer),
+    Layer.provideMerge(cache.layer),
     Layer.provide(NodeHttpServer.layer(() => server, { host, port: 0 })),
     ManagedRuntime.make
   )
   await runtime.runPromise(Effect.void)
   stop = () => runtime.dispose()
+  const servedAt = clock.seconds()
+  held = async () => cache.held && { ...(await runtime.runPromise(cache.held)), seconds: clock.seconds() - servedAt }
   return (server.address() as AddressInfo).port
 }
 
 const inspector = new Session()
 
-const answer = async (message: Message) => {
+const spent = () => {
+  const { system, user } = process.cpuUsage()
+  const nanos = Number.parseInt(readFileSync("/proc/thread-self/schedstat", "utf8"), 10)
+  return { process: system + user, mainThread: nanos / 1000 }
+}
+
+let before = spent()
+
+answerWith(async (message: Message) => {
   switch (message.type) {
+    case "stop":
+      clock.start()
+      return stop()
     case "serve":
-      return serve(message.place)
-    case "count": {
-      const { system, user } = process.cpuUsage()
-      return [system + user, loads]
+      return serve(message.place).finally(clock.stop)
+    case "begin turn":
+      wire.take()
+      loads = 0
+      before = spent()
+      return clock.start()
+    case "end turn": {
+      clock.stop()
+      const after = spent()
+      const mainThread = after.mainThread - before.mainThread
+      return { process: after.process - before.process, mainThread, loads, sent: wire.take() } satisfies Turn
     }
+    case "held":
+      return held?.()
     case "start profile":
       inspector.connect()
       await inspector.post("Profiler.enable")
@@ -76,8 +133,4 @@ const answer = async (message: Message) => {
       inspector.disconnect()
       return "saved"
   }
-}
-
-process.on("message", async (message: Message) => process.send?.(await answer(message)))
-process.on("disconnect", () => process.exit())
-process.send?.("ready")
+})

@@ -1,69 +1,129 @@
-/** The guide's table of a whole service. */
+/** The tables of a whole service: its times, its counts, and how the contenders compare. */
 import { Effect } from "effect"
 import { shown } from "../guide/cells.js"
 import type { Database } from "../guide/places.js"
 import { table } from "../report.js"
 import { seed } from "./data.js"
-import type { Figures } from "./figures.js"
+import { type Figures, ratioOf } from "./figures.js"
 import { measure, type Options, type Result } from "./measure.js"
-import { isShort, type Mix } from "./plan.js"
+import { type Mix, mayBeOld } from "./plan.js"
 
 interface Measured {
   readonly mix: Mix
   readonly results: ReadonlyArray<Result>
 }
 
-/** The figures that are divided by those without a cache, with their headings and units. */
-const columns: ReadonlyArray<readonly [keyof Figures, heading: string, unit: string]> = [
-  ["median", "median", " ms"],
-  ["mean", "mean", " ms"],
-  ["p99", "p99", " ms"],
-  ["write", "a write", " ms"],
-  ["process", "process CPU", " ms"],
-  ["postgres", "PostgreSQL CPU", " ms"],
-  ["rate", "requests a second", ""]
+/** A heading, and the cell of a result among all those of its mix. */
+type Column = readonly [heading: string, cell: (result: Result, all: ReadonlyArray<Result>) => string]
+
+type Figure = Exclude<keyof Figures, "byName">
+
+const labelOf = ({ callers, delay, processes, writes }: Mix) =>
+  `${writes} %, ${delay} ms, ${callers}${processes > 1 ? ` on ${processes} processes` : ""}`
+
+const roundsOf = ({ blocks }: Result, figure: "pace" | "mainThread") => blocks.map((block) => block[figure])
+
+const rateOver = (result: Result, other: Result | undefined) =>
+  other === undefined || other === result ? "" : ratioOf(roundsOf(other, "pace"), roundsOf(result, "pace"))
+
+/** The first line of a mix has the time itself, and the lines beneath it have ratios to that. */
+const relative = (heading: string, figure: Figure): Column => [
+  heading,
+  (result, [first = result]) => {
+    const value = result.figures[figure]
+    if (Number.isNaN(value)) return ""
+    return result === first ? `${shown(value)} ms` : (value / first.figures[figure]).toFixed(2)
+  }
 ]
 
-const labelOf = ({ callers, delay, writes }: Mix) => `${writes} %, ${delay} ms, ${callers}`
+const absolute = (heading: string, figure: Figure, unit = ""): Column => [
+  heading,
+  ({ figures }) => figures[figure].toFixed(2) + unit
+]
 
-/** The line without a cache has the figures themselves, and the lines beneath it have ratios to them. */
-const linesOf = ({ mix, results }: Measured) =>
-  results.map(({ contender, figures, wrong }, at) => [
-    contender.label,
-    labelOf(mix),
-    ...columns.map(([figure, , unit]) =>
-      at === 0 ? shown(figures[figure]) + unit : (figures[figure] / results[0]!.figures[figure]).toFixed(2)
-    ),
-    `${figures.redis.toFixed(2)} ms`,
-    figures.misses.toFixed(2),
-    String(wrong.length)
-  ])
+const times: ReadonlyArray<Column> = [
+  relative("median", "median"),
+  relative("mean", "mean"),
+  relative("p99", "p99"),
+  relative("a write", "write"),
+  relative("process CPU", "process"),
+  relative("PostgreSQL CPU", "postgres"),
+  ["requests a second", (result, [first]) => rateOver(result, first) || shown(result.figures.rate)],
+  absolute("cache CPU", "cache", " ms"),
+  absolute("misses", "misses"),
+  ["wrong", ({ wrong }) => String(wrong.length)]
+]
 
-const tableOf = (mixes: ReadonlyArray<Measured>) =>
+const counts: ReadonlyArray<Column> = [
+  absolute("commands", "commands"),
+  absolute("keys read", "keys"),
+  absolute("confirmations", "confirmations"),
+  absolute("statements", "statements"),
+  [
+    "commands by name",
+    ({ figures }) =>
+      figures.byName
+        .filter(({ count }) => count >= 0.005)
+        .sort((a, b) => b.count - a.count)
+        .map(({ count, name }) => `${name} ${count.toFixed(2)}`)
+        .join(", ")
+  ]
+]
+
+/** The near cache on Redis of the same checkout, for a contender on nodes. */
+const onRedis = ({ contender: { build, nodes } }: Result, all: ReadonlyArray<Result>) =>
+  all.find(({ contender }) => nodes !== undefined && contender.build === build && /^near(@|$)/.test(contender.name))
+
+const comparisons: ReadonlyArray<Column> = [
+  ["requests a second", ({ figures }) => shown(figures.rate)],
+  [
+    "÷ ioredis",
+    (result, all) =>
+      rateOver(
+        result,
+        all.find(({ contender }) => contender.cache === "ioredis")
+      )
+  ],
+  ["÷ on Redis", (result, all) => rateOver(result, onRedis(result, all))],
+  absolute("process CPU", "process", " ms"),
+  absolute("main thread", "mainThread", " ms"),
+  [
+    "÷ first line",
+    (result, [first = result]) =>
+      result === first ? "" : ratioOf(roundsOf(result, "mainThread"), roundsOf(first, "mainThread"))
+  ],
+  ["raced", ({ figures }) => String(figures.raced)],
+  [
+    "held",
+    ({ held }) => (held ? `${held.entries} in ${shown(held.bytes / 1e6)} MB at ${Math.round(held.seconds)} s` : "")
+  ]
+]
+
+const tableOf = (title: string, columns: ReadonlyArray<Column>, mixes: ReadonlyArray<Measured>) =>
   table([
-    [
-      "a whole service",
-      "writes, delay, callers",
-      ...columns.map(([, heading]) => heading),
-      "Redis CPU",
-      "misses",
-      "wrong"
-    ],
-    ...mixes.flatMap(linesOf)
+    [title, "writes, delay, callers", ...columns.map(([heading]) => heading)],
+    ...mixes.flatMap(({ mix, results }) =>
+      results.map((result) => [
+        result.contender.label,
+        labelOf(mix),
+        ...columns.map(([, cell]) => cell(result, results))
+      ])
+    )
   ])
 
-/** Only the other libraries may give wrong responses. Without a cache, a wrong one is a request that has failed. */
 const faultsOf = ({ mix, results }: Measured) =>
-  results.flatMap(({ contender: { cache, label }, wrong: [first] }) =>
-    first === undefined || cache === "ioredis" || cache === "bentocache"
+  results.flatMap(({ contender, wrong: [first] }) =>
+    first === undefined || mayBeOld(contender)
       ? []
-      : [`${label} (${labelOf(mix)}) gave a wrong response to ${first.method} ${first.path}`]
+      : [`${contender.label} (${labelOf(mix)}) gave a wrong response to ${first.method} ${first.path}`]
   )
 
-/** `ofRun` has all mixes of the run, and `ofPage` those of the short form, without another checkout. */
+/** `faults` are the wrong responses that fail the run. */
 export const make = Effect.fnUntraced(function* ({ placesWith }: Database, options: Options) {
   const measured = yield* measure(yield* placesWith("clubs", seed), options)
-  const own = measured.map(({ mix, results }) => ({ mix, results: results.filter((one) => !one.contender.isOfOther) }))
-  const ofPage = tableOf(own.filter(({ mix }) => isShort(mix)))
-  return { ofPage, ofRun: tableOf(measured), faults: measured.flatMap(faultsOf) }
+  return {
+    ofPage: tableOf("a whole service", times, measured),
+    more: [tableOf("for each request", counts, measured), tableOf("side by side", comparisons, measured)],
+    faults: measured.flatMap(faultsOf)
+  }
 })

@@ -3,13 +3,15 @@ import * as SqlClient from "@effect/sql/SqlClient"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Schema from "effect/Schema"
-import { GhostDB, NearCache, Transactions } from "effect-ghostdb"
+import { Client, GhostDB, NearCache, SocketTransport, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import { optionsOfRedis, type Place } from "../../calls/Place.js"
-import { type Cache, capacity, ignored, ttlMillis } from "../app/Cache.js"
+import { host, optionsOfRedis, type Place } from "../../calls/Place.js"
+import { type Cache, ignored, ttlMillis } from "../app/Cache.js"
 import { ignoredColumns, type Rows, tables } from "../app/tables.js"
+import type { Inspectable } from "../server.js"
 import { database } from "./none.js"
+import { taught } from "./taught.js"
 
 const ttl = `${ttlMillis} millis` as const
 
@@ -49,18 +51,28 @@ const on = <E>(place: Place, client: Layer.Layer<GhostDB, E>): Cache => {
   }
 }
 
-export const plain = (place: Place): Cache => on(place, Redis.layer(optionsOfRedis(place.redis)))
+const clientOf = ({ nodes = [], redis }: Place): Layer.Layer<GhostDB, unknown> => {
+  const { url, ...timeouts } = optionsOfRedis(redis)
+  if (nodes.length === 0) return Redis.layer({ url, ...timeouts })
+  const client = Client.layer({ nodes: nodes.map((port) => `${host}:${port}`), ...timeouts })
+  return Layer.provide(client, SocketTransport.layer)
+}
 
-const behind = (place: Place, nearCache: Layer.Layer<GhostDB, never, GhostDB>): Cache => ({
-  ...on(place, Layer.provide(nearCache, Redis.layer(optionsOfRedis(place.redis)))),
-  middleware: NearCache.together
+export const plain = (place: Place): Cache => on(place, clientOf(place))
+
+const held = Effect.gen(function* () {
+  const { bytes, stats } = yield* NearCache
+  return { entries: (yield* stats).size, bytes: yield* bytes }
 })
 
-/** These are the settings that the README shows, apart from `maxBytes`. */
-const taught = { capacity, consistent: true, shareValues: true } as const
+const behind = (place: Place, nearCache: Layer.Layer<GhostDB, never, GhostDB>): Inspectable => ({
+  ...on(place, Layer.provide(nearCache, clientOf(place))),
+  middleware: NearCache.together,
+  held: provided(held)
+})
 
-export const near = (place: Place): Cache => behind(place, NearCache.layer(taught))
+export const near = (place: Place): Inspectable => behind(place, NearCache.layer(taught))
 
 /** A near cache that holds entries as long as the stores do. It names its channel, which release 0.7.0 needs. */
-export const nearForAnHour = (place: Place): Cache =>
+export const nearForAnHour = (place: Place): Inspectable =>
   behind(place, NearCache.layer({ ...taught, ttl, invalidations: Redis.invalidations(optionsOfRedis(place.redis)) }))

@@ -1,0 +1,68 @@
+/** One contender's processes, with its database and its Redis or nodes. */
+import { Effect } from "effect"
+import { scriptIn } from "../compile.js"
+import type { Places } from "../guide/places.js"
+import type { ProcessError } from "../processes.js"
+import * as Servers from "../servers.js"
+import { started } from "./asking.js"
+import { type Block, type Metered, sum } from "./figures.js"
+import type { Contender } from "./plan.js"
+import { redisAdmin } from "./redisAdmin.js"
+import type * as Server from "./server.js"
+import { total } from "./wire.js"
+
+/** `from` is the compiled checkout. All ends with the scope. */
+export const deploy = Effect.fnUntraced(function* (contender: Contender, from: string, places: Places) {
+  const { meter, place } = yield* places
+  const admin = yield* redisAdmin(place.redis)
+  if (contender.forbidsConfig) yield* admin.forbidConfig
+  const nodes = yield* Effect.replicateEffect(Servers.one(scriptIn(from, "server"), "standalone"), contender.nodes ?? 0)
+  const cpuOfNodes = Effect.map(Effect.all(nodes.map(({ cpu }) => cpu)), sum)
+
+  const start = started<Server.Message>(from, "server", contender.cache)
+  const processes = [yield* start]
+  const askAll = <Answer>(message: Server.Message) => Effect.forEach(processes, (ask) => ask<Answer>(message))
+  let ports: ReadonlyArray<number> = []
+
+  /** Starts the service anew in so many processes. `reach` gives the port at which they find a server. */
+  const serve = Effect.fnUntraced(function* (
+    count: number,
+    reach: (port: number) => Effect.Effect<number, ProcessError>
+  ) {
+    while (processes.length < count) processes.push(yield* start)
+    const reached = yield* Effect.all({
+      redis: reach(place.redis),
+      postgres: reach(place.postgres),
+      nodes: Effect.forEach(nodes, ({ node }) => reach(Number(node.split(":")[1])))
+    })
+    // Processes that know the nodes by different ports would place keys differently, so they must never overlap.
+    yield* askAll({ type: "stop" })
+    ports = yield* askAll<number>({ type: "serve", place: { ...place, ...reached } })
+  })
+
+  /** Gives the contender a turn, in which `call` sends requests to the ports of its processes. */
+  const turn = Effect.fnUntraced(function* (
+    call: (ports: ReadonlyArray<number>) => Effect.Effect<unknown, ProcessError>
+  ) {
+    const counted = yield* admin.meter
+    const spent = yield* meter
+    const nodesBefore = yield* cpuOfNodes
+    yield* askAll({ type: "begin turn" })
+    yield* call(ports)
+    const turns = yield* askAll<Server.Turn>({ type: "end turn" })
+    const nodesAfter = yield* cpuOfNodes
+    const { postgres, redis } = yield* spent
+    const sent = total(turns.map((one) => one.sent))
+    return {
+      process: sum(turns.map((one) => one.process)),
+      mainThread: sum(turns.map((one) => one.mainThread)),
+      loads: sum(turns.map((one) => one.loads)),
+      postgres,
+      cache: nodes.length > 0 ? nodesAfter - nodesBefore : redis,
+      keys: nodes.length > 0 ? (sent.get ?? 0) : (yield* counted).keys,
+      sent
+    } satisfies Omit<Metered, keyof Block>
+  })
+
+  return { askFirst: processes[0]!, contender, serve, turn }
+})

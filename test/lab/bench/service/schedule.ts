@@ -1,0 +1,47 @@
+/** Hands a block's requests to its callers. All take from one queue, so none is left with more work than the others. */
+import type { Request } from "./requests.js"
+
+/** Whether a request has to wait for the response to an earlier one. */
+export type Order = (request: Request, earlier: Request) => boolean
+
+/** A write has its club to itself, so every response is the same however the callers interleave. */
+export const repeatable: Order = (request, earlier) =>
+  request.club === earlier.club && (request.change !== undefined || earlier.change !== undefined)
+
+/** Reads wait for nothing. Writes to one row keep their order, so that it is known which of two values is older. */
+export const racing: Order = ({ change }, earlier) => change !== undefined && change.row === earlier.change?.row
+
+/**
+ * Sends all requests, by their positions. `onIdle` is called whenever a caller finds nothing that it may send, which
+ * first happens shortly before the end.
+ */
+export const run = async (
+  requests: ReadonlyArray<Request>,
+  callers: number,
+  waitsFor: Order,
+  send: (at: number) => Promise<void>,
+  onIdle: () => void
+): Promise<void> => {
+  const open = requests.map((request, at) => ({ at, request, isSent: false }))
+  const isReady = (one: (typeof open)[number]) =>
+    !one.isSent && open.find((other) => other === one || waitsFor(one.request, other.request)) === one
+  let idle = callers
+  await new Promise<void>((resolve, reject) => {
+    const dispatch = () => {
+      while (idle > 0) {
+        const next = open.find(isReady)
+        if (next === undefined) break
+        next.isSent = true
+        idle--
+        send(next.at).then(() => {
+          open.splice(open.indexOf(next), 1)
+          idle++
+          dispatch()
+        }, reject)
+      }
+      if (idle > 0) onIdle()
+      if (open.length === 0) resolve()
+    }
+    dispatch()
+  })
+}
