@@ -3,7 +3,8 @@
  * it lists them.
  *
  *   --seconds N     how long, default 40; `shards` and `sentinels` run until each of their troubles has come
- *   --only NAME,…   only these of those troubles, or for `consistent` of `nodes`, `redis`, `cluster` and `sentinel`
+ *   --only NAME,…   only these of those troubles, or for `consistent` of `nodes`, `changing-nodes`, `redis`, `cluster`
+ *                   and `sentinel`
  *   --seed N        of what the processes do, default 1
  *   --pace N        the share of the usual reads and writes in a second, default 1
  *   --beside ROOT   every second process uses the sources of another release, in this folder

@@ -38,7 +38,7 @@ export const threeNodes = (command: string, optionsOf: (port: number) => Readonl
         const child = running.get(port)
         return child?.kill(signal) ? ended(child) : Effect.void
       })
-    yield* Effect.addFinalizer(() => Effect.forEach(ports, (port) => end(port, "SIGKILL")))
+    yield* Effect.addFinalizer(() => Effect.forEach([...running.keys()], (port) => end(port, "SIGKILL")))
     yield* Effect.forEach(ports, (port) => start(port), { concurrency: "unbounded" })
     const addresses = ports.map((port) => `${host}:${port}`)
     return { ports, addresses, start, end, childOf: (port: number) => running.get(port)! }

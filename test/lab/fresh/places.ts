@@ -1,9 +1,10 @@
 /** The caches that processes share, and what befalls them. */
 import { execFileSync, spawn } from "node:child_process"
-import { mkdirSync, writeFileSync } from "node:fs"
+import { appendFileSync, mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect, type Scope } from "effect"
 import * as Servers from "../../redis/servers.js"
+import { freePort } from "../../support/ports.js"
 import type { Random } from "../simulation/Random.js"
 import * as Groups from "./groups.js"
 import type { Old } from "./judge.js"
@@ -29,7 +30,7 @@ export interface Place {
   readonly excuses?: (old: Old) => boolean
 }
 
-type Start = (folder: string, random: Random) => Effect.Effect<Place, unknown, Scope.Scope>
+export type Start = (folder: string, random: Random) => Effect.Effect<Place, unknown, Scope.Scope>
 
 /** Three nodes that can be made to fail. */
 interface Nodes {
@@ -83,25 +84,51 @@ const mixed =
     return Effect.suspend(() => all[turn++ % all.length]!)
   }
 
-/** Three nodes, started as users do. With `keeps`, the trouble must cost no entry that nobody replaced. */
+/** Three nodes, started as users do, and their nodes file. */
+const startNodes = Effect.fnUntraced(function* (folder: string, options: ReadonlyArray<string>, hasData: boolean) {
+  execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), join(folder, "cli")])
+  const data = join(folder, "data")
+  mkdirSync(data)
+  const kept = hasData ? ["--data", data, "--snapshot-interval", "5s"] : []
+  const optionsOf = (port: number) => ["--file", join(folder, `${port}.conf`), ...kept, ...options]
+  const { childOf, ...three } = yield* threeNodes(join(folder, "cli", "main.js"), optionsOf)
+  const file = join(folder, "gdb.conf")
+  writeFileSync(file, three.addresses.map((address) => `${address}\n`).join(""))
+  const freeze = (port: number, millis: number) => {
+    const send = (signal: "SIGSTOP" | "SIGCONT") => Effect.sync(() => childOf(port).kill(signal))
+    return Effect.ensuring(Effect.zipRight(send("SIGSTOP"), Effect.sleep(millis)), send("SIGCONT"))
+  }
+  return { ...three, cache: { nodes: file }, freeze }
+})
+
+/** Three nodes, with episodes in which one is frozen, restarted or added. */
+export const changingNodes: Start = (folder, random) =>
+  Effect.map(startNodes(folder, [], true), ({ cache, ...started }) => {
+    const all = { ...started, random }
+    // This may outlast a read's timeout, but is too short for a failover.
+    const stalled = Effect.suspend(() => all.freeze(random.pick(all.ports), random.between(300, 900)))
+    const added = Effect.gen(function* () {
+      const port = yield* freePort
+      yield* all.start(port)
+      appendFileSync(cache.nodes, `${host}:${port}\n`)
+    })
+    const episodes = [
+      { name: "stalled", run: stalled },
+      { name: "frozen", run: freezing(all) },
+      { name: "restarted", run: inTurn("SIGTERM")(all) },
+      { name: "killed", run: inTurn("SIGKILL")(all) },
+      { name: "added", run: added }
+    ]
+    return { cache, episodes }
+  })
+
+/** Three nodes. With `keeps`, the trouble must cost no entry that nobody replaced. */
 export const nodes =
   (options: ReadonlyArray<string> = [], trouble?: Trouble, { hasJobs = false, keeps = false } = {}): Start =>
   (folder, random) =>
     Effect.gen(function* () {
-      execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), join(folder, "cli")])
-      const data = join(folder, "data")
-      mkdirSync(data)
-      const kept = trouble === undefined ? [] : ["--data", data, "--snapshot-interval", "5s"]
-      const optionsOf = (port: number) => ["--file", join(folder, `${port}.conf`), ...kept, ...options]
-      const { addresses, childOf, end, ports, start } = yield* threeNodes(join(folder, "cli", "main.js"), optionsOf)
-      const file = join(folder, "gdb.conf")
-      writeFileSync(file, addresses.map((address) => `${address}\n`).join(""))
-      const cache = { nodes: file }
+      const { addresses, cache, end, freeze, ports, start } = yield* startNodes(folder, options, trouble !== undefined)
       if (trouble === undefined) return { cache }
-      const freeze = (port: number, millis: number) => {
-        const send = (signal: "SIGSTOP" | "SIGCONT") => Effect.sync(() => childOf(port).kill(signal))
-        return Effect.ensuring(Effect.zipRight(send("SIGSTOP"), Effect.sleep(millis)), send("SIGCONT"))
-      }
       const one = trouble({ addresses, end, freeze, ports, random, start })
       if (!keeps) return { cache, hasJobs, trouble: one }
       // The second judge needs all nodes back.

@@ -6,7 +6,7 @@ export interface Phase {
   readonly name: string
   readonly from: number
   readonly until: number
-  /** It is set for a failover. Until this time, V25 and V29 excuse an old read, also one without a near cache. */
+  /** It is set for a failover. Until this time, V20, V25 and V29 excuse an old read, also one without a near cache. */
   readonly excusesUntil?: number
 }
 
@@ -50,7 +50,7 @@ export class Verdict {
       const { excused, fromMemory, old, reads } = this.tally(kind, phases)
       return [
         `    ${titles[kind].padEnd(23)} ${counted(old)} of ${reads} reads were old`,
-        ...(excused.length === 0 ? [] : [`${counted(excused)} more are excused by V25 or V29`]),
+        ...(excused.length === 0 ? [] : [`${counted(excused)} more are excused by V20, V25 or V29`]),
         ...(kind === "none" ? [] : [`${fromMemory} keys from memory`])
       ].join("; ")
     })

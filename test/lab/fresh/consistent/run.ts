@@ -11,7 +11,7 @@ import { pathToFileURL } from "node:url"
 import { Console, Effect, Fiber, type Scope } from "effect"
 import * as Random from "../../simulation/Random.js"
 import type { Episode } from "../groups.js"
-import { type Place, places } from "../places.js"
+import { changingNodes, type Place, places, type Start } from "../places.js"
 import { type bundler, children, folder, root } from "../processes.js"
 import { keys, now } from "./application.js"
 import { disturbancesOf } from "./disturbances.js"
@@ -28,23 +28,40 @@ export interface Options {
   readonly bundle: ReturnType<typeof bundler>
 }
 
-/** A failover of `groups.ts`, how often it comes, and whether V25 and V29 apply to it. */
-type Failover = readonly [episode: string, times: number, mayGiveOld: boolean]
+/**
+ * An episode of the servers, how often it comes, and for how many milliseconds after it the specification excuses an
+ * old read. Without that time, it excuses none during the episode either.
+ */
+type Failover = readonly [episode: string, times: number, excused?: number]
 
-/** Each kind of servers, with the mode that starts them. A Cluster's planned failover loses nothing, and has no excuse. */
-const servers: Readonly<Record<string, readonly [mode: string, ...Array<Failover>]>> = {
-  nodes: ["nodes"],
-  redis: ["redis"],
-  cluster: ["shards", ["planned", 6, false], ["kill", 2, true]],
-  sentinel: ["sentinels", ["planned", 4, true], ["kill", 2, true]]
+/** V25 and V29 apply after a failover of Redis, and V20 until all processes have read a new nodes file. */
+const afterFailover = 5000
+const afterNewList = 1000
+
+const startOf = (mode: string): Start => places[mode]![1]
+
+/** Each kind of servers, and what starts them. A Cluster's planned failover loses nothing, and has no excuse. */
+const servers: Readonly<Record<string, readonly [Start, ...Array<Failover>]>> = {
+  nodes: [startOf("nodes")],
+  "changing-nodes": [
+    changingNodes,
+    ["stalled", 2],
+    ["frozen", 2],
+    ["restarted", 2],
+    ["killed", 2],
+    ["added", 2, afterNewList]
+  ],
+  redis: [startOf("redis")],
+  cluster: [startOf("shards"), ["planned", 6], ["kill", 2, afterFailover]],
+  sentinel: [startOf("sentinels"), ["planned", 4, afterFailover], ["kill", 2, afterFailover]]
 }
 
 const release = pathToFileURL(join(root, "test/released/0.8.0-c0bb0de/package.mjs")).href
 
 const kinds: ReadonlyArray<Reader.Kind> = ["consistent", "consistent", "ordinary", "none"]
 
-/** A failover is counted until so many milliseconds after its new master is known, and excuses reads until so many (V29). */
-const [aftermath, excused] = [2000, 5000]
+/** A failover is counted until so many milliseconds after the servers serve all keys again. */
+const aftermath = 2000
 
 const extraRounds = 20
 
@@ -54,9 +71,9 @@ const on = Effect.fnUntraced(function* (
   name: string,
   { bundle, pace, seconds, seed }: Options
 ): Effect.fn.Return<boolean, unknown, Scope.Scope> {
-  const [mode, ...failovers] = servers[name]!
+  const [startServers, ...failovers] = servers[name]!
   const dir = yield* folder
-  const { cache, episodes }: Place = yield* places[mode]![1](dir, Random.make(seed, "faults"))
+  const { cache, episodes }: Place = yield* startServers(dir, Random.make(seed, "faults"))
   const source = join(dir, "source")
   writeFileSync(source, new Uint32Array(keys.length))
   const [reader, writer] = yield* Effect.forEach(["reader", "writer"], (program) =>
@@ -103,14 +120,14 @@ const on = Effect.fnUntraced(function* (
     const share = (1000 * seconds) / Object.keys(disturbances).length
     verdict.phases.push({ name, ...(yield* during(name, Effect.sleep(share))) })
   })
-  const failOver = Effect.fnUntraced(function* ([episode, , mayGiveOld]: Failover, round: number) {
+  const failOver = Effect.fnUntraced(function* ([episode, , excused]: Failover, round: number) {
     const { heal = Effect.void, run } = episodes!.find(({ name }) => name === episode)!
     yield* Effect.sleep("3 seconds")
     const times = yield* during(
       round % 2 === 0 ? "calm" : "slow channel",
       Effect.zipRight(run, Effect.sleep(aftermath))
     )
-    const excusesUntil = mayGiveOld ? times.until - aftermath + excused : times.from
+    const excusesUntil = excused === undefined ? times.from : times.until - aftermath + excused
     verdict.phases.push({ name: `failover (${episode})`, ...times, excusesUntil })
     yield* heal
   })
