@@ -191,7 +191,9 @@ export const make = (options: StandaloneNodeOptions): Effect.Effect<StandaloneNo
       const reply = node.unsafeAnswer(command, body, clock.unsafeCurrentTimeMillis())
       const sent = reply instanceof FoundReply ? reply.value.length : 0
       if (body.length + sent > longBytes) moved(body.length, sent)
-      return command === "ping" && "body" in reply ? { ...reply, server } : reply
+      if (command !== "ping" || reply instanceof FoundReply) return reply
+      // Each confirmation is a ping, and a spread would cost more than its answer.
+      return { status: reply.status, contentType: reply.contentType, body: reply.body, server }
     }
     const figures = (): Figures => ({
       ...node.unsafeCounts(),

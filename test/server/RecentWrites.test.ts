@@ -46,6 +46,21 @@ describe("the recent writes of a node", () => {
     expect(ask(writes, Next).Keys).toBeNull()
   })
 
+  it.each<[string, (writes: RecentWrites) => void, Array<string>, object]>([
+    ["a write", (writes) => writes.written("key", 0), [], { Keys: ["key"] }],
+    ["a flush", (writes) => writes.allWritten(), [], { Keys: null }],
+    ["the end of the list", (writes) => writes.written("key", 60_000), [], { Keys: null }],
+    ["a debt to another node", () => {}, ["other"], { Owed: ["other"] }]
+  ])("give each confirmation the same reply until %s", (_, change, owed, news) => {
+    const writes = new RecentWrites()
+    const body = JSON.stringify({ Writes: null, After: ask(writes).Next })
+    expect(writes.handle(body, 0, [])).toBe(writes.handle(body, 0, []))
+    expect(ask(writes, "another position").Keys).toBeNull()
+    change(writes)
+    expect(JSON.parse(writes.handle(body, 0, owed).body)).toMatchObject(news)
+    expect(JSON.parse(writes.handle(body, 0, []).body).Owed).toEqual([])
+  })
+
   it.scopedLive("need the token, and are awaited until there is one, for a short time, or until the node ends", () =>
     Effect.gen(function* () {
       const writes = new RecentWrites()

@@ -91,7 +91,7 @@ export class HintStore {
 
   /** Lists up to `most` owners that have unconfirmed hints. */
   owners(most: number): ReadonlyArray<string> {
-    return Array.from(Iterable.take(this.#owed, most))
+    return this.#owed.size === 0 ? [] : Array.from(Iterable.take(this.#owed, most))
   }
 
   get saved(): SavedHints {

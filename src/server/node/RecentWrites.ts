@@ -52,6 +52,8 @@ interface List {
   /** The position of the first byte, in the numbering that clients use. Positions only grow. */
   start: number
   length: number
+  /** The last request that found nothing to report, with its reply. Clients repeat it until the next write. */
+  quiet: { readonly body: string; readonly end: number; readonly reply: NodeReply } | undefined
 }
 
 export class RecentWrites {
@@ -117,13 +119,18 @@ export class RecentWrites {
   /** Answers a request for `writes`. `owed` are the nodes that do not know yet what was written here in their place. */
   handle(body: JsonText, now: number, owed: ReadonlyArray<string>): NodeReply {
     this.#askedAt = now
-    this.#list ??= { id: crypto.randomUUID(), bytes: new Uint8Array(listSize), start: 0, length: 0 }
-    const { bytes, id, length, start } = this.#list
+    this.#list ??= { id: crypto.randomUUID(), bytes: new Uint8Array(listSize), start: 0, length: 0, quiet: undefined }
+    const { bytes, id, length, quiet, start } = this.#list
+    const end = start + length
+    if (quiet?.end === end && quiet.body === body && owed.length === 0) return quiet.reply
     const from = offsetOf(this.#list, body)
     const hasMore = from !== undefined && length - from > replySize
     const to = hasMore ? bytes.lastIndexOf(newline, from + replySize) + 1 : length
     const keys = from === undefined ? "null" : `[${stringOf(bytes.subarray(from, Math.max(from, to - 2)))}]`
-    return ok(`{"Next":"${id} ${start + to}","More":${hasMore},"Owed":${JSON.stringify(owed)},"Keys":${keys}}\n`)
+    const reply = ok(`{"Next":"${id} ${start + to}","More":${hasMore},"Owed":${JSON.stringify(owed)},"Keys":${keys}}\n`)
+    if (from === length && owed.length === 0 && typeof body === "string" && isQuestion(body))
+      this.#list.quiet = { body, end, reply }
+    return reply
   }
 }
 
