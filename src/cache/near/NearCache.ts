@@ -7,7 +7,6 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
-import * as Stream from "effect/Stream"
 import type { Backend } from "../../core/backend/Backend.js"
 import type { Invalidation, Invalidations, Timed } from "../../core/backend/Channel.js"
 import * as ClientContext from "../../core/backend/ClientContext.js"
@@ -15,6 +14,7 @@ import { withMiddleware } from "../../core/backend/Middleware.js"
 import * as ReadGroups from "../../core/backend/ReadGroups.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import * as Service from "../../core/backend/Service.js"
+import * as Subscribers from "../../core/backend/Subscribers.js"
 import { Hit, Miss } from "../../core/model/Answer.js"
 import * as JsonValue from "../../core/model/JsonValue.js"
 import { type ShortText, Ttl } from "../../core/model/Ttl.js"
@@ -323,12 +323,10 @@ const connect = (
     return forkWrite(Effect.ignoreLogged(Effect.sandbox(published)))
   }
   return Effect.as(
-    Stream.runForEach(invalidations.stream, (invalidation) =>
-      Effect.sync(() => {
-        receive(invalidation)
-        confirmations?.receive(invalidation)
-      })
-    ).pipe(
+    Subscribers.consume(invalidations, confirmations !== undefined, (invalidation) => {
+      receive(invalidation)
+      confirmations?.receive(invalidation)
+    }).pipe(
       Effect.ensuring(Effect.sync(() => confirmations?.end())),
       Effect.tapErrorCause((cause) => {
         if (Cause.isInterruptedOnly(cause)) return Effect.void

@@ -6,13 +6,13 @@ import * as DateTime from "effect/DateTime"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberMap from "effect/FiberMap"
-import * as Queue from "effect/Queue"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Backend } from "../../core/backend/Backend.js"
-import type { Confirm, Invalidation, Invalidations, Timed } from "../../core/backend/Channel.js"
+import type { Confirm, Invalidation, Invalidations, Receive, Timed } from "../../core/backend/Channel.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import { Subscribers } from "../../core/backend/Subscribers.js"
 import type { Topology } from "../../core/model/Topology.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as NodeWrites from "./NodeWrites.js"
@@ -24,7 +24,7 @@ class Sources {
   /** The last report of each live node; undefined before its first. */
   readonly nodes = new Map<string, Report | undefined>()
   board: Report | undefined
-  readonly listeners = new Set<(invalidation: Invalidation) => void>()
+  readonly subscribers: Subscribers
   /**
    * Whether a message has told near caches to drop entries since `make` finished setting the channel up. A near cache
    * that subscribes later has missed that message, so it is first told to drop everything.
@@ -32,6 +32,10 @@ class Sources {
   hasDropped = false
   /** The time of the monotonic clock until which near caches may answer; undefined while they must hold nothing. */
   until: number | undefined
+
+  constructor(onStream: () => void) {
+    this.subscribers = new Subscribers(() => this.message(this.hasDropped ? null : []), onStream)
+  }
 
   get needsBoard(): boolean {
     return [...this.nodes.values()].some((report) => report?._tag === "Unable")
@@ -65,7 +69,7 @@ class Sources {
 
   tell(invalidation: Timed): void {
     this.hasDropped ||= keysOf(invalidation)?.length !== 0
-    for (const listener of this.listeners) listener(invalidation)
+    this.subscribers.tell(invalidation)
   }
 }
 
@@ -76,20 +80,6 @@ const keysOf = (invalidation: Invalidation): ReadonlyArray<string> | null => {
   if (invalidation._tag === "All") return null
   return invalidation._tag === "Keys" ? invalidation.keys : invalidation.tags.map(ReservedKeys.tag)
 }
-
-const streamOf = (sources: Sources): Stream.Stream<Invalidation> =>
-  Stream.unwrapScoped(
-    Effect.gen(function* () {
-      const queue = yield* Queue.unbounded<Invalidation>()
-      const offer = (invalidation: Invalidation) => void Queue.unsafeOffer(queue, invalidation)
-      yield* Effect.addFinalizer(() => Effect.sync(() => sources.listeners.delete(offer)))
-      sources.listeners.add(offer)
-      // A near cache may hold values a moment before it subscribes, so it drops everything if it may have missed a
-      // message.
-      offer(sources.message(sources.hasDropped ? null : []))
-      return Stream.fromQueue(queue)
-    })
-  )
 
 /** A text that changes whenever a key may be read from another node than before, even if that was for a moment only. */
 const routesOf = ({ live }: Topology): string =>
@@ -102,7 +92,10 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
     const lines = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
     const clock = yield* Effect.clock
     const followed = new Map<string, NodeWrites.NodeWrites>()
-    const sources = new Sources()
+    const sources = new Sources(() => {
+      for (const writes of followed.values()) writes.hurry()
+    })
+    const { subscribers } = sources
     const heardOfAll = yield* Deferred.make<void>()
     const board = new NoticeBoard(backend, clock, (report) => {
       sources.board = report
@@ -128,7 +121,11 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
         update(report._tag === "Told" ? report.keys : [])
       }
       if (lines === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
-      const writes = NodeWrites.make(lines, node, clock, Effect.ignore(admin.nodeSize(node)), report)
+      const writes = NodeWrites.make(lines, node, clock, {
+        check: Effect.ignore(admin.nodeSize(node)),
+        report,
+        allConfirm: () => subscribers.allConfirm
+      })
       followed.set(node, writes)
       return writes.listen
     }
@@ -169,10 +166,12 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
     yield* Fibers.forkScoped(Stream.runForEach(admin.topology, follow))
     yield* Fibers.timeoutOption(Deferred.await(heardOfAll), trustTime)
     sources.hasDropped = false
+    const stream = subscribers.stream()
     return {
       isImmediate: true,
       confirm,
-      stream: streamOf(sources),
+      stream,
+      direct: { replaces: stream, listen: (receive: Receive) => subscribers.listen(receive) },
       publish: (invalidation: Invalidation) =>
         Effect.sync(() => {
           if (!usesBoard && sources.until !== undefined) return

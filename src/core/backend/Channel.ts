@@ -36,6 +36,8 @@ export interface Invalidations {
   readonly confirm?: Confirm | undefined
   /** @internal Whether a confirmation may miss the first write of a key, so that it says nothing of absences. */
   readonly missesNewKeys?: boolean | undefined
+  /** @internal */
+  readonly direct?: Direct | undefined
   /** All messages from now on. They may include those of this process. */
   readonly stream: Stream.Stream<Invalidation>
 }
@@ -48,6 +50,20 @@ export interface Invalidations {
  * @internal
  */
 export type Confirm = (ticket: number, refuse: (lastingReason?: string) => void) => void
+
+/** Takes a message of a channel. */
+export type Receive = (message: Timed) => void
+
+/**
+ * A cheaper way for a consistent near cache to get the messages of a stream.
+ *
+ * @internal
+ */
+export interface Direct {
+  /** That stream. A program may have copied the channel with another one, which must then be used. */
+  readonly replaces: Stream.Stream<Invalidation>
+  readonly listen: (receive: Receive) => Effect.Effect<never>
+}
 
 /**
  * An invalidation with a deadline. `until` is the time, in milliseconds of the monotonic clock, after which a near

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { Confirm, Invalidations } from "../../core/backend/Channel.js"
+import type { Confirm, Direct, Invalidations } from "../../core/backend/Channel.js"
 import type { ClientContext } from "../../core/backend/ClientContext.js"
 import * as Service from "../../core/backend/Service.js"
 import { logWarnings } from "../../core/model/misuse.js"
@@ -133,19 +133,19 @@ export const make = Effect.fnUntraced(function* (
       Effect.sync(() => listeners.delete(listener))
     )
   })
-  const streamFor = Effect.fnUntraced(function* (clientInfo: ClientInfo | undefined) {
+  const subscribersFor = Effect.fnUntraced(function* (clientInfo: ClientInfo | undefined) {
     const prefix = prefixFor(options, clientInfo)
     const tracking = trackings.get(prefix) ?? (yield* Scope.extend(Tracking.make(deployment, prefix), scope))
     trackings.set(prefix, tracking)
     yield* join(clientInfo?.onImport, tracking.importing)
     yield* join(clientInfo?.onDoubt, tracking.onPossibleLoss)
-    return tracking.stream
+    return tracking.subscribers
   })
   // Which client a near cache uses is certain only when it subscribes. Until then, the `GhostDB` in the current
   // context, if any, is taken for that client, so that the tracking connections can be opened at once.
   const guess = yield* providedClientInfo
   yield* logWarnings(Arr.difference(warnings(options, prefixFor(options, guess)), guess?.warned ?? []))
-  yield* Effect.asVoid(streamFor(guess))
+  yield* Effect.asVoid(subscribersFor(guess))
   let servesOtherClient = false
   /** The clients that discover their masters where the channel does, and so know them by the same names. */
   const matchingClients = new Set<ClientInfo>()
@@ -156,13 +156,18 @@ export const make = Effect.fnUntraced(function* (
         matchingClients.add(clientInfo)
       return logWarnings(clientInfo === undefined ? [] : mismatches(options, clientInfo))
     }),
-    Effect.flatMap(streamFor)
+    Effect.flatMap(subscribersFor)
   )
   const confirm: Confirm = (ticket, refuse) => {
     if (servesOtherClient) return refuse("Redis.invalidations confirms only for a near cache in front of Redis.layer")
     const needed = [...matchingClients].flatMap(({ masters }) => masters?.() ?? [])
     for (const tracking of trackings.values()) tracking.confirm(ticket, refuse, needed)
   }
+  const stream = Stream.unwrap(Effect.map(subscribed, (subscribers) => subscribers.stream()))
+  const direct: Direct = {
+    replaces: stream,
+    listen: (receive) => Effect.flatMap(subscribed, (subscribers) => subscribers.listen(receive))
+  }
   // A new shard can get a key before any client of this process knows that shard.
-  return { publish: () => Effect.void, confirm, missesNewKeys: deployment.isCluster, stream: Stream.unwrap(subscribed) }
+  return { publish: () => Effect.void, confirm, missesNewKeys: deployment.isCluster, stream, direct }
 })

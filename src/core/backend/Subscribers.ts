@@ -1,0 +1,87 @@
+/** Passes the messages of one of this package's channels to the near caches that listen, in order. */
+import * as Effect from "effect/Effect"
+import * as Queue from "effect/Queue"
+import * as Stream from "effect/Stream"
+import * as EventLoop from "../runtime/EventLoop.js"
+import type { Invalidation, Invalidations, Receive, Timed } from "./Channel.js"
+
+export class Subscribers {
+  readonly #all = new Set<Receive>()
+  #streams = 0
+
+  /** `first` gives the message with which a subscription begins. `onStream` is called when a stream has subscribed. */
+  constructor(
+    private readonly first: () => Timed,
+    private readonly onStream?: () => void
+  ) {}
+
+  get isEmpty(): boolean {
+    return this.#all.size === 0
+  }
+
+  /** Whether only consistent near caches listen, which need no message before their next confirmation. */
+  get allConfirm(): boolean {
+    return this.#streams === 0
+  }
+
+  tell(message: Timed): void {
+    for (const receive of this.#all) receive(message)
+  }
+
+  /** Each run of this stream gets the messages from its start on. */
+  stream(): Stream.Stream<Invalidation> {
+    const subscribe = (queue: Queue.Queue<Invalidation>) => {
+      const offer: Receive = (message) => void Queue.unsafeOffer(queue, message)
+      const begin = Effect.sync(() => {
+        this.#streams++
+        this.#add(offer)
+        this.onStream?.()
+        return Stream.fromQueue(queue)
+      })
+      const end = Effect.sync(() => {
+        this.#streams--
+        this.#all.delete(offer)
+      })
+      return Effect.acquireRelease(begin, () => end)
+    }
+    return Stream.unwrapScoped(Effect.flatMap(Queue.unbounded<Invalidation>(), subscribe))
+  }
+
+  /**
+   * Passes the same messages to a consistent near cache, without the queue and the fiber that each confirmation would
+   * have to cross. They come in a microtask, since a read that one resumes must not run inside the channel's code.
+   */
+  listen(receive: Receive): Effect.Effect<never> {
+    return Effect.async<never>((resume) => {
+      const pending: Array<Timed> = []
+      const deliver = () => {
+        try {
+          for (const message of pending.splice(0)) if (this.#all.has(offer)) receive(message)
+        } catch (defect) {
+          this.#all.delete(offer)
+          resume(Effect.die(defect))
+        }
+      }
+      const offer: Receive = (message) => {
+        if (pending.push(message) === 1) EventLoop.inMicrotask(deliver)
+      }
+      this.#add(offer)
+      return Effect.sync(() => void this.#all.delete(offer))
+    })
+  }
+
+  #add(receive: Receive): void {
+    this.#all.add(receive)
+    receive(this.first())
+  }
+}
+
+/** Passes the messages of any channel to a near cache, until the channel ends. */
+export const consume = (
+  { direct, stream }: Invalidations,
+  isConsistent: boolean,
+  receive: Receive
+): Effect.Effect<void> =>
+  isConsistent && direct?.replaces === stream
+    ? direct.listen(receive)
+    : Stream.runForEach(stream, (message) => Effect.sync(() => receive(message)))
