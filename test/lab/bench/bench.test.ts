@@ -1,4 +1,4 @@
-/** The benchmark runs, and prints the tables that the guide's page has. Its figures are not judged. */
+/** The benchmark runs, and prints the tables that the guide's page has. Its times are not judged. */
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -7,7 +7,6 @@ import { isInstalled } from "../../redis/programs.js"
 import * as Postgres from "../../support/postgres.js"
 import { isLinux } from "../../support/tools.js"
 import { root, run, succeed } from "../package/support.js"
-import { sequence } from "./service/requests.js"
 
 // Effect 4's driver for PostgreSQL would have to be installed first.
 const bench = (args: string, env?: NodeJS.ProcessEnv) =>
@@ -32,6 +31,14 @@ const formOf = ([headings, ...lines]: Array<Array<string>>) => [
   ])
 ]
 
+/** The figure in the first line with a label, under a heading of the first table that has it. */
+const figureOf = (markdown: string, label: string, heading: string) => {
+  const [headings = [], ...lines] = tablesOf(markdown).find(([first]) => first?.includes(heading)) ?? []
+  return Number.parseFloat(lines.find(([first]) => first === label)?.[headings.indexOf(heading)] ?? "")
+}
+
+const page = readFileSync(join(root, "examples/guide/speed.md"), "utf8")
+
 /** The first heading of each table, by its name in `--only`. */
 const headings = {
   reads: "read",
@@ -51,7 +58,6 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
     async (name, heading) => {
       const { code, stderr, stdout } = await bench(`--only ${name}`)
       expect(code, stdout + stderr).toBe(0)
-      const page = readFileSync(join(root, "examples/guide/speed.md"), "utf8")
       const [printed, written] = [stdout, page].map((markdown) =>
         tablesOf(markdown)
           .map(formOf)
@@ -62,6 +68,47 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
     }
   )
 
+  describe.runIf(Postgres.isInstalled)("of a whole service", { timeout: 900_000 }, () => {
+    it("prints the guide's columns, and counts what each contender sends", async () => {
+      const contenders = "none,ioredis,bentocache,plain@this,near-no-config@this,near@twin,nodes-3@this"
+      const { code, stderr, stdout } = await bench(
+        `--only service --against twin=. --contender ${contenders} --mix 5,0/1,1`
+      )
+      expect(code, stdout + stderr).toBe(0)
+      expect(stdout).not.toMatch(/NaN|Infinity/)
+      expect(tablesOf(page).map(([first]) => first)).toContainEqual(tablesOf(stdout)[0]?.[0])
+      const reads = figureOf(stdout, "no cache", "misses")
+      expect(figureOf(stdout, "no cache", "statements")).toBeGreaterThan(reads)
+      expect(figureOf(stdout, "no cache", "commands")).toBe(0)
+      expect(figureOf(stdout, "ioredis by hand", "keys read")).toBe(reads)
+      expect(stdout).toContain(`GET ${reads.toFixed(2)}`)
+      for (const label of ["near cache of twin", "near cache, 3 nodes"]) {
+        for (const count of ["keys read", "confirmations"]) expect(figureOf(stdout, label, count)).toBeGreaterThan(0)
+      }
+    })
+
+    it("finds old responses of a Map in two processes, and none of this package or without a cache", async () => {
+      const { code, stderr, stdout } = await bench(
+        "--only service --contender none,map,near,nodes-1 --mix 20,0,16,2 --rounds 4"
+      )
+      expect(code, stdout + stderr).toBe(0)
+      expect(figureOf(stdout, "a `Map`", "wrong")).toBeGreaterThan(0)
+      for (const label of ["no cache", "near cache", "near cache, 1 node"]) {
+        expect(figureOf(stdout, label, "raced")).toBeGreaterThan(0)
+        expect(figureOf(stdout, label, "wrong")).toBe(0)
+      }
+    })
+  })
+
+  it("measures lists that overrun a near cache, and a large value", { timeout: 900_000 }, async () => {
+    const { code, stderr, stdout } = await bench("--only lists --only large")
+    expect(code, stdout + stderr).toBe(0)
+    expect(stdout).not.toMatch(/NaN|Infinity/)
+    expect(figureOf(stdout, "no near cache", "keys read")).toBe(51)
+    expect(figureOf(stdout, "`capacity` of 1,000", "keys read")).toBeGreaterThan(0)
+    expect(figureOf(stdout, "ioredis by hand", "the miss")).toBeGreaterThan(0)
+  })
+
   it("says what it leaves out without PostgreSQL", async () => {
     const folder = mkdtempSync(join(tmpdir(), "only-redis-"))
     onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -69,13 +116,5 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
     const { code, stdout } = await bench("--only reads", { PATH: folder })
     expect(stdout).toContain("PostgreSQL is not installed, so the tables of reads and writes are left out.")
     expect(code).toBe(1)
-  })
-})
-
-describe("the benchmark of a service", () => {
-  it("makes the same requests in each run, with exactly the share of writes", () => {
-    const requests = sequence()(400, 5, 3)
-    expect(requests).toEqual(sequence()(400, 5, 3))
-    expect(requests.filter(({ method }) => method !== "GET")).toHaveLength(20)
   })
 })

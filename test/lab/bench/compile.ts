@@ -28,8 +28,8 @@ export const effect4 = join(root, "node_modules", "effect4")
 
 const bench = "test/lab/bench"
 
-/** The calls and the service of the guide's tables are always this project's, so that two checkouts are measured alike. */
-const ownFolders = [`${bench}/calls`, `${bench}/service`]
+/** The measured code of the tables is always this project's, so that two checkouts are measured alike. */
+const ownFolders = [`${bench}/calls`, `${bench}/limits`, `${bench}/service`]
 
 /** The folder of a checkout's modules that are written for Effect 4. Up to 0.4.0 it was within the build's. */
 const ownModulesOf = (checkout: string): string =>
@@ -93,7 +93,7 @@ const translator = () => {
 
 /**
  * A directory with the compiled package and benchmark of a checkout, where "effect-ghostdb" resolves to that package,
- * and all other packages to those of this project. On Effect 4, only the calls and the service run.
+ * and all other packages to those of this project. On Effect 4, only the code in {@link ownFolders} runs.
  * Removed with the scope.
  */
 export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<string, never, Scope.Scope> =>

@@ -4,14 +4,14 @@
  *
  *   --all         all scenarios of the client and the nodes
  *   --quick       one short round, to see that it runs
- *   --only NAME   one table of that page: `service`, `reads`, `writes`, `mix`, `drivers`, `request`, `consistent`, `calls`. Or
- *                 else one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`, `burst`,
- *                 `million`, `records`, `stalled`. Can be given several times
+ *   --only NAME   one table: `service`, `reads`, `writes`, `mix`, `drivers`, `request`, `consistent`, `lists`, `large`,
+ *                 `calls`. Or else one scenario, or `redis` (all on Redis), `server`, `ring`, `memory`, `startup`,
+ *                 `burst`, `million`, `records`, `stalled`. Can be given several times
  *   --rounds N    rounds of each generation of processes, default 5, 9 for the tables, and 8 for the service
  *   --millis N    length of a round, default 300, and 80 for the table
  *   --generations N   how often the processes are started anew, default as the scenario says
  *   --against DIR compares this package's rows with those of another checkout of it. `NAME=DIR` names it. The
- *                 service takes several, and the rest uses the first
+ *                 service, `lists` and `large` take several, and the rest uses the first
  *   --json        the report as JSON on standard output
  *   --effect 3    measures the tables on Effect 3, in place of Effect 4
  *   --compiler    compares hits with and without Effect 4's schema compiler, in place of the tables
@@ -20,6 +20,7 @@
  *                 given several times
  *   --contender A,B   the service's contenders, which are compared with the first. Can be given several times
  *   --warm-up N   requests to each of the service's processes before its first mix, default 2,000
+ *   --max-bytes N the limit of the service's near caches, in place of the README's
  *   --profile DIR writes a CPU profile of each of the service's contenders in each mix
  *   --page        writes the tables into their pages, or the scenarios' results into the README beside this file
  *
@@ -47,6 +48,7 @@ import * as NearCaches from "./guide/nearCaches.js"
 import * as Places from "./guide/places.js"
 import * as Reads from "./guide/reads.js"
 import * as Writes from "./guide/writes.js"
+import * as Limits from "./limits/tables.js"
 import { type Load, Round, Sample } from "./load.js"
 import * as Micro from "./micro.js"
 import * as Node from "./node.js"
@@ -55,6 +57,7 @@ import { type ProcessError, type Script, script, version } from "./processes.js"
 import * as Report from "./report.js"
 import { headline, type Scenario, scenarios, serverLoads } from "./scenarios.js"
 import * as Servers from "./servers.js"
+import { taught } from "./service/caches/taught.js"
 import * as Plan from "./service/plan.js"
 import * as Service from "./service/table.js"
 
@@ -74,6 +77,7 @@ const { values: args } = parseArgs({
     mix: { type: "string", multiple: true, default: [] },
     contender: { type: "string", multiple: true, default: [] },
     profile: { type: "string" },
+    "max-bytes": { type: "string" },
     "warm-up": { type: "string" },
     page: { type: "boolean", default: false }
   }
@@ -84,10 +88,10 @@ const others = args.against.map((text) => {
   return { name: name ?? basename(resolve(folder)), folder: resolve(folder) }
 })
 const against = others[0]?.folder
-/** The tables of the guide's page that `--only` can name, by whether they need PostgreSQL. */
+/** The tables that `--only` can name, by whether they need PostgreSQL. */
 const [ofPostgres, ofCache] = [
   ["service", "reads", "writes", "mix", "drivers", "request"],
-  ["consistent", "calls"]
+  ["consistent", "lists", "large", "calls"]
 ]
 const tables = [...ofPostgres, ...ofCache]
 const isTable = !args.all && args.only.every((name) => tables.includes(name))
@@ -156,6 +160,9 @@ const runTable = Effect.gen(function* () {
   if (args.compiler && (args.effect === "3" || args.page || against !== undefined)) {
     return yield* fail("--compiler needs Effect 4, and takes neither --page nor --against")
   }
+  const numbers = ["rounds", "warm-up", "max-bytes"] as const
+  const invalid = numbers.find((name) => !(name === "warm-up" ? /^\d+$/ : /^[1-9]\d*$/).test(args[name] ?? "1"))
+  if (invalid !== undefined) return yield* fail(`--${invalid} cannot be ${args[invalid]}`)
   const plan = Plan.of(
     args,
     others.map(({ name }) => name)
@@ -205,7 +212,8 @@ const runTable = Effect.gen(function* () {
     if (profile !== undefined) yield* Effect.promise(() => mkdir(profile, { recursive: true }))
     const rounds = Number(args.rounds ?? (quick ? 1 : 8))
     const warmUp = Number(args["warm-up"] ?? (quick ? 0 : 2000))
-    const { faults, ...tables } = yield* Service.make(postgres, { ...plan, builds, profile, rounds, warmUp })
+    const maxBytes = Number(args["max-bytes"] ?? taught.maxBytes)
+    const { faults, ...tables } = yield* Service.make(postgres, { ...plan, builds, maxBytes, profile, rounds, warmUp })
     yield* show(tables)
     yield* Effect.forEach(faults, fail)
   }
@@ -215,6 +223,9 @@ const runTable = Effect.gen(function* () {
   if (postgres !== undefined && isWanted("drivers")) yield* show(yield* DriverReads.make(postgres, options))
   if (postgres !== undefined && isWanted("request")) yield* show(yield* NearCaches.ofRequest(postgres, options))
   if (isWanted("consistent")) yield* show(yield* NearCaches.ofConsistent(options))
+  const ofLimits = { builds, rounds, isQuick: args.quick }
+  if (isWanted("lists")) yield* Console.log(`${yield* Limits.ofLists(ofLimits)}\n`)
+  if (isWanted("large")) yield* Console.log(`${yield* Limits.ofLarge(ofLimits)}\n`)
   if (isWanted("calls")) yield* show(yield* Calls.make(options))
   if (args.only.length === 0) {
     // Each of these rounds takes five seconds a server.

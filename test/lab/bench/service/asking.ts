@@ -1,4 +1,4 @@
-/** The benchmark's side of its questions to the scripts of this folder. */
+/** The benchmark's side of its questions to the scripts that use `answerWith`. */
 import { Deferred, Effect } from "effect"
 import { scriptIn } from "../compile.js"
 import { type ProcessError, script } from "../processes.js"
@@ -7,7 +7,7 @@ import type { Numbered } from "./answering.js"
 /** Starts a script of a compiled checkout, and gives a function that asks it. */
 export const started = <Message extends object>(from: string, name: string, ...args: ReadonlyArray<string>) =>
   Effect.gen(function* () {
-    const { ask, receive } = yield* script(scriptIn(from, `service/${name}`), args)
+    const { ask, receive } = yield* script(scriptIn(from, name), args)
     yield* receive
     const open = new Map<number, Deferred.Deferred<unknown>>()
     let asked = 0

@@ -12,14 +12,19 @@ import type * as Server from "./server.js"
 import { total } from "./wire.js"
 
 /** `from` is the compiled checkout. All ends with the scope. */
-export const deploy = Effect.fnUntraced(function* (contender: Contender, from: string, places: Places) {
+export const deploy = Effect.fnUntraced(function* (
+  contender: Contender,
+  from: string,
+  places: Places,
+  maxBytes: number
+) {
   const { meter, place } = yield* places
   const admin = yield* redisAdmin(place.redis)
   if (contender.forbidsConfig) yield* admin.forbidConfig
   const nodes = yield* Effect.replicateEffect(Servers.one(scriptIn(from, "server"), "standalone"), contender.nodes ?? 0)
   const cpuOfNodes = Effect.map(Effect.all(nodes.map(({ cpu }) => cpu)), sum)
 
-  const start = started<Server.Message>(from, "server", contender.cache)
+  const start = started<Server.Message>(from, "service/server", contender.cache, String(maxBytes))
   const processes = [yield* start]
   const askAll = <Answer>(message: Server.Message) => Effect.forEach(processes, (ask) => ask<Answer>(message))
   let ports: ReadonlyArray<number> = []

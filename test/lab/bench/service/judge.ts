@@ -106,6 +106,8 @@ export class Judge {
         const most = possible.filter((answers) => answers.includes(answer)).length
         if (count < least || count > most) isOld = true
       }
+      const replied = possible.filter((answers) => !answers.includes(undefined)).length
+      if (body.counts.reduce((sum, { count }) => sum + count, 0) < replied) isOld = true
     }
     return { isOld, hasRaced }
   }

@@ -21,6 +21,8 @@ export interface Options {
   readonly rounds: number
   /** How many requests each process gets before its first mix. With 0, nothing is sent that is not measured. */
   readonly warmUp: number
+  /** The limit of each near cache. */
+  readonly maxBytes: number
   /** The folder for CPU profiles. */
   readonly profile: string | undefined
 }
@@ -57,11 +59,11 @@ const progress = (step: string) => Console.error(`${Math.round(process.uptime())
 export const measure = Effect.fnUntraced(function* (places: Places, options: Options) {
   const { builds, mixes, profile, rounds, warmUp } = options
   yield* progress("starting the services")
-  const askCaller = yield* started<Caller.Message>(builds.get(ownBuild)!, "caller")
+  const askCaller = yield* started<Caller.Message>(builds.get(ownBuild)!, "service/caller")
   const services = yield* Effect.forEach(
     options.contenders,
     (contender, id) =>
-      Effect.map(deploy(contender, builds.get(contender.build)!, places), (deployment) => ({
+      Effect.map(deploy(contender, builds.get(contender.build)!, places, options.maxBytes), (deployment) => ({
         ...deployment,
         id,
         wrong: Arr.empty<Request>()

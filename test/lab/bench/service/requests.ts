@@ -127,13 +127,18 @@ export const tour = (clubs: number): Array<Request> => {
   return [...new Map(all.map((request) => [keyOf(request), request])).values()]
 }
 
-/** Starts the run's sequence. Each call of the result continues it, with a percentage of writes, in the first clubs. */
-export const sequence = () => {
+/** Gives a function that draws whole numbers below a limit, the same in each run. */
+export const seeded = () => {
   let state = 1
-  const below = (limit: number) => {
+  return (limit: number) => {
     state = (state * 48_271) % 2_147_483_647
     return state % limit
   }
+}
+
+/** Starts the run's sequence. Each call of the result continues it, with a percentage of writes, in the first clubs. */
+export const sequence = () => {
+  const below = seeded()
   /** Draws without putting back until all cards are drawn, so that even a short run has the exact shares. */
   const deckOf = <A>(shares: ReadonlyArray<readonly [number, A]>) => {
     let cards: Array<A> = []

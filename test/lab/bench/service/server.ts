@@ -1,4 +1,4 @@
-/** A process of one contender. Its argument is a {@link CacheName}, and it answers each {@link Message}. */
+/** A process of one contender. Its arguments are a {@link CacheName}, and the `maxBytes` of a near cache. */
 import { readFileSync, writeFileSync } from "node:fs"
 import { createServer } from "node:http"
 import { Session } from "node:inspector/promises"
@@ -72,7 +72,7 @@ const serve = async (place: Place) => {
   wire.watch(place.postgres, "postgres")
   wire.watch(place.redis, "redis")
   for (const port of place.nodes ?? []) wire.watch(port, "node")
-  const cache: Inspectable = (await caches[process.argv[2] as CacheName]())(place)
+  const cache: Inspectable = (await caches[process.argv[2] as CacheName]())(place, Number(process.argv[3]))
   // Connections stay open during the other contenders' turns.
   const server = createServer({ keepAliveTimeout: 0 })
   const routes = HttpLayerRouter.addHttpApi(Api).pipe(Layer.provide(Handlers.layer(cache, () => loads++)))

@@ -71,8 +71,12 @@ const behind = (place: Place, nearCache: Layer.Layer<GhostDB, never, GhostDB>): 
   held: provided(held)
 })
 
-export const near = (place: Place): Inspectable => behind(place, NearCache.layer(taught))
+export const near = (place: Place, maxBytes: number): Inspectable =>
+  behind(place, NearCache.layer({ ...taught, maxBytes }))
 
 /** A near cache that holds entries as long as the stores do. It names its channel, which release 0.7.0 needs. */
-export const nearForAnHour = (place: Place): Inspectable =>
-  behind(place, NearCache.layer({ ...taught, ttl, invalidations: Redis.invalidations(optionsOfRedis(place.redis)) }))
+export const nearForAnHour = (place: Place, maxBytes: number): Inspectable =>
+  behind(
+    place,
+    NearCache.layer({ ...taught, maxBytes, ttl, invalidations: Redis.invalidations(optionsOfRedis(place.redis)) })
+  )
