@@ -6,7 +6,7 @@ import * as Either from "effect/Either"
 import type { Backend, Memory, Miss, Watch } from "../../core/backend/Backend.js"
 import * as PendingRemovals from "../flight/PendingRemovals.js"
 import * as SeenVersions from "../tags/SeenVersions.js"
-import type { TagState } from "../tags/TagState.js"
+import { HeldVersion, type TagState } from "../tags/TagState.js"
 import * as TagVersions from "../tags/TagVersions.js"
 import { type Entries, parse, taggedOf } from "./Entries.js"
 import type { Found } from "./EntryFormat.js"
@@ -24,21 +24,25 @@ class KeptVerdict {
     readonly holds: Watch
   ) {}
 
-  /** An estimate of its memory, in bytes. It shares the versions themselves with memory. */
+  /** An estimate of its memory, in bytes. It shares the versions and their keys with memory. */
   get bytes(): number {
-    return this.tagged.tagKeys.reduce((sum, { length }) => sum + length + 64, 512)
+    return 512 + 64 * this.tagged.tagKeys.length
   }
 }
 
-/** The states of tags, if memory has all of them. */
-const statesIn = (memory: Memory, tagKeys: ReadonlyArray<string>, now: number): TagVersions.States | undefined => {
+/** The states of tags, if memory has all of them, and their keys as the strings that memory has already. */
+const tagsIn = (memory: Memory, keys: ReadonlyArray<string>, now: number) => {
   const states = new Map<string, TagState>()
-  for (const key of tagKeys) {
+  const tagKeys: Array<string> = []
+  for (const key of keys) {
     const version = memory.find(key, now)
     if (version === undefined) return undefined
-    states.set(key, TagVersions.stateOfRead(version))
+    const state = TagVersions.stateOfRead(key, version)
+    const sharedKey = state instanceof HeldVersion ? state.key : key
+    states.set(sharedKey, state)
+    tagKeys.push(sharedKey)
   }
-  return states
+  return { states, tagKeys }
 }
 
 /**
@@ -63,15 +67,17 @@ export const find = <A, R>(
   if (unsent.among(tagged.tagKeys) !== undefined) return undefined
   if (kept?.holds(now) === true) return found
 
-  const states = statesIn(memory, tagged.tagKeys, now)
+  const held = tagsIn(memory, tagged.tagKeys, now)
+  if (held === undefined) return undefined
+  const record = { ...tagged, tagKeys: held.tagKeys }
   const isConsistent = memory.isConsistent === true
-  const validity = states && SeenVersions.validityOf(backend, tagged, states, isConsistent)
-  if (validity === undefined || Either.isLeft(validity)) return undefined
+  const validity = SeenVersions.validityOf(backend, record, held.states, isConsistent)
+  if (Either.isLeft(validity)) return undefined
   const judged = { ...found, ...validity.right }
   if (SeenVersions.differs(validity)) return isConsistent && kept !== undefined ? judged : undefined
   // COMPAT(0.8.0, programs): The near cache of a copy of that release cannot watch, so each hit compares the tags.
   if (memory.watch === undefined) return judged
-  const verdict = new KeptVerdict(entries.tagKeys, judged, tagged, memory.watch(tagged.tagKeys))
+  const verdict = new KeptVerdict(entries.tagKeys, judged, record, memory.watch(held.tagKeys))
   memory.keep(key, verdict, verdict.bytes)
   return judged
 }
@@ -81,7 +87,7 @@ export const withStatesOf = (backend: Backend, found: Found, tagKeys: ReadonlyAr
   const known = found.compared?.states
   const lacking = tagKeys.filter((key) => known?.has(key) !== true)
   if (lacking.length === 0 || PendingRemovals.of(backend.context).among(lacking) !== undefined) return found
-  const states = statesIn(memory, lacking, memory.now())
+  const states = tagsIn(memory, lacking, memory.now())?.states
   if (states === undefined) return found
   memory.served(lacking.length)
   return { ...found, compared: { ...found.compared, states: new Map([...(known ?? []), ...states]) } }

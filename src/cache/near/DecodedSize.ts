@@ -6,13 +6,13 @@ const sizes = { reference: 8, boxedNumber: 16, object: 24, closure: 64, opaque: 
 /** A value counts at most this many times its JSON, since it may refer to much that it does not own, such as a service. */
 const mostGrowth = 64
 
-/** The bytes that a decoded value counts. They are those of its JSON, unless it takes more than twice as many. */
-export const of = (value: unknown, jsonBytes: number): number => {
-  const bytes = estimate(value, mostGrowth * jsonBytes)
-  return bytes > 2 * jsonBytes ? bytes : jsonBytes
-}
+/** An object's members, without running a getter. */
+const storedMembersOf = (part: object): ReadonlyArray<unknown> =>
+  Reflect.ownKeys(part).map((name) => Object.getOwnPropertyDescriptor(part, name)?.value)
 
-const estimate = (value: unknown, limit: number): number => {
+/** The bytes that a decoded value counts. `jsonBytes` are those of its entry. */
+export const of = (value: unknown, jsonBytes: number): number => {
+  const limit = mostGrowth * jsonBytes
   let bytes = 0
   const visited = new Set<object>()
   const add = (part: unknown) => {
@@ -20,6 +20,7 @@ const estimate = (value: unknown, limit: number): number => {
     if (typeof part === "string") bytes += part.length
     else if (typeof part === "bigint") bytes += sizes.object
     else if (typeof part === "function") bytes += sizes.closure
+    else if (part instanceof Date) bytes += sizes.opaque
     else if (typeof part === "object" && part !== null) visited.add(part)
   }
   add(value)
@@ -34,11 +35,11 @@ const estimate = (value: unknown, limit: number): number => {
       for (const entry of part.entries()) entry.forEach(add)
     } else if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) bytes += sizes.opaque + part.byteLength
     else {
-      const names = Reflect.ownKeys(part)
-      bytes += names.length === 0 && Object.getPrototypeOf(part) !== Object.prototype ? sizes.opaque : sizes.object
-      for (const name of names) {
-        // A descriptor gives the value without running a getter.
-        const member: unknown = Object.getOwnPropertyDescriptor(part, name)?.value
+      const isPlain = Object.getPrototypeOf(part) === Object.prototype
+      // Freezing the value has read the members of its data already. Any other object may have getters.
+      const members = isPlain && Object.isFrozen(part) ? Object.values(part) : storedMembersOf(part)
+      bytes += members.length === 0 && !isPlain ? sizes.opaque : sizes.object
+      for (const member of members) {
         if (typeof member === "number" && member !== (member | 0)) bytes += sizes.boxedNumber
         add(member)
       }

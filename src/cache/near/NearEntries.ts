@@ -69,7 +69,7 @@ const takeUse = (record: Held): boolean => {
 }
 
 /** A verdict and the versions of its tags take about this many times the bytes of the verdict alone. */
-const verdictRoom = 6
+const verdictRoom = 8
 
 const overheadOf = (key: string) => 64 + 2 * key.length
 
@@ -142,12 +142,15 @@ export const make = (
     },
     watch: (keys) => {
       const records = keys.map((key) => held.get(key))
+      // A renewal only postpones an expiry, so the times need no look before the earliest of them.
+      let earliest = -Infinity
       return (time) => {
         for (const record of records) {
-          if (record?.value === undefined || record.expiresAt <= time) return false
+          if (record?.value === undefined) return false
           record.isUsed = true
         }
-        return true
+        if (time >= earliest) earliest = records.reduce((first, one) => Math.min(first, one?.expiresAt ?? time), Infinity)
+        return time < earliest
       }
     },
     peek: (key, time) => {

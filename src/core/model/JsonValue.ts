@@ -24,13 +24,15 @@ export const freezeData = (value: unknown): void => {
     const prototype = Object.getPrototypeOf(next)
     if (prototype !== Array.prototype && prototype !== Object.prototype) continue
     Object.freeze(next)
-    for (const member of Object.values(next)) open.push(member)
+    for (const member of Object.values(next)) if (typeof member === "object") open.push(member)
   }
 }
 
 /** Whether JSON that was read equals an encoded value. Servers keep no order of members, nor undefined ones. */
 export const isSame = (stored: unknown, json: unknown): boolean => {
   if (typeof stored !== "object" || typeof json !== "object" || stored === null || json === null) return stored === json
+  if (Array.isArray(stored) && Array.isArray(json))
+    return stored.length === json.length && stored.every((item, at) => isSame(item, json[at]))
   let members = 0
   for (const name of Object.keys(json)) {
     const member: unknown = Reflect.get(json, name)
