@@ -226,7 +226,7 @@ const makeTier = (
     setNotified,
     answerUntil: entries.answerUntil,
     peek: entries.peek,
-    lifetime: settings.lifetime,
+    isYoung: entries.isYoung,
     admission: new Admission(entries),
     find: (key: string, withTimeLeft: boolean) => {
       const found = entries.find(key, now())

@@ -16,8 +16,10 @@ export interface NearEntries {
   readonly find: (key: string, time: number) => HeldRead | undefined
   /** Watches keys that have just been found. It points at their records, so that a check looks no key up. */
   readonly watch: (keys: ReadonlyArray<string>) => Watch
-  /** What is held for a key, unless it expires by that time. It does not count as a use, and must not answer a read. */
+  /** What is held for a key, for planning a read. It does not count as a use, and must not answer that read. */
   readonly peek: (key: string, time: number) => HeldRead | undefined
+  /** Whether a key has a hit that needs no renewal yet, since over half of its time is left or none can be added. */
+  readonly isYoung: (key: string, time: number) => boolean
   /** Whether so many more keys of the average size would evict nothing. */
   readonly hasRoomFor: (count: number) => boolean
   /** For how long a key that has been found is still held. */
@@ -149,7 +151,8 @@ export const make = (
           if (record?.value === undefined) return false
           record.isUsed = true
         }
-        if (time >= earliest) earliest = records.reduce((first, one) => Math.min(first, one?.expiresAt ?? time), Infinity)
+        if (time >= earliest)
+          earliest = records.reduce((first, one) => Math.min(first, one?.expiresAt ?? time), Infinity)
         return time < earliest
       }
     },
@@ -157,8 +160,16 @@ export const make = (
       const found = held.get(key)
       return found !== undefined && found.expiresAt > time ? found.value : undefined
     },
-    hasRoomFor: (count) =>
-      held.size + count <= capacity && held.total * (held.size + count) <= maxBytes * Math.max(held.size, 1),
+    isYoung: (key, time) => {
+      const found = held.get(key)
+      if (found?.value?._tag !== "Hit" || found.expiresAt <= time) return false
+      return found.expiresAt === found.endsAt || found.expiresAt - time > lifetime / 2
+    },
+    hasRoomFor: (count) => {
+      expiries.takeExpired(now(), drop)
+      const average = held.total / Math.max(held.size, 1)
+      return held.size + count <= capacity && held.total + count * average <= maxBytes
+    },
     timeLeft: (key) => (held.get(key)?.expiresAt ?? 0) - now(),
     hold: (key, value, holdFor) => {
       const time = now()

@@ -23,15 +23,16 @@ type PartialRead = (
   options: ReadManyOptions
 ) => Results<Read>
 
-export const make = ({ lifetime, memory, peek }: Tier, confirmations: Confirmations, fetch: Fetch): PartialRead => {
+export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmations, fetch: Fetch): PartialRead => {
   /**
    * The keys to fetch. If memory lacks any, a request is sent anyway, and so it also renews the versions that are past
    * half of their time: each would otherwise take a request when it expires. A held miss goes along for a new fence.
    */
   const toFetch = (keys: ReadonlyArray<string>): ReadonlyArray<string> => {
     const now = memory.now()
-    const soon = Number.isFinite(lifetime) ? now + lifetime / 2 : now
-    const due = keys.filter((key) => peek(key, ReservedKeys.isTagVersion(key) ? soon : now)?._tag !== "Hit")
+    const due = keys.filter((key) =>
+      ReservedKeys.isTagVersion(key) ? !isYoung(key, now) : peek(key, now)?._tag !== "Hit"
+    )
     return due.some((key) => peek(key, now) === undefined) ? due : []
   }
 

@@ -1,11 +1,12 @@
 /** What the commands of a near cache need of its state. `NearCache.ts` makes it. */
-import type { HeldRead, Memory, Read, ReadOptions } from "../../core/backend/Backend.js"
+import type { Memory, Read, ReadOptions } from "../../core/backend/Backend.js"
 import type { Admission } from "./Admission.js"
 import type { Confirmations } from "./Confirmations.js"
+import type { NearEntries } from "./NearEntries.js"
 import type { NearRequests } from "./NearRequests.js"
 
 /** The near cache's entries and the operations on them. */
-export interface Tier {
+export interface Tier extends Pick<NearEntries, "isYoung" | "peek"> {
   readonly requests: NearRequests
   /** The held value of a key, which counts as a hit. With `withTimeLeft`, it also says how much longer it is held. */
   readonly find: (key: string, withTimeLeft: boolean) => Read | undefined
@@ -14,10 +15,6 @@ export interface Tier {
    * it has not insisted on the time left: an unchanged value keeps its known end, and a changed one may be dropped.
    */
   readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number, wasHeld: boolean) => void
-  /** What is held for a key, unless it expires by that time. It is neither a hit nor a use. */
-  readonly peek: (key: string, time: number) => HeldRead | undefined
-  /** The option `ttl`, in milliseconds. */
-  readonly lifetime: number
   readonly admission: Admission
   readonly memory: Pick<Memory, "find" | "keep" | "now" | "served" | "watch">
   /** Counts keys that must be read from nodes. */

@@ -19,8 +19,11 @@ export const onConfirmations =
     isConfirmation(command, body) ? trouble(send) : send
 
 /** A reader with a near cache, and a writer without one. */
-export const twoProcesses = Effect.fnUntraced(function* (options: NearOptions = consistent) {
-  const server = yield* makeServer()
+export const twoProcesses = Effect.fnUntraced(function* (
+  options: NearOptions = consistent,
+  ofNode?: Parameters<typeof makeServer>[0]
+) {
+  const server = yield* makeServer(ofNode)
   const [network, other] = [yield* server.connect(), yield* server.connect()]
   yield* start(network.during(deaf, Effect.never))
   const near = yield* nearCacheOn(network.db, options)

@@ -11,6 +11,8 @@ export interface Program {
   readonly server: ServerPlan
   /** Two tenants share the servers. Each has a wrapper that renames keys, or one wrapper reads the tenant from the fiber. */
   readonly tenants?: "by wrapper" | "by fiber"
+  /** Each store with tags has ten more, which nobody expires. A near cache confirms so many, and reads fewer again. */
+  readonly hasManyTags?: true
   /** A load of one store reads only later stores, so that no value is made of itself. */
   readonly stores: ReadonlyArray<StorePlan>
   readonly clients: ReadonlyArray<ClientPlan>

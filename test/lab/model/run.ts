@@ -97,7 +97,7 @@ class Run {
     this.processes.push(process)
     const callers = [0, 1].map((tenant) => Stacks.callerOf(program, plan, client, tenant))
     const isAudited = Audits.checksSharedValues(program, plan)
-    const stores = [0, 1, 2].map((at) => Stores.make(code, at, program.stores[at] ?? {}, callers[0]!, isAudited))
+    const stores = [0, 1, 2].map((at) => Stores.make(code, at, program, callers[0]!, isAudited))
     const audit = ([db]: ReadonlyArray<GhostDBService>) =>
       Scope.extend(Layer.build(code.GhostDB.audited(Layer.succeed(code.GhostDB, db!))), this.audits)
     const stack = Stacks.build(program, plan, code, cache)

@@ -58,7 +58,7 @@ export const build = (
     // In half of the programs, a consistent near cache takes its client's channel. The others name one.
     const hasClientChannel = consistent && program.seed % 2 === 0
     const near = NearCache.layer({
-      capacity: layer.isTiny ? 2 : 100,
+      capacity: layer.isTiny ? (program.hasManyTags ? 13 : 2) : 100,
       ttl: Duration.millis(layer.ttl),
       absenceTtl: layer.absenceTtl === undefined ? undefined : Duration.millis(layer.absenceTtl),
       shareValues: layer.shareValues,

@@ -3,7 +3,16 @@ import { Duration, Effect, Option, Request, RequestResolver, Schedule, Schema } 
 import type { GhostDB, Invalidating } from "effect-ghostdb"
 import { fromEither } from "../../../src/core/model/fromEither.js"
 import type { Caller, Report } from "./History.js"
-import { effective, listedTag, prefixOf, type Read, type StorePlan, tagOfKey, type Write } from "./Program.js"
+import {
+  effective,
+  listedTag,
+  type Program,
+  prefixOf,
+  type Read,
+  type StorePlan,
+  tagOfKey,
+  type Write
+} from "./Program.js"
 import type { Code } from "./Servers.js"
 
 /** A value says which load or write has made it. */
@@ -57,7 +66,9 @@ const millis = (value: number | undefined) => (value === undefined ? undefined :
 
 const inMillis = (time: Option.Option<Duration.Duration>) => Option.getOrUndefined(Option.map(time, Duration.toMillis))
 
-const optionsOf = (at: number, plan: StorePlan, version: number) => {
+const furtherTags = Array.from({ length: 10 }, (_, at) => `further:${at}`)
+
+const optionsOf = (at: number, plan: StorePlan, version: number, hasManyTags = false) => {
   const {
     absenceTtl,
     audit,
@@ -83,7 +94,7 @@ const optionsOf = (at: number, plan: StorePlan, version: number) => {
     failure: failure === undefined ? undefined : { schema: Failed, ttl: millis(failure) },
     absenceTtl: millis(absenceTtl),
     tags: tags && (tags === "list" ? [listedTag] : (_: Thing, key: unknown) => [tagOfKey(numberOf(key))]),
-    extraTags: extraTags && [extraTags],
+    extraTags: hasManyTags && tags ? furtherTags.concat(extraTags ?? []) : extraTags && [extraTags],
     version: plan.version === "by client" ? version + 1 : plan.version,
     reloadBackoff: reloadBackoff && Schedule.spaced(reloadBackoff),
     ...(readTimeout && { readTimeout: millis(readTimeout) }),
@@ -112,9 +123,13 @@ export interface Store {
   readonly write: (write: Write, things: ReadonlyArray<Thing>) => Call<ReadonlyArray<unknown>>
 }
 
-export const make = (code: Code, at: number, given: StorePlan, { client }: Caller, mayLag: boolean): Store => {
+export const make = (code: Code, at: number, program: Program, { client }: Caller, mayLag: boolean): Store => {
+  const given = program.stores[at] ?? {}
   const plan = effective(given)
-  const options = { ...optionsOf(at, plan.isNamed ? given : plan, client % 2), ...(mayLag && { audit: false }) }
+  const options = {
+    ...optionsOf(at, plan.isNamed ? given : plan, client % 2, program.hasManyTags),
+    ...(mayLag && { audit: false })
+  }
   // A named store is told none of its defaults, and takes its prefix from its name if it can.
   const named = {
     ...({ ...options, prefix: given.prefix && options.prefix } as object),

@@ -74,5 +74,7 @@ export const withRequests = (random: Draw, program: Program): Program => {
     const reader = pick(clients)
     return reader !== client && actions.some(isWrite) && chance(stalls) ? stallOf(random, program, at - 1, reader) : []
   })
-  return { ...program, steps: program.steps.map(asRequest), troubles: [...program.troubles, ...troubles] }
+  // The judges do not know on which nodes the further tags lie.
+  const manyTags = flag(random, program.server.isCluster ? 0 : 0.6, "hasManyTags")
+  return { ...program, ...manyTags, steps: program.steps.map(asRequest), troubles: [...program.troubles, ...troubles] }
 }

@@ -266,6 +266,34 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     return at + pick([1600, 3000])
   }
 
+  /**
+   * A consistent near cache has the entry's tags from the other key, and lacks the entry. One of them is expired without
+   * a report, before the read or during its request. The entry on the server is older or newer than that.
+   */
+  const heldVersions: Race = (at, a, b) => {
+    const { withOther, ...alone } = subject.read(1)
+    const other: Read = { ...alone, key: 1 }
+    add(at, b, [alone])
+    add(at + 100, a, [other, other, other])
+    troubles.push({ at: at + 219, is: "stall", client: a, lasts: 400 })
+    add(at + 220, b, [...subject.invalidate(), ...(chance(0.5) ? [alone] : [])])
+    if (chance(0.4)) add(at + 300, a, [readAgain()], flag(random, 0.5, "isTogether"))
+    else {
+      troubles.push({ at: at + 199, is: "lag", client: a, lasts: 20, delay: 150 })
+      add(
+        at + 200,
+        a,
+        [
+          { do: "get", store: 1, key: 1 },
+          { ...alone, takes: 100 }
+        ],
+        { isTogether: true }
+      )
+      if (chance(0.5)) add(at + 400, a, [subject.read(1)])
+    }
+    return at + 1600
+  }
+
   const openTransaction: Race = (at, a, b) => {
     const changes = subject.invalidate()
     const body: ReadonlyArray<Action> = chance(0.5)
@@ -486,6 +514,7 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [clients[a]?.layers.some((layer) => typeof layer === "object") ? 5 : 0, lateNearCache],
       [isConsistent(clients[a]!) ? 20 : 0, unreportedWrite],
       [isConsistent(clients[a]!) ? 40 : 0, longRequest],
+      [isConsistent(clients[a]!) && subject.endsByTag ? (steps.length === 0 ? 120 : 30) : 0, heldVersions],
       [3, slowReplies],
       [1.5, openTransaction],
       [2.5, slowWrite],
