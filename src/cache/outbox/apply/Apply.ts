@@ -38,21 +38,20 @@ export interface Outcome {
  * remaining steps run concurrently, with `isInOrder` false, since each might wait for the deadline. Their order is
  * restored when their notes are applied again.
  */
-export const inOrder = <A, E>(
+export const inOrder = /* @__PURE__ */ Effect.fnUntraced(function* <A, E>(
   items: ReadonlyArray<A>,
   step: (item: A, isInOrder: boolean) => Effect.Effect<boolean, E>
-): Effect.Effect<boolean, E> =>
-  Effect.gen(function* () {
-    for (const [at, item] of items.entries()) {
-      if (yield* step(item, true)) continue
-      yield* Effect.forEach(items.slice(at + 1), (rest) => step(rest, false), {
-        concurrency: "unbounded",
-        discard: true
-      })
-      return false
-    }
-    return true
-  })
+): Effect.fn.Return<boolean, E> {
+  for (const [at, item] of items.entries()) {
+    if (yield* step(item, true)) continue
+    yield* Effect.forEach(items.slice(at + 1), (rest) => step(rest, false), {
+      concurrency: "unbounded",
+      discard: true
+    })
+    return false
+  }
+  return true
+})
 
 /** Changed rows of one rule. */
 export interface Change {
@@ -72,30 +71,32 @@ const resolve = ({ rows, target }: Change) => {
 type Resolved = ReturnType<typeof resolve>
 
 /** Removes a change's keys, and expires its tags unless `shared` says that this has been done. */
-const invalidate = ({ backend, keys, read, rule, tags }: Resolved, shared: Effect.Effect<boolean, CommandError>) =>
-  Effect.gen(function* () {
-    if (rule.lacksNamespace?.() === true) yield* Warnings.ruleWithoutNamespace(backend.context, rule.name)
-    const removed = Batch.zip(keys, keys.length > 0 ? yield* backend.delete(keys) : [])
-    const expire = Effect.flatMap(shared, (isDone) => (isDone ? Effect.void : TagVersions.expire(backend, tags)))
-    const expired = tags.length > 0 ? [yield* Effect.either(expire)] : []
+const invalidate = /* @__PURE__ */ Effect.fnUntraced(function* (
+  { backend, keys, read, rule, tags }: Resolved,
+  shared: Effect.Effect<boolean, CommandError>
+) {
+  if (rule.lacksNamespace?.() === true) yield* Warnings.ruleWithoutNamespace(backend.context, rule.name)
+  const removed = Batch.zip(keys, keys.length > 0 ? yield* backend.delete(keys) : [])
+  const expire = Effect.flatMap(shared, (isDone) => (isDone ? Effect.void : TagVersions.expire(backend, tags)))
+  const expired = tags.length > 0 ? [yield* Effect.either(expire)] : []
 
-    const waiting = new Set<string>()
-    const rejected = new Map<string, string>()
-    let outage: NoMoreServers | undefined
-    for (const { entries, row } of read) {
-      const results: ReadonlyArray<Either.Either<unknown, unknown>> = Either.isLeft(entries)
-        ? [entries]
-        : [
-            ...entries.right.keys.flatMap((key) => removed.get(key) ?? []),
-            ...(entries.right.tags.length > 0 ? expired : [])
-          ]
-      const errors = results.flatMap((result) => (Either.isLeft(result) ? [result.left] : []))
-      outage ??= errors.find(Outage.isOutage)
-      if (errors.some(Outage.isOutage)) waiting.add(row)
-      else if (errors.length > 0) rejected.set(row, escaped(shorten(String(errors[0]))).toWellFormed())
-    }
-    return { waiting, rejected, outage }
-  })
+  const waiting = new Set<string>()
+  const rejected = new Map<string, string>()
+  let outage: NoMoreServers | undefined
+  for (const { entries, row } of read) {
+    const results: ReadonlyArray<Either.Either<unknown, unknown>> = Either.isLeft(entries)
+      ? [entries]
+      : [
+          ...entries.right.keys.flatMap((key) => removed.get(key) ?? []),
+          ...(entries.right.tags.length > 0 ? expired : [])
+        ]
+    const errors = results.flatMap((result) => (Either.isLeft(result) ? [result.left] : []))
+    outage ??= errors.find(Outage.isOutage)
+    if (errors.some(Outage.isOutage)) waiting.add(row)
+    else if (errors.length > 0) rejected.set(row, escaped(shorten(String(errors[0]))).toWellFormed())
+  }
+  return { waiting, rejected, outage }
+})
 
 const notShared = /* @__PURE__ */ Effect.succeed(false)
 
@@ -120,17 +121,16 @@ const isTable = ({ target }: Change) => target.rule.kinds !== undefined
  * Gives each change the effect that applies it, for {@link inOrder}. Declared tables that follow each other share their
  * round trips, which the first of them makes. They all have the layer's own client.
  */
-export const prepare = <A extends Change>(
+export const prepare = /* @__PURE__ */ Effect.fnUntraced(function* <A extends Change>(
   changes: ReadonlyArray<A>
-): Effect.Effect<ReadonlyArray<readonly [A, Effect.Effect<Outcome>]>> =>
-  Effect.gen(function* () {
-    const prepared: Array<readonly [A, Effect.Effect<Outcome>]> = []
-    if (!Arr.isNonEmptyReadonlyArray(changes)) return prepared
-    for (const group of Arr.groupWith(changes, (one, other) => isTable(one) && isTable(other))) {
-      const resolved = group.map(resolve)
-      const shared =
-        group.length > 1 ? yield* Effect.cached(expireTogether(group[0].target.backend, resolved)) : notShared
-      prepared.push(...Arr.zipWith(group, resolved, (change, own) => [change, invalidate(own, shared)] as const))
-    }
-    return prepared
-  })
+): Effect.fn.Return<ReadonlyArray<readonly [A, Effect.Effect<Outcome>]>> {
+  const prepared: Array<readonly [A, Effect.Effect<Outcome>]> = []
+  if (!Arr.isNonEmptyReadonlyArray(changes)) return prepared
+  for (const group of Arr.groupWith(changes, (one, other) => isTable(one) && isTable(other))) {
+    const resolved = group.map(resolve)
+    const shared =
+      group.length > 1 ? yield* Effect.cached(expireTogether(group[0].target.backend, resolved)) : notShared
+    prepared.push(...Arr.zipWith(group, resolved, (change, own) => [change, invalidate(own, shared)] as const))
+  }
+  return prepared
+})

@@ -63,69 +63,72 @@ interface Run {
  * Applies what a run's transactions have committed so far. It waits for replicas only if
  * `waitsForAll`. If it gives up, it returns the reason.
  */
-const catchUp = ({ deleteApplied, lanes, requestRetry, skipsUpdates }: Settings, run: Run, waitsForAll: boolean) =>
-  Effect.gen(function* () {
-    let includesEarlier = skipsUpdates && !waitsForAll && !lanes.isBehind()
-    const find = (before?: number) =>
-      lanes.find({ since: includesEarlier ? 0 : run.since, before, awaitsReplicas: waitsForAll }, (left) => {
-        run.left = left
-      })
-    yield* deleteApplied
-    let first = yield* find()
-    let [searchResult, firstAt] = [first, RealTime.now()]
-    let [progressAt, pause, positions] = [firstAt, firstPause, ""]
-    while (true) {
-      // After a move of the outbox or a failover, the notes have other positions in their queues, so the run starts
-      // over.
-      if (searchResult.exactVersion !== first.exactVersion || searchResult.next < run.since) {
-        if (searchResult.next < run.since) run.since = 0
-        run.left = undefined
-        first = yield* find()
-        searchResult = first
-        firstAt = RealTime.now()
-      }
-      const { settled } = searchResult
-      if (settled.hasPostponed) yield* requestRetry
-      else if (searchResult.found.length === 0 && !settled.isContested) return undefined
-
-      // If the position of a lane's first note changes, other processes are making progress. Postponed notes are left
-      // out, since their positions change with each attempt.
-      const now = searchResult.found.map(({ lane, position }) => (lane.isPostponed ? "" : position)).join()
-      let { hasProgressed } = settled
-      let outage = settled.outage?.message
-      // Postponed notes are tried too, since the process that postponed them may be the only one that cannot reach the
-      // cache. But they may wait for a node that is down, which ends this catch-up. So unless `waitsForAll`, they are
-      // tried only when no new notes are left.
-      const fresh = searchResult.found.filter(({ lane }) => !lane.isPostponed)
-      const wanted = waitsForAll || fresh.length === 0 ? searchResult.found : fresh
-      // Many notes may be those of earlier transactions, so the run first looks again without these.
-      const mayBeBacklog: boolean = includesEarlier && searchResult.needsWork
-      includesEarlier &&= !mayBeBacklog
-      yield* inOrder(searchResult.needsWork && !mayBeBacklog && outage === undefined ? wanted : [], (found) =>
-        Effect.gen(function* () {
-          const worked = yield* lanes.processBatch(found, first.next)
-          if (worked.hasPostponed) yield* requestRetry
-          hasProgressed ||= worked.hasProgressed
-          outage ??= worked.outage?.message
-          return worked.outage === undefined
-        })
-      )
-      if (outage !== undefined) return `the cache cannot be reached: ${outage}`
-      if (hasProgressed || now !== positions) progressAt = RealTime.now()
-      else if (RealTime.now() - progressAt > progressTimeout) {
-        return `invalidation has made no progress for ${progressTimeout / 1000} seconds, as when a replica lags behind`
-      }
-      positions = now
-      if (!hasProgressed) yield* RealTime.sleep(pause)
-      pause = hasProgressed ? firstPause : Math.min(2 * pause, longestPause)
-
-      const elapsed = (RealTime.now() - firstAt) / 1000
-      searchResult = yield* find(first.next)
-      // COMPAT(0.2.0, data): That release's notes name no transactions, so only their age tells which notes came later.
-      if (!searchResult.hasPositions)
-        searchResult = { ...searchResult, found: searchResult.found.filter(({ age }) => age >= elapsed) }
+const catchUp = /* @__PURE__ */ Effect.fnUntraced(function* (
+  { deleteApplied, lanes, requestRetry, skipsUpdates }: Settings,
+  run: Run,
+  waitsForAll: boolean
+) {
+  let includesEarlier = skipsUpdates && !waitsForAll && !lanes.isBehind()
+  const find = (before?: number) =>
+    lanes.find({ since: includesEarlier ? 0 : run.since, before, awaitsReplicas: waitsForAll }, (left) => {
+      run.left = left
+    })
+  yield* deleteApplied
+  let first = yield* find()
+  let [searchResult, firstAt] = [first, RealTime.now()]
+  let [progressAt, pause, positions] = [firstAt, firstPause, ""]
+  while (true) {
+    // After a move of the outbox or a failover, the notes have other positions in their queues, so the run starts
+    // over.
+    if (searchResult.exactVersion !== first.exactVersion || searchResult.next < run.since) {
+      if (searchResult.next < run.since) run.since = 0
+      run.left = undefined
+      first = yield* find()
+      searchResult = first
+      firstAt = RealTime.now()
     }
-  })
+    const { settled } = searchResult
+    if (settled.hasPostponed) yield* requestRetry
+    else if (searchResult.found.length === 0 && !settled.isContested) return undefined
+
+    // If the position of a lane's first note changes, other processes are making progress. Postponed notes are left
+    // out, since their positions change with each attempt.
+    const now = searchResult.found.map(({ lane, position }) => (lane.isPostponed ? "" : position)).join()
+    let { hasProgressed } = settled
+    let outage = settled.outage?.message
+    // Postponed notes are tried too, since the process that postponed them may be the only one that cannot reach the
+    // cache. But they may wait for a node that is down, which ends this catch-up. So unless `waitsForAll`, they are
+    // tried only when no new notes are left.
+    const fresh = searchResult.found.filter(({ lane }) => !lane.isPostponed)
+    const wanted = waitsForAll || fresh.length === 0 ? searchResult.found : fresh
+    // Many notes may be those of earlier transactions, so the run first looks again without these.
+    const mayBeBacklog: boolean = includesEarlier && searchResult.needsWork
+    includesEarlier &&= !mayBeBacklog
+    yield* inOrder(searchResult.needsWork && !mayBeBacklog && outage === undefined ? wanted : [], (found) =>
+      Effect.gen(function* () {
+        const worked = yield* lanes.processBatch(found, first.next)
+        if (worked.hasPostponed) yield* requestRetry
+        hasProgressed ||= worked.hasProgressed
+        outage ??= worked.outage?.message
+        return worked.outage === undefined
+      })
+    )
+    if (outage !== undefined) return `the cache cannot be reached: ${outage}`
+    if (hasProgressed || now !== positions) progressAt = RealTime.now()
+    else if (RealTime.now() - progressAt > progressTimeout) {
+      return `invalidation has made no progress for ${progressTimeout / 1000} seconds, as when a replica lags behind`
+    }
+    positions = now
+    if (!hasProgressed) yield* RealTime.sleep(pause)
+    pause = hasProgressed ? firstPause : Math.min(2 * pause, longestPause)
+
+    const elapsed = (RealTime.now() - firstAt) / 1000
+    searchResult = yield* find(first.next)
+    // COMPAT(0.2.0, data): That release's notes name no transactions, so only their age tells which notes came later.
+    if (!searchResult.hasPositions)
+      searchResult = { ...searchResult, found: searchResult.found.filter(({ age }) => age >= elapsed) }
+  }
+})
 
 /**
  * Makes the effects by which writers wait for their notes. The runs are fibers of the scope, so that no caller's

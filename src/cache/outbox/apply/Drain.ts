@@ -108,25 +108,24 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
       })
     )
 
-    const poll = (isSweep: boolean) =>
-      Effect.gen(function* () {
-        const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.find()
-        if (isSweep) failedSweeps = 0
-        if (found.length > 1 && !needsWork && !isTakingAll && busy.size === 0) {
-          isTakingAll = true
-          yield* Fibers.forkScoped(takeAll)
-        } else {
-          for (const one of found.filter(({ lane }) => !busy.has(lane))) {
-            busy.add(one.lane)
-            workers.set(one.lane, yield* Fibers.forkScoped(work(one)))
-          }
+    const poll = Effect.fnUntraced(function* (isSweep: boolean) {
+      const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.find()
+      if (isSweep) failedSweeps = 0
+      if (found.length > 1 && !needsWork && !isTakingAll && busy.size === 0) {
+        isTakingAll = true
+        yield* Fibers.forkScoped(takeAll)
+      } else {
+        for (const one of found.filter(({ lane }) => !busy.has(lane))) {
+          busy.add(one.lane)
+          workers.set(one.lane, yield* Fibers.forkScoped(work(one)))
         }
-        const ages = new Map<string, number>()
-        for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
-        // Older notes may be waiting, so a partial poll does not make the layer healthy.
-        if (!isPartial) yield* health.polled(ages)
-        if (found.length > 0 || isPartial) yield* isWaiting.open
-      })
+      }
+      const ages = new Map<string, number>()
+      for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
+      // Older notes may be waiting, so a partial poll does not make the layer healthy.
+      if (!isPartial) yield* health.polled(ages)
+      if (found.length > 0 || isPartial) yield* isWaiting.open
+    })
 
     const pause =
       pollInterval > retryDelay

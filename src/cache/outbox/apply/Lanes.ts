@@ -8,7 +8,7 @@ import * as Fibers from "../../../core/runtime/Fibers.js"
 import type { Health } from "../check/Health.js"
 import type { Watch } from "../check/Watch.js"
 import { hasCode } from "../connection/Pool.js"
-import type { Query } from "../connection/Session.js"
+import type { Query, QueryError } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
 import type { Target } from "./Apply.js"
 import * as CommitTimes from "./CommitTimes.js"
@@ -135,88 +135,87 @@ export const make = ({ checkReplicas, health, notes, stuck, targets, watch }: Se
       : settle({ notes: notes(), checkReplicas, health, stuck }, batches, true)
   }
 
-  const find = (
+  const find = Effect.fnUntraced(function* (
     window: Search.Window | undefined,
     onKnown?: (left: Notes.Unapplied) => void,
     isSweep = false
-  ): Query<SearchResult> =>
-    Effect.gen(function* () {
-      yield* watch.used
-      const { broken, layout, coarseVersion, shared, exactVersion } = watch.current()
-      // The queues to skip. If a declared table's triggers are broken and another table writes to the same queue, the
-      // notes there belong to another program.
-      const foreign = broken.filter((name) => shared.has(name) && Names.queue(name) !== name).map(Names.queue)
-      const lanes = all.filter(({ rule }) => !foreign.includes(rule))
-      const cursorScope = [exactVersion, ...foreign].join()
-      if (state.cursorScope.text !== cursorScope) state = startOf(cursorScope)
-      const [before, least] = [state, horizon]
-      const isPartial = before.isPartial && !isSweep && window === undefined
-      const from = isSweep || (before.isPartial && !isPartial) ? Search.start : before.cursors
-      const clock = yield* Effect.clock
-      const askedAt = Fibers.now(clock)
-      const search = layout.hasTransactions ? Search.search : Search.searchPerLane
-      // A window with `before` belongs to a writer's second look, or to a poll that takes all notes at once. Both lease
-      // the notes that they take.
-      const isLeased = askedAt < busyUntil || window?.before !== undefined
-      const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: from, window, isLeased }))
+  ): Effect.fn.Return<SearchResult, QueryError> {
+    yield* watch.used
+    const { broken, layout, coarseVersion, shared, exactVersion } = watch.current()
+    // The queues to skip. If a declared table's triggers are broken and another table writes to the same queue, the
+    // notes there belong to another program.
+    const foreign = broken.filter((name) => shared.has(name) && Names.queue(name) !== name).map(Names.queue)
+    const lanes = all.filter(({ rule }) => !foreign.includes(rule))
+    const cursorScope = [exactVersion, ...foreign].join()
+    if (state.cursorScope.text !== cursorScope) state = startOf(cursorScope)
+    const [before, least] = [state, horizon]
+    const isPartial = before.isPartial && !isSweep && window === undefined
+    const from = isSweep || (before.isPartial && !isPartial) ? Search.start : before.cursors
+    const clock = yield* Effect.clock
+    const askedAt = Fibers.now(clock)
+    const search = layout.hasTransactions ? Search.search : Search.searchPerLane
+    // A window with `before` belongs to a writer's second look, or to a poll that takes all notes at once. Both lease
+    // the notes that they take.
+    const isLeased = askedAt < busyUntil || window?.before !== undefined
+    const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: from, window, isLeased }))
 
-      // A changed catalog version or a refused query may mean that a migration has moved or replaced the outbox. After
-      // any other failure, a further query would only make writers wait as long again.
-      if (Either.isRight(result) ? result.right.coarseVersion !== coarseVersion : hasCode(result.left, sqlState)) {
-        yield* watch.checkIfChanged
-        if (watch.current().exactVersion !== exactVersion) {
-          // The taken notes are settled first, since the next look would otherwise wait for their leases.
-          if (Either.isRight(result)) yield* settleTaken(result.right.taken)
-          return yield* find(window, onKnown, isSweep)
-        }
-      }
-      if (Either.isLeft(result)) {
-        // A sweep may be too slow to end at all. Polls that have no cursors yet then find at least the new notes.
-        if (isSweep && state.cursors === Search.start)
-          state = { ...state, cursors: Search.startingAt(least), isPartial: true }
-        return yield* Effect.fail(result.left)
-      }
-      const { cursors, headsOf, isBusy, needsWork, snapshot, taken } = result.right
-      // Transaction ids have gone backwards, as after a failover, so the cursors and the snapshots are reset.
-      if (snapshot.next < least) {
-        yield* watch.check
-        state = startOf(cursorScope)
-        horizon = snapshot.next
-        history = []
+    // A changed catalog version or a refused query may mean that a migration has moved or replaced the outbox. After
+    // any other failure, a further query would only make writers wait as long again.
+    if (Either.isRight(result) ? result.right.coarseVersion !== coarseVersion : hasCode(result.left, sqlState)) {
+      yield* watch.checkIfChanged
+      if (watch.current().exactVersion !== exactVersion) {
+        // The taken notes are settled first, since the next look would otherwise wait for their leases.
+        if (Either.isRight(result)) yield* settleTaken(result.right.taken)
         return yield* find(window, onKnown, isSweep)
       }
+    }
+    if (Either.isLeft(result)) {
+      // A sweep may be too slow to end at all. Polls that have no cursors yet then find at least the new notes.
+      if (isSweep && state.cursors === Search.start)
+        state = { ...state, cursors: Search.startingAt(least), isPartial: true }
+      return yield* Effect.fail(result.left)
+    }
+    const { cursors, headsOf, isBusy, needsWork, snapshot, taken } = result.right
+    // Transaction ids have gone backwards, as after a failover, so the cursors and the snapshots are reset.
+    if (snapshot.next < least) {
+      yield* watch.check
+      state = startOf(cursorScope)
+      horizon = snapshot.next
+      history = []
+      return yield* find(window, onKnown, isSweep)
+    }
 
-      if (isBusy && window !== undefined) busyUntil = askedAt + busyTime
-      horizon = Math.max(horizon, snapshot.next)
-      // The new cursors must undo neither a reset nor what a sweep has found meanwhile.
-      const isCurrent = isSweep ? state.cursorScope === before.cursorScope : state === before
-      if (isCurrent && cursors !== from) state = { ...state, cursors, isPartial }
-      const ageOf = ({ age, xid }: Notes.Head) =>
-        Math.min(age, (Fibers.now(clock) - CommitTimes.notBefore(history, snapshot, xid)) / 1000)
-      const found = lanes.flatMap((lane) => {
-        const heads = headsOf(lane)
-        if (heads.length === 0) return []
-        return [
-          { lane, position: Math.min(...heads.map(({ position }) => position)), age: Math.max(...heads.map(ageOf)) }
-        ]
-      })
-      history = CommitTimes.add(history, snapshot, askedAt)
-      const left = found.flatMap(({ lane }) => (headsOf(lane).every(({ isApplied }) => isApplied) ? [] : lane.rule))
-      onKnown?.({ rules: [...left, ...taken.map(({ rule }) => rule)], next: snapshot.next })
-      // The queries that can fail come after the taken notes were applied, or reported as stuck.
-      const settled = yield* Effect.either(settleTaken(taken))
-      onKnown?.({ rules: left, next: snapshot.next })
-      if (Either.isLeft(settled)) return yield* Effect.fail(settled.left)
-      return {
-        found,
-        next: snapshot.next,
-        exactVersion,
-        hasPositions: layout.hasTransactions,
-        settled: settled.right,
-        needsWork: needsWork || isPartial,
-        isPartial
-      }
+    if (isBusy && window !== undefined) busyUntil = askedAt + busyTime
+    horizon = Math.max(horizon, snapshot.next)
+    // The new cursors must undo neither a reset nor what a sweep has found meanwhile.
+    const isCurrent = isSweep ? state.cursorScope === before.cursorScope : state === before
+    if (isCurrent && cursors !== from) state = { ...state, cursors, isPartial }
+    const ageOf = ({ age, xid }: Notes.Head) =>
+      Math.min(age, (Fibers.now(clock) - CommitTimes.notBefore(history, snapshot, xid)) / 1000)
+    const found = lanes.flatMap((lane) => {
+      const heads = headsOf(lane)
+      if (heads.length === 0) return []
+      return [
+        { lane, position: Math.min(...heads.map(({ position }) => position)), age: Math.max(...heads.map(ageOf)) }
+      ]
     })
+    history = CommitTimes.add(history, snapshot, askedAt)
+    const left = found.flatMap(({ lane }) => (headsOf(lane).every(({ isApplied }) => isApplied) ? [] : lane.rule))
+    onKnown?.({ rules: [...left, ...taken.map(({ rule }) => rule)], next: snapshot.next })
+    // The queries that can fail come after the taken notes were applied, or reported as stuck.
+    const settled = yield* Effect.either(settleTaken(taken))
+    onKnown?.({ rules: left, next: snapshot.next })
+    if (Either.isLeft(settled)) return yield* Effect.fail(settled.left)
+    return {
+      found,
+      next: snapshot.next,
+      exactVersion,
+      hasPositions: layout.hasTransactions,
+      settled: settled.right,
+      needsWork: needsWork || isPartial,
+      isPartial
+    }
+  })
 
   const unapplied: Lanes["unapplied"] = (ranges) =>
     Effect.gen(function* () {

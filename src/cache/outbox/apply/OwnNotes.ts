@@ -140,15 +140,18 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
      * Runs the effect that applies a rule's notes, and tells whether the cache could be reached. Unless `isFinal`, the
      * notes stay in the table, to be applied again.
      */
-    const settle = ({ own, target }: OwnChange, applying: Effect.Effect<Outcome>, isFinal: boolean) =>
-      Effect.gen(function* () {
-        const { outage, rejected, waiting } = yield* applying
-        const done = own.filter(({ rows }) => isFinal && rows.every((row) => !waiting.has(row) && !rejected.has(row)))
-        if (done.length > 0) yield* applied.add(done.map(({ key }) => key))
-        if (done.length < own.length) yield* requestRetry
-        yield* health.count(target.rule.name, "applied", done.flatMap(({ rows }) => rows).length)
-        return outage === undefined
-      })
+    const settle = Effect.fnUntraced(function* (
+      { own, target }: OwnChange,
+      applying: Effect.Effect<Outcome>,
+      isFinal: boolean
+    ) {
+      const { outage, rejected, waiting } = yield* applying
+      const done = own.filter(({ rows }) => isFinal && rows.every((row) => !waiting.has(row) && !rejected.has(row)))
+      if (done.length > 0) yield* applied.add(done.map(({ key }) => key))
+      if (done.length < own.length) yield* requestRetry
+      yield* health.count(target.rule.name, "applied", done.flatMap(({ rows }) => rows).length)
+      return outage === undefined
+    })
 
     const fromList = (list: string): Effect.Effect<ReadonlyArray<Step>> => {
       const listed: ReadonlyArray<Listed> = JSON.parse(`[${list.slice(list.indexOf(",") + 1)}]`)
@@ -183,35 +186,41 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
         })
     })
 
+    const onUnapplied = (xid: string, isCommitted: boolean, queues?: ReadonlyArray<string>) =>
+      isCommitted ? Effect.sync(() => stuck.add(StuckNotes.rangeOf([xid]), queues)) : Effect.void
+
     /**
      * Applies the notes of a transaction that has ended. If its commit has failed, the notes stay, since the commit may
      * still happen.
      */
-    const applyOwn: CommitListener["apply"] = (lists, xid, isCommitted) => {
-      const onUnapplied = (queues?: ReadonlyArray<string>) =>
-        isCommitted ? Effect.sync(() => stuck.add(StuckNotes.rangeOf([xid]), queues)) : Effect.void
-      return Effect.gen(function* () {
-        yield* watch.used
-        if (
-          watch.candidateSchemas.some(
-            (candidateSchema) => candidateSchema !== watch.current().schema && lists.get(candidateSchema)
-          )
+    const applyLists = Effect.fnUntraced(function* (
+      lists: ReadonlyMap<string, string>,
+      xid: string,
+      isCommitted: boolean
+    ) {
+      yield* watch.used
+      if (
+        watch.candidateSchemas.some(
+          (candidateSchema) => candidateSchema !== watch.current().schema && lists.get(candidateSchema)
         )
-          yield* watch.checkIfChanged
-        const list = lists.get(watch.current().schema)
-        if (!list) return isCommitted ? yield* withoutNotes : undefined
-        const steps = list.startsWith(tooMany) ? targets.map((target) => fromTable(xid, target)) : yield* fromList(list)
-        yield* inOrder(steps, ({ run, target }, isInOrder) =>
-          run(isInOrder && isCommitted && !hasReplicas).pipe(
-            Effect.catchAllCause(giveUp),
-            Effect.tap((isApplied) => (isApplied ? Effect.void : onUnapplied([target.rule.name])))
-          )
+      )
+        yield* watch.checkIfChanged
+      const list = lists.get(watch.current().schema)
+      if (!list) return isCommitted ? yield* withoutNotes : undefined
+      const steps = list.startsWith(tooMany) ? targets.map((target) => fromTable(xid, target)) : yield* fromList(list)
+      yield* inOrder(steps, ({ run, target }, isInOrder) =>
+        run(isInOrder && isCommitted && !hasReplicas).pipe(
+          Effect.catchAllCause(giveUp),
+          Effect.tap((isApplied) => (isApplied ? Effect.void : onUnapplied(xid, isCommitted, [target.rule.name])))
         )
-        if (list.startsWith(tooMany)) ReadGroups.restartAll()
-      }).pipe(
-        Effect.catchAllCause((cause) => Effect.zipRight(giveUp(cause), onUnapplied())),
+      )
+      if (list.startsWith(tooMany)) ReadGroups.restartAll()
+    })
+
+    const applyOwn: CommitListener["apply"] = (lists, xid, isCommitted) =>
+      applyLists(lists, xid, isCommitted).pipe(
+        Effect.catchAllCause((cause) => Effect.zipRight(giveUp(cause), onUnapplied(xid, isCommitted))),
         Effect.asVoid
       )
-    }
     yield* addCommitListener(sql, { candidateSchemas: watch.candidateSchemas, apply: applyOwn })
   })

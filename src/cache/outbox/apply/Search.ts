@@ -4,7 +4,7 @@
  * the rules times the open transactions.
  */
 import * as Effect from "effect/Effect"
-import type { Query } from "../connection/Session.js"
+import type { Query, QueryError } from "../connection/Session.js"
 import * as Cursor from "./Cursor.js"
 import * as Notes from "./Notes.js"
 import type { PeekedNote } from "./Peek.js"
@@ -118,38 +118,37 @@ export const searchPerLane = ({ cursors, lanes, notes, window }: Settings): Quer
  * Finds the notes with one query over all rules, or lane by lane with `searchPerLane` if they are too many for that
  * query.
  */
-export const search = (settings: Settings): Query<Result> =>
-  Effect.gen(function* () {
-    const { cursors, isLeased, lanes, notes, window } = settings
-    if (window === undefined && cursors.isBehind) return yield* searchPerLane(settings)
-    const idleSnapshot = window === undefined ? cursors.idleSnapshot : undefined
-    if (idleSnapshot !== undefined && Cursor.equals(Cursor.fromSnapshot(yield* notes.snapshot(), []), cursors.ofAll)) {
-      return { ...idleSnapshot, taken: [], headsOf: () => [], needsWork: false, isBusy: false, cursors }
-    }
-    const { awaitsReplicas = true, before, since = 0 } = window ?? {}
-    const rules = [...new Set(lanes.map(({ rule }) => rule))]
-    const cursor = Cursor.since(cursors.ofAll, since)
-    const { seen, ...peeked } = yield* notes.peek(rules, cursor, window && { since, before, isLeased })
-    const { snapshot, taken } = peeked
-    if (seen === undefined) return { ...(yield* searchPerLane(settings)), taken }
+export const search = /* @__PURE__ */ Effect.fnUntraced(function* (
+  settings: Settings
+): Effect.fn.Return<Result, QueryError> {
+  const { cursors, isLeased, lanes, notes, window } = settings
+  if (window === undefined && cursors.isBehind) return yield* searchPerLane(settings)
+  const idleSnapshot = window === undefined ? cursors.idleSnapshot : undefined
+  if (idleSnapshot !== undefined && Cursor.equals(Cursor.fromSnapshot(yield* notes.snapshot(), []), cursors.ofAll)) {
+    return { ...idleSnapshot, taken: [], headsOf: () => [], needsWork: false, isBusy: false, cursors }
+  }
+  const { awaitsReplicas = true, before, since = 0 } = window ?? {}
+  const rules = [...new Set(lanes.map(({ rule }) => rule))]
+  const cursor = Cursor.since(cursors.ofAll, since)
+  const { seen, ...peeked } = yield* notes.peek(rules, cursor, window && { since, before, isLeased })
+  const { snapshot, taken } = peeked
+  if (seen === undefined) return { ...(yield* searchPerLane(settings)), taken }
 
-    const awaited = seen.filter((note) => Notes.isIn({ since, before }, note))
-    const isTaken = ({ xid }: PeekedNote) => taken.some((note) => Number(note.xid) === xid)
-    const writers = seen.map(({ xid }) => xid)
-    const ofAll = Cursor.fromSnapshot(snapshot, writers)
-    const next: Cursors = {
-      ofAll,
-      idleSnapshot: seen.length === 0 && Cursor.equals(ofAll, cursors.ofAll) ? peeked : undefined,
-      ofLane: (lane) => Cursor.advance(Cursor.start, snapshot, positionsOf(headsAmong(seen)(lane))),
-      isBehind: false
-    }
-    return {
-      ...peeked,
-      headsOf: headsAmong(
-        awaited.filter((note) => !isTaken(note) && (awaitsReplicas || !note.replicas?.includes("0")))
-      ),
-      needsWork: Notes.exceedBatch(awaited) || awaited.some(({ postponed }) => postponed !== null),
-      isBusy: new Set(awaited.map(({ xid }) => xid)).size > 1,
-      cursors: since === 0 ? next : cursors
-    }
-  })
+  const awaited = seen.filter((note) => Notes.isIn({ since, before }, note))
+  const isTaken = ({ xid }: PeekedNote) => taken.some((note) => Number(note.xid) === xid)
+  const writers = seen.map(({ xid }) => xid)
+  const ofAll = Cursor.fromSnapshot(snapshot, writers)
+  const next: Cursors = {
+    ofAll,
+    idleSnapshot: seen.length === 0 && Cursor.equals(ofAll, cursors.ofAll) ? peeked : undefined,
+    ofLane: (lane) => Cursor.advance(Cursor.start, snapshot, positionsOf(headsAmong(seen)(lane))),
+    isBehind: false
+  }
+  return {
+    ...peeked,
+    headsOf: headsAmong(awaited.filter((note) => !isTaken(note) && (awaitsReplicas || !note.replicas?.includes("0")))),
+    needsWork: Notes.exceedBatch(awaited) || awaited.some(({ postponed }) => postponed !== null),
+    isBusy: new Set(awaited.map(({ xid }) => xid)).size > 1,
+    cursors: since === 0 ? next : cursors
+  }
+})

@@ -86,20 +86,18 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     /**
      * Updates the gauges. The time by which a poll is overdue counts as lag, since a note may have waited that long.
      */
-    const publish = (at: number) =>
-      Effect.gen(function* () {
-        const mayBeHealthy = !isUnhealthy()
-        for (const [rule, { healthy, lag, subject }] of queues) {
-          const age = poll.ages.get(rule)
-          const millis = Math.max(0, at - poll.at + (age === undefined ? -pollInterval : age * 1000))
-          const isInstalled = !check.broken.includes(rule) && at - check.at < pollInterval + 6 * checkInterval
-          const isHealthy = mayBeHealthy && millis <= maxLag && isInstalled && at >= (alarmEnds.get(rule) ?? -Infinity)
-          yield* Metric.update(lag, millis / 1000)
-          yield* Metric.update(healthy, isHealthy ? 1 : 0)
-          if (millis > maxLag)
-            yield* warn(`invalidation for ${subject} is late`, `${Math.round(millis / 1000)} seconds`)
-        }
-      })
+    const publish = Effect.fnUntraced(function* (at: number) {
+      const mayBeHealthy = !isUnhealthy()
+      for (const [rule, { healthy, lag, subject }] of queues) {
+        const age = poll.ages.get(rule)
+        const millis = Math.max(0, at - poll.at + (age === undefined ? -pollInterval : age * 1000))
+        const isInstalled = !check.broken.includes(rule) && at - check.at < pollInterval + 6 * checkInterval
+        const isHealthy = mayBeHealthy && millis <= maxLag && isInstalled && at >= (alarmEnds.get(rule) ?? -Infinity)
+        yield* Metric.update(lag, millis / 1000)
+        yield* Metric.update(healthy, isHealthy ? 1 : 0)
+        if (millis > maxLag) yield* warn(`invalidation for ${subject} is late`, `${Math.round(millis / 1000)} seconds`)
+      }
+    })
 
     return {
       warn,

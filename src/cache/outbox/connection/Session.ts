@@ -19,7 +19,9 @@ const timeout = 5000
 
 export class NoAnswer extends Data.TaggedError("NoAnswer")<{ readonly message: string }> {}
 
-export type Query<A> = Effect.Effect<A, Failure | NoAnswer>
+export type QueryError = Failure | NoAnswer
+
+export type Query<A> = Effect.Effect<A, QueryError>
 
 /** Runs a query. Parameters and results are texts, which no driver's type parsers change. */
 type Run = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Query<ReadonlyArray<Row>>
@@ -110,6 +112,22 @@ const [unlimited, limited] = [configure(settings), configure({ ...settings, ...l
 /** The failure of a transaction that could not even be rolled back, because its connection is gone. */
 class Broken extends Data.TaggedError("Broken")<{ readonly error: Failure }> {}
 
+/** Sends a query alone, or in a transaction that has the settings of a `configuration`. */
+const statements = /* @__PURE__ */ Effect.fnUntraced(function* <Row>(
+  { atOnce, run }: Connection,
+  configuration: Configuration | undefined,
+  text: string,
+  parameters: ReadonlyArray<string>
+) {
+  if (configuration === undefined) return yield* run<Row>(text, parameters)
+  if (atOnce !== undefined) return yield* atOnce<Row>(`${configuration.statements} ${text}`, parameters)
+  yield* run(`begin ${level}`)
+  yield* run(configuration.query)
+  const rows = yield* run<Row>(text, parameters)
+  yield* run("commit")
+  return rows
+})
+
 /**
  * Runs a query on a connection of the pool, which it reports to `onConnected`. With `wanted` settings, the query gets a
  * transaction that has them. Without any, it is sent alone, unless the connection is borrowed.
@@ -121,24 +139,14 @@ const transaction = <Row>(
   parameters: ReadonlyArray<string>,
   onConnected: (connection: Connection) => void
 ) =>
-  Effect.gen(function* () {
-    // This wait is uninterruptible, since an interrupted wait for the pool would leak the connection.
-    const connection = yield* pool
+  // The wait for the pool is uninterruptible, since an interrupted one would leak the connection.
+  Effect.flatMap(pool, (connection) => {
     onConnected(connection)
     const { atOnce, run } = connection
     // The outbox may not close a borrowed connection, so only the server's timeout can end a query there.
     const configuration = wanted ?? (connection.isBorrowed === true && atOnce !== undefined ? limited : undefined)
-    const statements = Effect.gen(function* () {
-      if (configuration === undefined) return yield* run<Row>(text, parameters)
-      if (atOnce !== undefined) return yield* atOnce<Row>(`${configuration.statements} ${text}`, parameters)
-      yield* run(`begin ${level}`)
-      yield* run(configuration.query)
-      const rows = yield* run<Row>(text, parameters)
-      yield* run("commit")
-      return rows
-    })
     let isBroken = false
-    return yield* Effect.interruptible(statements).pipe(
+    return Effect.interruptible(statements<Row>(connection, configuration, text, parameters)).pipe(
       Effect.onError(() =>
         // One text leaves nothing to roll back, so an empty query tells whether the connection works.
         Effect.map(Effect.exit(run(atOnce === undefined ? "rollback" : "select")), (exit) => {
@@ -183,58 +191,61 @@ export const make = (pool: Pool): Session => {
   const pending = new InFlight()
   let answers = 0
 
-  const send = <Row>(mayAutocommit: boolean, text: string, parameters: ReadonlyArray<string>) =>
-    Effect.gen(function* () {
-      let connection = undefined as Connection | undefined
-      let isOverdue = false
-      const attempt = (configuration?: Configuration) =>
-        Effect.suspend(() => {
-          connection = undefined
-          // A text of several statements cannot have parameters.
-          const [sent, values] =
-            configuration === undefined && setsLevel
-              ? [`set transaction ${level}; ${inline(text, parameters)}`, []]
-              : [text, parameters]
-          return transaction<Row>(pool, configuration, sent, values, (own) => {
-            connection = own
-          })
+  const send = Effect.fnUntraced(function* <Row>(
+    mayAutocommit: boolean,
+    text: string,
+    parameters: ReadonlyArray<string>
+  ) {
+    let connection = undefined as Connection | undefined
+    let isOverdue = false
+    const attempt = (configuration?: Configuration) =>
+      Effect.suspend(() => {
+        connection = undefined
+        // A text of several statements cannot have parameters.
+        const [sent, values] =
+          configuration === undefined && setsLevel
+            ? [`set transaction ${level}; ${inline(text, parameters)}`, []]
+            : [text, parameters]
+        return transaction<Row>(pool, configuration, sent, values, (own) => {
+          connection = own
         })
-      const isAutocommit = mayAutocommit && !needsTransaction && !hasTimedOut
-      const first = isAutocommit
-        ? Effect.flatMap(attempt(), (rows) => {
-            const found: unknown = Reflect.get(Object(rows[0]), "level")
-            isRepeatableRead = found === "repeatable read"
-            setsLevel ||= found !== "read committed" && connection?.supportsMultiStatement === true
-            if (found !== "serializable") return Effect.succeed(rows)
-            needsTransaction = !setsLevel
-            return attempt(limited)
-          })
-        : attempt(limited)
-      const fiber = yield* Effect.forkDaemon(
-        first.pipe(
-          // The query is sent again, in a transaction, if its connection broke or if it was sent without one. In that
-          // case the cause may be a timeout in the user's session settings, or a conflict under `REPEATABLE READ`.
-          Effect.catchAll((failure) =>
-            (isAutocommit || failure._tag === "Broken") && !isOverdue ? attempt(limited) : Effect.fail(failure)
-          ),
-          Effect.mapError(unwrap)
-        )
+      })
+    const isAutocommit = mayAutocommit && !needsTransaction && !hasTimedOut
+    const first = isAutocommit
+      ? Effect.flatMap(attempt(), (rows) => {
+          const found: unknown = Reflect.get(Object(rows[0]), "level")
+          isRepeatableRead = found === "repeatable read"
+          setsLevel ||= found !== "read committed" && connection?.supportsMultiStatement === true
+          if (found !== "serializable") return Effect.succeed(rows)
+          needsTransaction = !setsLevel
+          return attempt(limited)
+        })
+      : attempt(limited)
+    const fiber = yield* Effect.forkDaemon(
+      first.pipe(
+        // The query is sent again, in a transaction, if its connection broke or if it was sent without one. In that
+        // case the cause may be a timeout in the user's session settings, or a conflict under `REPEATABLE READ`.
+        Effect.catchAll((failure) =>
+          (isAutocommit || failure._tag === "Broken") && !isOverdue ? attempt(limited) : Effect.fail(failure)
+        ),
+        Effect.mapError(unwrap)
       )
-      const end = pending.begin()
-      const rows = yield* Effect.ensuring(RealTime.joinWithin(fiber, timeout), Effect.sync(end))
-      if (Option.isSome(rows)) answers++
-      hasTimedOut = Option.isNone(rows) || (hasTimedOut && !mayAutocommit)
-      if (Option.isSome(rows)) return rows.value
-      isOverdue = true
-      if (connection === undefined || connection.abandon() === "interrupt")
-        yield* Effect.forkDaemon(Fiber.interrupt(fiber))
-      return yield* Effect.fail(new NoAnswer({ message: `the database has not answered in ${timeout / 1000} seconds` }))
-    }).pipe(Effect.uninterruptible)
+    )
+    const end = pending.begin()
+    const rows = yield* Effect.ensuring(RealTime.joinWithin(fiber, timeout), Effect.sync(end))
+    if (Option.isSome(rows)) answers++
+    hasTimedOut = Option.isNone(rows) || (hasTimedOut && !mayAutocommit)
+    if (Option.isSome(rows)) return rows.value
+    isOverdue = true
+    if (connection === undefined || connection.abandon() === "interrupt")
+      yield* Effect.forkDaemon(Fiber.interrupt(fiber))
+    return yield* Effect.fail(new NoAnswer({ message: `the database has not answered in ${timeout / 1000} seconds` }))
+  })
 
   const runner =
     (mayAutocommit: boolean): Run =>
     (text, ...parameters) =>
-      send(mayAutocommit, text, parameters)
+      Effect.uninterruptible(send(mayAutocommit, text, parameters))
   const unanswered = () => {
     const [before, isPending] = [answers, pending.watchEarlier()]
     return () => answers === before && isPending()
