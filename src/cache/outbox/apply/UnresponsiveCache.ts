@@ -10,6 +10,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import type { Backend } from "../../../core/backend/Backend.js"
 import * as Outage from "../../../core/backend/Outage.js"
@@ -91,9 +92,9 @@ export const make = (
       if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its invalidations", reason)
     }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
-    const untilBlockingOthers = (reasonAfter: (waited: number) => string | undefined): Wait =>
+    const untilBlockingOthers = (reasonAfter: (waited: number) => string | undefined, start: number): Wait =>
       Effect.gen(function* () {
-        for (let waited = 0; ; waited += checkInterval) {
+        for (let waited = start; ; waited += checkInterval) {
           const reason = reasonAfter(waited)
           unlogged = reason ?? unlogged
           if (waited >= pause || reason !== undefined) yield* Effect.zipRight(isAwaited.open, stalls.watch)
@@ -112,8 +113,14 @@ export const make = (
         if (isUnresponsive && hasTransaction?.() === true) return reasons.transaction
         return hasStalledWriter && hasQueue() ? reasons.stall : undefined
       }
-      return Effect.flatMap(Effect.forkDaemon(wait), (waiting) =>
-        Effect.raceFirst(Fiber.join(waiting), untilBlockingOthers(reasonAfter))
-      )
+      return Effect.flatMap(Fibers.forkNow(wait), (waiting) => {
+        const raceFrom = (waited: number) =>
+          Effect.raceFirst(Fiber.join(waiting), untilBlockingOthers(reasonAfter, waited))
+        if (reasonAfter(0) !== undefined) return raceFrom(0)
+        // Most waits end before the next check, and so do without the two fibers of a race.
+        return Effect.flatMap(RealTime.joinWithin(waiting, checkInterval), (result) =>
+          Option.isSome(result) ? Effect.succeed(result.value) : raceFrom(checkInterval)
+        )
+      })
     }
   })
