@@ -7,6 +7,7 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import * as ReadGroups from "../../../core/backend/ReadGroups.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
@@ -169,14 +170,19 @@ export const make = (settings: Settings): Effect.Effect<Omit<Outboxes.Outbox, "c
             Deferred.done(result, Exit.succeed("the outbox's layer has ended"))
           )
         )
-        yield* Effect.gen(function* () {
-          yield* Effect.zipRight(isWanted.await, isWanted.close)
-          if (next.since === Infinity) return
-          const [following, current] = [yield* prepare, next]
+        // Effect 4 starts a fiber in the next turn of the event loop. Writers can join its run until then.
+        const runNext = Effect.gen(function* () {
+          const following = yield* prepare
+          const current = next
+          if (current.since === Infinity) return
           next = following
           unfinished.add(current.result)
-          const running = yield* Fibers.forkScoped(run(current))
-          if (waitsForAll) yield* Deferred.await(current.result)
+          yield* run(current)
+        })
+        yield* Effect.gen(function* () {
+          yield* Effect.zipRight(isWanted.await, isWanted.close)
+          const running = yield* Fibers.forkScoped(runNext)
+          if (waitsForAll) yield* Fiber.await(running)
           else yield* Effect.exit(RealTime.joinWithin(running, maxWaitForPrevious))
         }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
