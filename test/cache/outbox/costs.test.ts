@@ -201,12 +201,15 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("for another program's transaction on many tables is a poll and two statements", () =>
+    it.effect("for another program's transaction on one or many tables is a poll and two statements", () =>
       Effect.gen(function* () {
         yield* create(tables)
         const { during, poll } = yield* observed(tables)
-        const sent = yield* during(Effect.all([run(`truncate ${tables.map(({ table }) => table)}`), poll, drained]))
-        assert.lengthOf(sent.filter(readsTable), 3)
+        for (const some of [tables.slice(0, 1), tables]) {
+          const sent = yield* during(Effect.all([run(`truncate ${some.map(({ table }) => table)}`), poll, drained]))
+          assert.lengthOf(sent.filter(readsTable), 3)
+          assert.notInclude(sent.join(), "begin isolation")
+        }
       }).pipe(isolated())
     )
 

@@ -1,7 +1,7 @@
 /**
- * The loop that empties the outbox. One query polls all lanes, which are the rules' queues. If several lanes have only
- * a few notes, one query takes them all, as for a waiting writer. Otherwise each lane that has notes gets a fiber of
- * its own, so that none holds up the others.
+ * The loop that empties the outbox. One query polls all lanes, which are the rules' queues. If they have only a few
+ * notes, one query takes them all, as for a waiting writer. Otherwise each lane that has notes gets a fiber of its
+ * own, so that none holds up the others.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -111,7 +111,7 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
     const poll = Effect.fnUntraced(function* (isSweep: boolean) {
       const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.find()
       if (isSweep) failedSweeps = 0
-      if (found.length > 1 && !needsWork && !isTakingAll && busy.size === 0) {
+      if (found.length > 0 && !needsWork && !isTakingAll && busy.size === 0) {
         isTakingAll = true
         yield* Fibers.forkScoped(takeAll)
       } else {
