@@ -28,8 +28,22 @@ export const withConsistentClients = (random: Draw, setting: Setting): Setting =
   const clients = setting.clients.map((client, at) =>
     at === first || random.chance(0.15) ? consistent(client) : client
   )
-  return { ...setting, clients }
+  return random.chance(0.3) ? withManyTags({ ...setting, clients }) : { ...setting, clients }
 }
+
+/**
+ * Makes a setting for reads that take most tag versions from memory. It has no wrappers, behind which no read does that,
+ * and one server, since the judges do not know where the further tags lie.
+ */
+const withManyTags = ({ clients, server: { isCluster, ...server }, stores }: Setting): Setting => ({
+  server,
+  stores,
+  hasManyTags: true,
+  clients: clients.map((client) => ({
+    ...client,
+    layers: client.layers.filter((layer) => layer !== "count" && layer !== "rename")
+  }))
+})
 
 /** A client's channel is slow or silent, for long enough that it is late for a write in the next 100 ms. */
 export const stallOf = (random: Draw, { server }: Setting, at: number, client: number): Trouble => ({
@@ -74,7 +88,5 @@ export const withRequests = (random: Draw, program: Program): Program => {
     const reader = pick(clients)
     return reader !== client && actions.some(isWrite) && chance(stalls) ? stallOf(random, program, at - 1, reader) : []
   })
-  // The judges do not know on which nodes the further tags lie.
-  const manyTags = flag(random, program.server.isCluster ? 0 : 0.6, "hasManyTags")
-  return { ...program, ...manyTags, steps: program.steps.map(asRequest), troubles: [...program.troubles, ...troubles] }
+  return { ...program, steps: program.steps.map(asRequest), troubles: [...program.troubles, ...troubles] }
 }

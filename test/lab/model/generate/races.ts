@@ -35,7 +35,7 @@ const withKeepStale = (action: Action, keeps: boolean): Action => {
 export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => {
   const { between, chance, int, pick, weighted } = random
   const { clients, server, tenants } = setting
-  const subject = subjectOf(random, setting.stores)
+  const subject = subjectOf(random, setting)
   const steps: Array<Step> = []
   const troubles: Array<Trouble> = []
   /** The other tenant makes that share of the reads too, at once or a moment later. Neither may notice the other. */
@@ -275,8 +275,9 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     const other: Read = { ...alone, key: 1 }
     add(at, b, [alone])
     add(at + 100, a, [other, other, other])
-    troubles.push({ at: at + 219, is: "stall", client: a, lasts: 400 })
-    add(at + 220, b, [...subject.invalidate(), ...(chance(0.5) ? [alone] : [])])
+    troubles.push({ at: at + 219, is: "stall", client: a, lasts: pick([400, 900]) })
+    add(at + 220, b, subject.invalidate())
+    if (chance(0.5)) add(at + 280, b, [alone])
     if (chance(0.4)) add(at + 300, a, [readAgain()], flag(random, 0.5, "isTogether"))
     else {
       troubles.push({ at: at + 199, is: "lag", client: a, lasts: 20, delay: 150 })
@@ -494,7 +495,7 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
   const long = isListening(setting) ? [] : [7000, 70_000, 2_000_000]
   let at = 200
   for (const _ of several(int(2, 4), () => 0)) {
-    const a = anyone()
+    const a = setting.hasManyTags && chance(0.7) ? clients.findIndex(isConsistent) : anyone()
     const b = (a + int(1, clients.length - 1)) % clients.length
     // What came before decides which of the keys and versions the servers and the near caches have.
     for (const actions of several(pick([0, 1, 1, 2]), subject.prelude)) {
@@ -514,7 +515,7 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
       [clients[a]?.layers.some((layer) => typeof layer === "object") ? 5 : 0, lateNearCache],
       [isConsistent(clients[a]!) ? 20 : 0, unreportedWrite],
       [isConsistent(clients[a]!) ? 40 : 0, longRequest],
-      [isConsistent(clients[a]!) && subject.endsByTag ? (steps.length === 0 ? 120 : 30) : 0, heldVersions],
+      [isConsistent(clients[a]!) && subject.endsByTag ? (setting.hasManyTags ? 100 : 10) : 0, heldVersions],
       [3, slowReplies],
       [1.5, openTransaction],
       [2.5, slowWrite],

@@ -2,7 +2,7 @@
 import type { ClientPlan, LayerPlan, NearPlan, Program, ServerPlan, StorePlan } from "../Program.js"
 import { type Draw, flag, maybe, several } from "./draws.js"
 
-export type Setting = Pick<Program, "clients" | "server" | "stores" | "tenants">
+export type Setting = Pick<Program, "clients" | "hasManyTags" | "server" | "stores" | "tenants">
 
 /** How each option of a store is drawn, and in which share of the stores. A test compares the names with the package's. */
 export const storeOptions: {

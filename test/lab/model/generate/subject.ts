@@ -1,6 +1,7 @@
 /** Draws the entry that races are about, key 0 of store 0: what it depends on, how it is read, and what ends it. */
 import { type Action, listedTag, loadingWays, type Read, type StorePlan, tagOfKey, unstorables } from "../Program.js"
 import { type Draw, flag, maybe, someOf } from "./draws.js"
+import type { Setting } from "./setting.js"
 
 export interface Subject {
   readonly stores: ReadonlyArray<StorePlan>
@@ -22,7 +23,7 @@ interface Handle {
   readonly end: () => Action
 }
 
-export const subjectOf = (random: Draw, drawn: ReadonlyArray<StorePlan>): Subject => {
+export const subjectOf = (random: Draw, { hasManyTags, stores: drawn }: Setting): Subject => {
   const { chance, pick, weighted } = random
   const keepsStale = pick([0, 0, 0.5, 0.8])
   const keepStale = () => flag(random, keepsStale, "keepStale")
@@ -56,7 +57,7 @@ export const subjectOf = (random: Draw, drawn: ReadonlyArray<StorePlan>): Subjec
   const byTag = (store: number): Handle => {
     const expiring = (tag: string) => (): Action => ({ do: "expireTags", tags: [tag], ...keepStale() })
     const { options, ...rest } = weighted<Handle>([
-      [4, { options: { tags: "list" }, end: expiring(listedTag) }],
+      [hasManyTags ? 30 : 4, { options: { tags: "list" }, end: expiring(listedTag) }],
       [2, { options: { tags: "function" }, end: expiring(tagOfKey(0)) }],
       [
         3,
@@ -89,7 +90,7 @@ export const subjectOf = (random: Draw, drawn: ReadonlyArray<StorePlan>): Subjec
 
   const tie = weighted([
     [3, "its key"],
-    [3, "its tag"],
+    [hasManyTags ? 30 : 3, "its tag"],
     [1.5, "a part, and then its key"],
     [3.5, "a part's tag"]
   ] as const)
