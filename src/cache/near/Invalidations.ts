@@ -32,7 +32,7 @@ export type { Invalidation, Invalidations } from "../../core/backend/Channel.js"
  * import { GhostDBLive, Invalidations, NearCache } from "effect-ghostdb"
  *
  * const layer = NearCache.layer({
- *   capacity: 10_000,
+ *   capacity: 100_000,
  *   maxBytes: 16_000_000,
  *   ttl: "1 hour",
  *   invalidations: Invalidations.throughNodes

@@ -76,6 +76,7 @@ export interface NearCacheService {
  *
  * - A value is held after a `get` found it. Concurrent gets of a key share one request, with `consistent` only
  *   once they are confirmed. Values are frozen because callers share them.
+ * - While it is full, an entry with tags that it lacks is usually held only if it is read again soon.
  * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so its keys are not held for
  *   twice the client's `deadline`. That includes a write that `failOpen` drops. After a flush that is not confirmed,
@@ -89,7 +90,7 @@ export interface NearCacheService {
  * import { Layer } from "effect"
  * import { GhostDBLive, NearCache } from "effect-ghostdb"
  *
- * const layer = NearCache.layer({ capacity: 10_000, maxBytes: 16_000_000, consistent: true }).pipe(
+ * const layer = NearCache.layer({ capacity: 100_000, maxBytes: 16_000_000, consistent: true }).pipe(
  *   Layer.provide(GhostDBLive("gdb.conf"))
  * )
  *

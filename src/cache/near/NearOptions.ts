@@ -17,7 +17,7 @@ import * as ClientChannel from "./ClientChannel.js"
  * @since 0.1.0
  */
 export interface NearCacheOptions {
-  /** The maximum number of entries; one more evicts the least recently used. 1 or more. */
+  /** The maximum number of entries and tags; one more evicts the least recently used. 1 or more. */
   readonly capacity: number
   /**
    * The maximum size of all entries in bytes, estimated: 2 for each character, 8 for a number, and 64 for each entry. A
@@ -34,7 +34,7 @@ export interface NearCacheOptions {
   readonly absenceTtl?: Ttl | ShortText | undefined
   /**
    * Whether a store decodes a held entry once, and gives the same frozen value to all its callers. That saves the
-   * schema's time on each hit. Callers must not change the value, as by `sort` or `push`. Such an entry counts at least
+   * schema's time on each hit. Callers must not change the value, as by `sort` or `push`. Such an entry counts about
    * twice towards `maxBytes`. Default: each caller gets a copy.
    *
    * @since 0.2.0
