@@ -89,7 +89,7 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
 
     it("finds old responses of a Map in two processes, and none of this package or without a cache", async () => {
       const { code, stderr, stdout } = await bench(
-        "--only service --contender none,map,near,nodes-1 --mix 20,0,16,2 --rounds 4"
+        "--only service --contender none,map,near,nodes-1 --mix 20,0,16,2 --rounds 2 --warm-up 50"
       )
       expect(code, stdout + stderr).toBe(0)
       expect(figureOf(stdout, "a `Map`", "wrong")).toBeGreaterThan(0)

@@ -9,7 +9,7 @@ import type * as Caller from "./caller.js"
 import { deploy } from "./deployment.js"
 import { type Block, type Figures, figuresOf, type Metered, wrongOf } from "./figures.js"
 import { type Contender, type Mix, ownBuild } from "./plan.js"
-import { type Request, sequence, tour } from "./requests.js"
+import { firstWrites, type Request, sequence, tour } from "./requests.js"
 import type { Held } from "./server.js"
 
 export interface Options {
@@ -96,11 +96,11 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
     }
   })
 
-  /** Lets each process read every key twice, because a near cache holds an entry from its second read on. */
+  /** Lets each process read every key. A near cache holds an entry from its second read on. */
   const fill = Effect.fnUntraced(function* (clubs: number, processes: number) {
     const once = Arr.makeBy(processes, (process) => tour(clubs).map((request) => ({ ...request, process }))).flat()
     const caching = services.filter(({ contender }) => contender.cache !== "none")
-    for (const requests of Arr.chunksOf([...once, ...once], ofWarmUp.size)) {
+    for (const requests of Arr.chunksOf(once, ofWarmUp.size)) {
       const blocks = yield* Effect.forEach(caching, (service) => take(service, requests, ofWarmUp.callers), onAllCores)
       caching.forEach(({ wrong }, at) => wrong.push(...wrongOf(requests, blocks[at]!.responses)))
     }
@@ -115,6 +115,9 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
     yield* progress("warming up")
     const clubs = Math.max(...mixes.filter((other) => isSameSetUp(mix, other)).map(clubsOf))
     yield* fill(clubs, processes)
+    // The first reload of an entry renews the new versions of its tags, which later ones need not do.
+    if (before === undefined && mix.writes > 0) yield* unmeasured(mix, firstWrites(clubs), ofWarmUp.callers)
+    yield* fill(clubs, processes)
     // Most of the code is still optimized when a process connects anew.
     const count = processes * (processes === before?.processes ? Math.ceil(warmUp / 4) : warmUp)
     yield* unmeasured(mix, next(count, mix.writes === 0 ? 0 : ofWarmUp.writes, clubs), ofWarmUp.callers)
@@ -124,7 +127,7 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
     const { callers, delay, processes, writes } = mix
     const name = [writes, delay, callers, processes]
     if (!isSameSetUp(mix, before)) yield* setUp(mix, before)
-    else if (warmUp > 0 && writes === 0 && before?.writes !== 0) yield* fill(clubsOf(mix), processes)
+    else if (warmUp > 0 && writes === 0 && before?.writes !== 0) yield* Effect.repeatN(fill(clubsOf(mix), processes), 1)
     yield* progress(`mix ${name.join(",")}`)
     const block = () => next(warmUp === 0 ? 100 : sizeOf(mix), writes, clubsOf(mix))
     // This opens the callers' connections, and loads what the writes of the mix before have invalidated.

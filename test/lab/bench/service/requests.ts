@@ -127,6 +127,15 @@ export const tour = (clubs: number): Array<Request> => {
   return [...new Map(all.map((request) => [keyOf(request), request])).values()]
 }
 
+/**
+ * One write of each kind in each of the first clubs, with numbers that no sequence reaches. Together they end the entries
+ * that have the most tags.
+ */
+export const firstWrites = (clubs: number): Array<Request> =>
+  Array.from({ length: clubs }, (_, club) =>
+    writes.map(([, route]) => requestOf(route, { club, user: 0, member: 0, event: 0, number: 1e8 + club }))
+  ).flat()
+
 /** Gives a function that draws whole numbers below a limit, the same in each run. */
 export const seeded = () => {
   let state = 1
