@@ -20,8 +20,17 @@ export interface Sender {
 /** A read that is held back waits for two rounds. So it is held only if its timeout has room for this many. */
 const roundsPerTimeout = 4
 
+/** A turn of the event loop that takes more milliseconds than this has done work, so the next may bring more reads. */
+const busyTurn = 0.2
+
+/** A round gathers reads for this many turns at most. */
+const maxTurns = 4
+
+/** It waits for no further turn after this many milliseconds, since rounds that rare cost next to nothing. */
+const maxGathering = 10
+
 export class Rounds {
-  /** The next round is `"held"` behind one in flight, `"gathering"` the reads of a turn, or `"due"` in a microtask. */
+  /** The next round is `"held"` behind one in flight, `"gathering"` further reads, or `"due"` in a microtask. */
   #next: "none" | "held" | "gathering" | "due" = "none"
   /** Whether callers have met at the next round, and whether they did at the last. */
   #isShared = false
@@ -69,7 +78,19 @@ export class Rounds {
   #schedule(): void {
     const gathers = (this.#isShared || this.#wasShared) && this.sender.usesEventLoop
     this.#next = gathers ? "gathering" : "due"
-    AsyncContext.outside(() => (gathers ? EventLoop.afterInput(this.#send) : EventLoop.inMicrotask(this.#send)))
+    AsyncContext.outside(() => (gathers ? this.#gather() : EventLoop.inMicrotask(this.#send)))
+  }
+
+  /** Sends after this turn's input, or some turns later while the process is busy. */
+  #gather(): void {
+    const beganAt = this.sender.now()
+    const awaitTurn = (turn: number, since: number): void =>
+      EventLoop.afterInput(() => {
+        const now = this.sender.now()
+        if (turn < maxTurns && now - since > busyTurn && now - beganAt < maxGathering) awaitTurn(turn + 1, now)
+        else this.#send()
+      })
+    awaitTurn(1, beganAt)
   }
 
   readonly #send = (): void => {

@@ -99,12 +99,12 @@ describe("the next round", () => {
     vi.unstubAllGlobals()
   })
 
-  const setUp = (usesEventLoop = true) => {
-    const state = { sent: 0, isAwaited: false }
+  const setUp = ({ turnTime = 0, usesEventLoop = true } = {}) => {
+    const state = { sent: 0, isAwaited: false, now: 0 }
     const rounds = new Rounds({
       send: () => void state.sent++,
       isAwaited: () => state.isAwaited,
-      now: () => 0,
+      now: () => state.now,
       usesEventLoop
     })
     const alone = () => rounds.request(500)
@@ -120,10 +120,13 @@ describe("the next round", () => {
       read()
       for (let microtask = 0; microtask < 10; microtask++) await Promise.resolve()
       let turns = 0
-      for (; state.sent === before && turns < 10; turns++) await turn()
+      for (; state.sent === before && turns < 10; turns++) {
+        state.now += turnTime
+        await turn()
+      }
       return turns
     }
-    return { alone, behindAnother, rounds, state, turnsOf }
+    return { alone, behindAnother, rounds, turnsOf }
   }
 
   it("waits for a turn only while callers meet", async () => {
@@ -131,6 +134,16 @@ describe("the next round", () => {
     const turns: Array<number> = []
     for (const read of [alone, alone, behindAnother, alone, alone]) turns.push(await turnsOf(read))
     expect(turns).toEqual([0, 0, 1, 1, 0])
+  })
+
+  it.each([
+    [0.1, 1],
+    [1, 4],
+    [6, 2],
+    [50, 1]
+  ])("gathers callers through turns of %d ms for %i of them, but holds no lone caller up", async (turnTime, turns) => {
+    const { alone, behindAnother, turnsOf } = setUp({ turnTime })
+    expect([await turnsOf(alone), await turnsOf(behindAnother)]).toEqual([0, turns])
   })
 
   it("waits for no turn after a refusal", async () => {
@@ -141,7 +154,7 @@ describe("the next round", () => {
   })
 
   it("waits for no turn if the nodes are in this process", async () => {
-    const { behindAnother, turnsOf } = setUp(false)
+    const { behindAnother, turnsOf } = setUp({ usesEventLoop: false })
     expect(await turnsOf(behindAnother)).toBe(0)
   })
 
