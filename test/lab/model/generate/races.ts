@@ -227,7 +227,11 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
   const unreportedWrite: Race = (at, a, b) => {
     add(at, a, [subject.read(1), subject.read(1)])
     add(at + 100, a, [readAgain(), readAgain()])
-    if (chance(0.8)) troubles.push(stallOf(random, setting, at + 199, a))
+    if (chance(0.3)) {
+      // A confirmation from before the write is still on its way when the next read begins.
+      troubles.push({ at: at + 179, is: "stall", client: a, lasts: 400, delay: 120 })
+      add(at + 180, a, [readAgain()])
+    } else if (chance(0.8)) troubles.push(stallOf(random, setting, at + 199, a))
     else troubles.push({ at: at + 199, is: "pause", client: a, lasts: pick([40, 600]) })
     intrude(at + 200, b)
     for (const after of [pick([204, 220]), between(220, 800), between(800, 1500)])
