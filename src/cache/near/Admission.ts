@@ -1,38 +1,46 @@
 /**
- * Decides whether a full near cache takes in the result of a read that lacks a tag version and more. Holding a
- * key costs more than reading it, and is wasted if it is evicted before its next use. So such a read is admitted only if it
- * is repeated soon, and now and then without that, so that memory follows a changing working set.
+ * Decides whether a full near cache takes in the result of a read that lacks a tag version and more. Holding a key costs
+ * more than reading it, and is wasted if the key is evicted before its next use. So such a read must be frequent.
  */
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import type { NearEntries } from "./NearEntries.js"
 
-/** A refused read is remembered until refusals have added up to this share of the keys in memory. */
-const windowShare = 1 / 32
+/**
+ * A read is admitted when it comes for this many times in a window. The window ends when its reads would have filled
+ * memory as many times, so a working set that fits is taken in, and one that is far larger changes little.
+ */
+const repetitions = 4
 
-/** One in so many reads is admitted anyway. */
-const sampling = 64
+/** A window also ends with this many different reads, which bounds its own memory. */
+const mostReads = 10_000
 
 export class Admission {
-  /** The first lacking key of each read that was refused in this window, and in the one before. */
-  #recent = new Set<string>()
-  #earlier = new Set<string>()
-  #keysInWindow = 0
-  #candidates = 0
+  /** How often each read was refused in this window, by its first lacking key. */
+  readonly #refusals = new Map<string, number>()
+  #refusedKeys = 0
 
-  constructor(private readonly entries: Pick<NearEntries, "hasRoomFor" | "size">) {}
+  constructor(
+    private readonly entries: Pick<NearEntries, "hasRoomFor" | "size">,
+    private readonly capacity: number
+  ) {}
 
   /** Whether to hold the results of a read. `lacking` has those of its keys that memory lacks. */
   admits(lacking: ReadonlyArray<string>): boolean {
     const [first] = lacking
     if (first === undefined || lacking.length === 1 || !lacking.some(ReservedKeys.isTagVersion)) return true
-    if (this.entries.hasRoomFor(lacking.length)) return true
-    if (this.#recent.has(first) || this.#earlier.has(first) || ++this.#candidates % sampling === 0) return true
-    this.#recent.add(first)
-    this.#keysInWindow += lacking.length
-    if (this.#keysInWindow > windowShare * this.entries.size) {
-      this.#earlier = this.#recent
-      this.#recent = new Set()
-      this.#keysInWindow = 0
+    if (lacking.length > this.capacity) return false
+    const count = (this.#refusals.get(first) ?? 0) + 1
+    if (count === repetitions || this.entries.hasRoomFor(lacking.length)) {
+      this.#refusals.delete(first)
+      return true
+    }
+    this.#refusals.set(first, count)
+    this.#refusedKeys += lacking.length
+    // A few large values can fill memory, and a read with many tags still gets its chance.
+    const window = repetitions * Math.max(this.entries.size, lacking.length)
+    if (this.#refusedKeys > window || this.#refusals.size > mostReads) {
+      this.#refusals.clear()
+      this.#refusedKeys = 0
     }
     return false
   }

@@ -42,10 +42,10 @@ export interface Confirmations {
     read: Effect.Effect<A, E>
   ) => Effect.Effect<A, E>
   /**
-   * Asks for a confirmation at once, so that the caller can read from the servers meanwhile. The result is the wait of
-   * {@link confirm}, or undefined while the channel is silent.
+   * Asks for a confirmation at once, so that the caller can read from the servers meanwhile. The result begins the wait
+   * of {@link confirm}. It is undefined while the channel is silent.
    */
-  readonly ahead: (caller: AnyFiber, readTimeout: number | undefined) => Effect.Effect<boolean> | undefined
+  readonly ahead: (caller: AnyFiber, readTimeout: number | undefined) => (() => Effect.Effect<boolean>) | undefined
   /** How many confirmations have come. */
   readonly count: () => number
   /** Takes each message of the channel, after the near cache has dropped what the message names. */
@@ -174,7 +174,7 @@ export const make = Effect.fnUntraced(function* (
       if (breakerFor(readTimeout).isSilent(confirm)) return undefined
       const since = ReadGroups.sinceOf(caller) ?? ReadGroups.tick()
       ask(since, readTimeout)
-      return Effect.suspend(() => confirmSince(since, readTimeout))
+      return () => confirmSince(since, readTimeout)
     },
     count: () => count,
     receive: ({ _tag, confirms }) => {

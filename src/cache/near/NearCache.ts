@@ -76,7 +76,7 @@ export interface NearCacheService {
  *
  * - A value is held after a `get` found it. Concurrent gets of a key share one request, with `consistent` only
  *   once they are confirmed. Values are frozen because callers share them.
- * - While it is full, an entry with tags that it lacks is usually held only if it is read again soon.
+ * - While it is full, an entry with tags that it lacks is held only if it is read often.
  * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so its keys are not held for
  *   twice the client's `deadline`. That includes a write that `failOpen` drops. After a flush that is not confirmed,
@@ -228,7 +228,7 @@ const makeTier = (
     answerUntil: entries.answerUntil,
     peek: entries.peek,
     isYoung: entries.isYoung,
-    admission: new Admission(entries),
+    admission: new Admission(entries, settings.capacity),
     find: (key: string, withTimeLeft: boolean) => {
       const found = entries.find(key, now())
       if (found !== undefined) served(1)

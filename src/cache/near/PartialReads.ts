@@ -2,8 +2,10 @@
  * How a consistent near cache reads entries and tag versions of which it has only some (the option `trustsMemory`). It
  * fetches the others, and takes the rest from memory once that is confirmed. Both take one round trip together.
  */
+import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
 import type { KeyResult, Read, ReadManyOptions, Results } from "../../core/backend/Backend.js"
 import * as Guesses from "../../core/backend/Guesses.js"
 import * as ReadGroups from "../../core/backend/ReadGroups.js"
@@ -16,6 +18,14 @@ import type { Tier } from "./Tier.js"
 
 /** Reading fewer keys than this again costs less than a confirmation. */
 const worthConfirming = 8
+
+/** A read waits this many milliseconds longer for its confirmation than for its keys, so a hung server costs one timeout. */
+const grace = 50
+
+const withinGrace = (confirmed: Effect.Effect<boolean>): Effect.Effect<boolean> =>
+  Fibers.resultOf(confirmed) === undefined
+    ? Effect.map(Fibers.timeoutOption(confirmed, grace), Option.contains(true))
+    : confirmed
 
 type PartialRead = (
   caller: Fiber.RuntimeFiber<unknown, unknown>,
@@ -67,15 +77,13 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
     const { readTimeout } = options
     const asked = toFetch(keys)
     const spared = keys.length - asked.length
-    const confirmed = confirmations.covers(caller)
-      ? Fibers.succeed(true)
-      : spared >= worthConfirming
-        ? confirmations.ahead(caller, readTimeout)
-        : undefined
-    if (confirmed === undefined || spared === 0)
+    const isCovered = confirmations.covers(caller)
+    const wait = isCovered || spared < worthConfirming ? undefined : confirmations.ahead(caller, readTimeout)
+    if (spared === 0 || (!isCovered && wait === undefined))
       return confirmations.beside(caller, readTimeout, fromServers(keys, options))
     const read = Eager.flatMap(fromServers(asked, options), (results) => {
       const fetched = new Map(asked.map((key, at) => [key, results[at]]))
+      const confirmed = wait === undefined ? Fibers.succeed(true) : withinGrace(wait())
       return Eager.flatMap(confirmed, (isConfirmed) => complete(keys, fetched, isConfirmed, options))
     })
     return ReadGroups.reading(caller, read)

@@ -42,16 +42,16 @@ for (const [limit, options] of Object.entries(limits)) {
       })
     )
 
-    it.scoped("it takes in a list that is read twice in a row", () =>
+    it.scoped("it takes in a list that is read often", () =>
       Effect.flatMap(overrun(options), ({ isHeld }) =>
-        Effect.map(Effect.forEach([10, 10, 10], isHeld), (held) => expect(held).toEqual([false, false, true]))
+        Effect.map(Effect.replicateEffect(isHeld(10), 8), (held) => expect([held[1], held[7]]).toEqual([false, true]))
       )
     )
 
     it.scoped("it follows a new working set in which no list comes twice in a row", () =>
       Effect.gen(function* () {
         const { isHeld, run } = yield* overrun(options)
-        yield* run(Effect.replicateEffect(Effect.forEach([10, 11], list), 40))
+        yield* run(Effect.replicateEffect(Effect.forEach([10, 11], list), 8))
         expect(yield* Effect.forEach([10, 11], isHeld)).toEqual([true, true])
       })
     )

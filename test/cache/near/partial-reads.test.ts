@@ -110,6 +110,19 @@ describe("an entry from the server", () => {
     })
   )
 
+  it.scoped("waits far less than a readTimeout for a confirmation that does not come", () =>
+    Effect.gen(function* () {
+      const { network, reader, writer } = yield* holding()
+      yield* writer(Effect.zipRight(list("c", 1), renameAuthor))
+      const { fiber } = yield* network.heldUp(
+        (wait) => onConfirmations((send) => Effect.zipRight(wait, send)),
+        reader(list("c", 2))
+      )
+      yield* TestClock.adjust(100)
+      expect(yield* Fiber.join(fiber)).toBe(2)
+    })
+  )
+
   it.scoped("that is newer than a held version is judged by the server's version", () =>
     Effect.gen(function* () {
       const { overtaken } = yield* holding()
@@ -138,6 +151,15 @@ describe("a load under a version that was replaced after the confirmation", () =
     })
   )
 })
+
+it.scoped("no entry is stored under versions that the node has evicted", () =>
+  Effect.gen(function* () {
+    const { reader, writer } = yield* holding()
+    yield* writer(GhostDB.putMany(Array.from({ length: 1000 }, (_, at) => [`filler:${at}`, 0] as const)))
+    yield* reader(list("c", 1))
+    expect(yield* writer(list("c", 2))).toBe(1)
+  })
+)
 
 describe("shareValues", () => {
   const rows = GhostDB.store("rows", Schema.Array(Schema.Number), { ttl: "1 hour" })
