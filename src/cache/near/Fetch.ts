@@ -72,6 +72,8 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
     if (options.isGuess !== undefined && keys.every(options.isGuess))
       return Effect.succeed(keys.map(() => Guesses.unread))
     tier.missed(keys.length)
+    const passOn = () => backend.getMany(keys, { ...options, ...beneath })
+    if (options.holdFor === 0 && options.fresh === true) return passOn()
     const now = tier.memory.now()
     const known = new Set<string>()
     const lacking: Array<string> = []
@@ -80,9 +82,7 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
       if (held === undefined) lacking.push(key)
       else if (held._tag === "Hit" && ReservedKeys.isTagVersion(key)) known.add(key)
     }
-    return tier.admission.admits(lacking)
-      ? fetchAndHold(keys, options, known)
-      : backend.getMany(keys, { ...options, ...beneath })
+    return tier.admission.admits(lacking) ? fetchAndHold(keys, options, known) : passOn()
   }
 }
 

@@ -60,14 +60,17 @@ interface Held {
   bytes: number
   readonly jsonBytes: number
   keptBytes: number
-  /** True if a watch has used the record since it was last due for eviction. That costs less than moving it up. */
+  isWatched: boolean
+  /** True if a watched record was used since it was last due for eviction. Noting that costs less than moving it up. */
   isUsed: boolean
 }
 
-const takeUse = (record: Held): boolean => {
-  const { isUsed } = record
-  record.isUsed = false
-  return isUsed
+/** Notes the use of a record by a watch, and says whether memory still has it. */
+const useWatched = (record: Held | undefined): boolean => {
+  if (record?.value === undefined) return false
+  record.isWatched = true
+  record.isUsed = true
+  return true
 }
 
 /** A verdict and the versions of its tags take about this many times the bytes of the verdict alone. */
@@ -97,7 +100,16 @@ export const make = (
   now: () => number
 ): NearEntries => {
   const expiries = new ExpiryIndex()
+  /** How often a watched record has left memory or was due to. While that stays the same, a watch has nothing to do. */
+  let changes = 0
+  const takeUse = (record: Held): boolean => {
+    if (!record.isUsed) return false
+    record.isUsed = false
+    changes++
+    return true
+  }
   const retire = (key: string, record: Held) => {
+    if (record.isWatched) changes++
     record.value = undefined
     expiries.delete(key, record.expiresAt)
   }
@@ -137,7 +149,9 @@ export const make = (
       until = time
     },
     find: (key, time) => {
-      const found = held.use(key)
+      const found = held.get(key)
+      if (found?.isWatched === true) found.isUsed = true
+      else held.use(key)
       if (found === undefined || Math.min(found.expiresAt, until) > time) return found?.value
       drop(key)
       return undefined
@@ -146,11 +160,10 @@ export const make = (
       const records = keys.map((key) => held.get(key))
       // A renewal only postpones an expiry, so the times need no look before the earliest of them.
       let earliest = -Infinity
+      let checkedAt = -1
       return (time) => {
-        for (const record of records) {
-          if (record?.value === undefined) return false
-          record.isUsed = true
-        }
+        if (checkedAt !== changes && !records.every(useWatched)) return false
+        checkedAt = changes
         if (time >= earliest)
           earliest = records.reduce((first, one) => Math.min(first, one?.expiresAt ?? time), Infinity)
         return time < earliest
@@ -186,7 +199,7 @@ export const make = (
       const decodedBytes = value._tag === "Hit" && value.decoded !== undefined ? jsonBytes : 0
       const bytes = overheadOf(key) + jsonBytes + decodedBytes
       drop(key)
-      const record = { value, expiresAt, endsAt, bytes, jsonBytes, keptBytes: 0, isUsed: false }
+      const record = { value, expiresAt, endsAt, bytes, jsonBytes, keptBytes: 0, isWatched: false, isUsed: false }
       if (expiresAt > time && held.set(key, record)) expiries.add(key, expiresAt)
     },
     renew: (key) => {
@@ -223,6 +236,7 @@ export const make = (
     sweep: () => expiries.takeExpired(now(), drop),
     clear: () => {
       for (const [, record] of held) record.value = undefined
+      changes++
       held.clear()
       expiries.clear()
     },

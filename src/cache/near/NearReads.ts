@@ -15,7 +15,8 @@ import type { Tier } from "./Tier.js"
 type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
 
 /** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
-const isNear = (key: string): boolean => typeof key === "string" && !ReservedKeys.isVolatile(key)
+const isNear = (key: string): boolean =>
+  typeof key === "string" && (ReservedKeys.isTagVersion(key) || !ReservedKeys.isVolatile(key))
 
 /**
  * Whether a read is inside a load, and so bypasses the near cache. The load would otherwise store an outdated value

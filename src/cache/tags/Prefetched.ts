@@ -30,7 +30,10 @@ export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): S
   for (const { compared, expected } of targets) {
     // A near cache may hold an old version, and an entry that was loaded under it would be invalid from the start.
     if (compared === undefined || (backend.isNear && compared.isFresh !== true)) continue
-    for (const key of [...expected.named, ...expected.guessed, ...(compared.entry?.tagKeys ?? [])]) {
+    const recorded = compared.entry?.tagKeys ?? []
+    // The guess is usually that very list.
+    const guessed = expected.guessed.filter((key, at) => key !== recorded[at])
+    for (const key of expected.named.concat(guessed, recorded)) {
       const state = compared.states.get(key)
       // The fence of a miss in memory is too old to make the version with.
       const isUsable = state?._tag === "Version" || (state?._tag === "Missing" && state.isHeld !== true)

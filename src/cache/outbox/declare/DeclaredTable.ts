@@ -132,8 +132,13 @@ const check = (table: string, kinds: TableColumns, { cache, ignoredColumns = [],
 const textsOf = (kind: ColumnKinds.Kind | undefined, given: unknown): ReadonlyArray<string | null> | undefined => {
   const values = typeof given !== "string" && Predicate.isIterable(given) ? [...new Set(given)] : [given]
   if (kind === undefined || values.length > maxWhereValues) return undefined
-  const texts = values.map((value) => ColumnKinds.textsOf(kind, value))
-  return texts.every((some) => some !== undefined) ? texts.flat() : undefined
+  const all: Array<string | null> = []
+  for (const value of values) {
+    const texts = ColumnKinds.textsOf(kind, value)
+    if (texts === undefined) return undefined
+    all.push(...texts)
+  }
+  return all
 }
 
 /**
