@@ -1,6 +1,6 @@
 /**
- * Finds and judges an entry in a near cache's memory, without an effect. A near cache replaces what it holds and never changes
- * it, so an entry keeps its verdict for as long as memory has the very tag versions that it was compared with.
+ * Finds and judges an entry in a near cache's memory, without an effect. A near cache replaces what it holds and never
+ * changes it, so an entry keeps its verdict for as long as memory has the very tag versions that it was compared with.
  */
 import * as Either from "effect/Either"
 import type { Backend, Memory, Miss, Watch } from "../../core/backend/Backend.js"
@@ -24,7 +24,9 @@ class KeptVerdict {
     readonly holds: Watch
   ) {}
 
-  /** An estimate of its memory, in bytes. It shares the versions and their keys with memory. */
+  /**
+   * An estimate of its memory, in bytes. It leaves out the versions, which it shares with memory until that drops them.
+   */
   get bytes(): number {
     return 512 + 64 * this.tagged.tagKeys.length
   }
@@ -46,9 +48,9 @@ const tagsIn = (memory: Memory, keys: ReadonlyArray<string>, now: number) => {
 }
 
 /**
- * What memory has for a key at the time `now`: an absence, or an entry with the verdict of its tags. If a version differs,
- * the servers must be asked, since the entry may be newer than that version. Only an entry that has been valid in
- * consistent memory is known to be the older of the two.
+ * What memory has for a key at the time `now`: an absence, or an entry with the verdict of its tags. If a version
+ * differs, the servers must be asked, since the entry may be newer than that version. Only an entry that has been valid
+ * in consistent memory is known to be the older of the two.
  */
 export const find = <A, R>(
   backend: Backend,

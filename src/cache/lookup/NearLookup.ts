@@ -12,7 +12,9 @@ import type { Expected } from "../tags/Prefetched.js"
 import type { Call } from "./Call.js"
 import type { Reply } from "./Verdict.js"
 
-/** The replies from memory, in the order of the keys. A key without one is read with the options that come with them. */
+/**
+ * The replies from memory, in the order of the keys. A key without one is read with the options that come with them.
+ */
 export type Held = ReadonlyArray<Reply | undefined>
 
 const none: Held = []
@@ -57,7 +59,9 @@ const serve = <A, E, R>(call: Call<A, E, R>, memory: Memory, keys: ReadonlyArray
   return held
 }
 
-/** Adds the versions of tags that the call names and the entry lacks, whose own read would take a second confirmation. */
+/**
+ * Adds the versions of tags that the call names and the entry lacks, whose own read would take a second confirmation.
+ */
 const withNamedTags = <A, E, R>(
   { asked, backend, entries, settings }: Call<A, E, R>,
   memory: Memory,
@@ -68,8 +72,8 @@ const withNamedTags = <A, E, R>(
 }
 
 /**
- * Runs the read of keys that memory has not answered. If a load may follow and memory is not consistent, their tags come
- * from the servers too. Versions from such memory would be read twice more: to trust a mismatch, and for the load.
+ * Runs the read of keys that memory has not answered. If a load may follow and memory is not consistent, their tags
+ * come from the servers too. Versions from such memory would be read twice more: to trust a mismatch, and for the load.
  */
 export const onServers = <A, E, R, B, F>(
   { asked, backend, entries, mayStore }: Call<A, E, R>,

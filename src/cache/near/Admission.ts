@@ -1,6 +1,7 @@
 /**
- * Decides whether a full near cache takes in the result of a read that lacks a tag version and more. Holding a key costs
- * more than reading it, and is wasted if the key is evicted before its next use. So such a read must be frequent.
+ * Decides whether a full near cache takes in the result of a read that lacks several keys, a tag version among them.
+ * Holding a key costs more than reading it, and is wasted if the key is evicted before its next use. So such a read
+ * must be frequent.
  */
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import type { NearEntries } from "./NearEntries.js"
@@ -27,10 +28,11 @@ export class Admission {
   /** Whether to hold the results of a read. `lacking` has those of its keys that memory lacks. */
   admits(lacking: ReadonlyArray<string>): boolean {
     const [first] = lacking
-    if (first === undefined || lacking.length === 1 || !lacking.some(ReservedKeys.isTagVersion)) return true
+    const versions = lacking.filter(ReservedKeys.isTagVersion).length
+    if (first === undefined || lacking.length === 1 || versions === 0) return true
     if (lacking.length > this.capacity) return false
     const count = (this.#refusals.get(first) ?? 0) + 1
-    if (count === repetitions || this.entries.hasRoomFor(lacking.length)) {
+    if (count === repetitions || this.entries.hasRoomFor(lacking.length - versions, versions)) {
       this.#refusals.delete(first)
       return true
     }

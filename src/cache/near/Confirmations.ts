@@ -42,8 +42,8 @@ export interface Confirmations {
     read: Effect.Effect<A, E>
   ) => Effect.Effect<A, E>
   /**
-   * Asks for a confirmation at once, so that the caller can read from the servers meanwhile. The result begins the wait
-   * of {@link confirm}. It is undefined while the channel is silent.
+   * Asks for a confirmation without waiting, so that the caller can read from the servers meanwhile. It gives a
+   * function that waits for it, or undefined while the channel is silent.
    */
   readonly ahead: (caller: AnyFiber, readTimeout: number | undefined) => (() => Effect.Effect<boolean>) | undefined
   /** How many confirmations have come. */
@@ -129,7 +129,9 @@ export const make = Effect.fnUntraced(function* (
       waiting.push(waiter)
       ask(since, readTimeout)
     })
-  /** Ends with a confirmation, and with nothing else, so that a channel which comes and goes does not pass for quick. */
+  /**
+   * Ends with a confirmation, and with nothing else, so that a channel which comes and goes does not pass for quick.
+   */
   const probe = Effect.gen(function* () {
     const since = ReadGroups.tick()
     yield* wait(since)
@@ -148,7 +150,7 @@ export const make = Effect.fnUntraced(function* (
   const confirmSince = (since: number, readTimeout: number | undefined): Effect.Effect<boolean> => {
     if (since < confirmed) return Fibers.succeed(true)
     const breaker = breakerFor(readTimeout)
-    if (breaker.isSilent(confirm)) return Fibers.succeed(false)
+    if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, isSilent), false)
     return Effect.flatMap(wait(since, readTimeout, breaker), () => {
       if (since < confirmed) return Fibers.succeed(true)
       if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, isSilent), false)

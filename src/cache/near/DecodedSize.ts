@@ -6,10 +6,6 @@ const sizes = { reference: 8, boxedNumber: 16, object: 24, closure: 64, opaque: 
 /** A value counts at most this many times its JSON, since it may refer to much that it does not own, such as a service. */
 const mostGrowth = 64
 
-/** An object's members, without running a getter. */
-const storedMembersOf = (part: object): ReadonlyArray<unknown> =>
-  Reflect.ownKeys(part).map((name) => Object.getOwnPropertyDescriptor(part, name)?.value)
-
 /** The bytes that a decoded value counts. `jsonBytes` are those of its entry. */
 export const of = (value: unknown, jsonBytes: number): number => {
   const limit = mostGrowth * jsonBytes
@@ -36,10 +32,11 @@ export const of = (value: unknown, jsonBytes: number): number => {
     } else if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) bytes += sizes.opaque + part.byteLength
     else {
       const isPlain = Object.getPrototypeOf(part) === Object.prototype
-      // Freezing the value has read the members of its data already. Any other object may have getters.
-      const members = isPlain && Object.isFrozen(part) ? Object.values(part) : storedMembersOf(part)
-      bytes += members.length === 0 && !isPlain ? sizes.opaque : sizes.object
-      for (const member of members) {
+      const names = isPlain ? Object.keys(part) : Reflect.ownKeys(part)
+      bytes += names.length === 0 && !isPlain ? sizes.opaque : sizes.object
+      for (const name of names) {
+        // A descriptor gives the value without running a getter.
+        const member: unknown = Object.getOwnPropertyDescriptor(part, name)?.value
         if (typeof member === "number" && member !== (member | 0)) bytes += sizes.boxedNumber
         add(member)
       }

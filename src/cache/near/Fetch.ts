@@ -17,13 +17,16 @@ import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import { Hit } from "../../core/model/Answer.js"
 import type { Tier } from "./Tier.js"
 
+/** Reads keys whatever memory has, and counts them as misses. */
 export type Fetch = (keys: ReadonlyArray<string>, options?: ReadManyOptions) => Results<Read>
 
+/** Whether a read takes no answer from memory, nor from an earlier request. */
 export const bypassesMemory = (options: ReadOptions | undefined): boolean =>
   options?.fresh === true || options?.skipsMemory === true
 
 export const make = (backend: Backend, tier: Tier): Fetch => {
-  // A consistent near cache must not take its values from a near cache or a raft follower beneath it, which may be late.
+  // A consistent near cache must not take its values from a near cache or a raft follower beneath it, which may be
+  // late.
   const beneath = tier.confirmations && { fresh: true, trustsMemory: false }
 
   /** Gives a hit the slot of the entry that it has become, so that the value which its caller decodes is kept. */
@@ -42,8 +45,9 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
     const knowsTimeLeft = (key: string) =>
       known.has(key) && (withTimeLeft !== true || options.knowsTimeLeft?.(key) === true)
     const results = tier.requests.get(keys, {
-      // A read that bypasses memory shares no request, since that may be older than the read. Other reads share one only if they
-      // handle outages and timeouts alike, and agree in having optional keys (`isGuess`), which may be left unread.
+      // A read that bypasses memory shares no request, since that may be older than the read. Other reads share one
+      // only if they handle outages and timeouts alike, and agree in having optional keys (`isGuess`), which may be
+      // left unread.
       variant: bypassesMemory(options)
         ? undefined
         : `${strict === true || !backend.failsOpen} ${readTimeout} ${isGuess !== undefined}`,
@@ -73,6 +77,7 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
       return Effect.succeed(keys.map(() => Guesses.unread))
     tier.missed(keys.length)
     const passOn = () => backend.getMany(keys, { ...options, ...beneath })
+    // An expiry reads versions only to replace them, so they are not held.
     if (options.holdFor === 0 && options.fresh === true) return passOn()
     const now = tier.memory.now()
     const known = new Set<string>()
@@ -82,7 +87,11 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
       if (held === undefined) lacking.push(key)
       else if (held._tag === "Hit" && ReservedKeys.isTagVersion(key)) known.add(key)
     }
-    return tier.admission.admits(lacking) ? fetchAndHold(keys, options, known) : passOn()
+    if (tier.admission.admits(lacking)) return fetchAndHold(keys, options, known)
+    // Memory that may be late must not serve its old entry after this read has seen a new one.
+    if (tier.confirmations === undefined && lacking.length + known.size < keys.length)
+      keys.filter((key) => !ReservedKeys.isTagVersion(key)).forEach(tier.drop)
+    return passOn()
   }
 }
 

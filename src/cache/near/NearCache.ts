@@ -22,6 +22,8 @@ import * as BackgroundWrites from "../../core/runtime/BackgroundWrites.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as ClientMetrics from "../../core/telemetry/ClientMetrics.js"
 import { GhostDB } from "../../GhostDB.js"
+import { HeldVersion } from "../tags/TagState.js"
+import * as TagVersions from "../tags/TagVersions.js"
 import { Admission } from "./Admission.js"
 import * as Confirmations from "./Confirmations.js"
 import * as NearCommands from "./NearCommands.js"
@@ -76,7 +78,7 @@ export interface NearCacheService {
  *
  * - A value is held after a `get` found it. Concurrent gets of a key share one request, with `consistent` only
  *   once they are confirmed. Values are frozen because callers share them.
- * - While it is full, an entry with tags that it lacks is held only if it is read often.
+ * - While it is full, a read that lacks several keys, a tag among them, is held only if it comes often.
  * - This process's `put`, `add`, `delete` and `flush` drop the entries that they change, and a `get` in flight does not
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so its keys are not held for
  *   twice the client's `deadline`. That includes a write that `failOpen` drops. After a flush that is not confirmed,
@@ -195,6 +197,16 @@ const makeTier = (
     requests.write(key)
     entries.drop(key)
   }
+  /** Takes a key that the channel has reported. */
+  const reported = (key: string) => {
+    drop(key)
+    // A channel of untyped code may report a key that is no string.
+    if (!String(key).startsWith(ReservedKeys.evicted)) return
+    const tagKey = key.slice(ReservedKeys.evicted.length)
+    const held = entries.peek(tagKey, now())
+    const version = held && TagVersions.stateOfRead(tagKey, held)
+    if (version instanceof HeldVersion) version.isEvicted = true
+  }
   const dropAll = () => {
     requests.writeAll()
     entries.clear()
@@ -224,6 +236,7 @@ const makeTier = (
     hold,
     memory: { find: entries.find, watch: entries.watch, keep: entries.keep, now, served },
     drop,
+    reported,
     setNotified,
     answerUntil: entries.answerUntil,
     peek: entries.peek,
@@ -297,7 +310,7 @@ const millisOf = (ttl: Ttl | ShortText | undefined): number => {
 const connect = (
   invalidations: Invalidations | undefined,
   forkWrite: BackgroundWrites.ForkWrite,
-  { answerUntil, confirmations, drop, setNotified }: ReturnType<typeof makeTier>
+  { answerUntil, confirmations, drop, reported, setNotified }: ReturnType<typeof makeTier>
 ): Effect.Effect<
   { readonly keys: (keys: ReadonlyArray<string>) => Effect.Effect<void>; readonly all: Effect.Effect<void> },
   never,
@@ -311,7 +324,7 @@ const connect = (
     if (invalidation.from === from) return
     switch (invalidation._tag) {
       case "Keys":
-        return invalidation.keys.forEach(drop)
+        return invalidation.keys.forEach(reported)
       case "Tags":
         return invalidation.tags.map(ReservedKeys.tag).forEach(drop)
       case "All":

@@ -20,8 +20,8 @@ export interface NearEntries {
   readonly peek: (key: string, time: number) => HeldRead | undefined
   /** Whether a key has a hit that needs no renewal yet, since over half of its time is left or none can be added. */
   readonly isYoung: (key: string, time: number) => boolean
-  /** Whether so many more keys of the average size would evict nothing. */
-  readonly hasRoomFor: (count: number) => boolean
+  /** Whether so many more entries of the average size, and tag versions, would evict nothing. */
+  readonly hasRoomFor: (entries: number, versions: number) => boolean
   /** For how long a key that has been found is still held. */
   readonly timeLeft: (key: string) => number
   /** Holds a value for at most this time, unless the key is distrusted. Expired entries make room first. */
@@ -75,6 +75,9 @@ const useWatched = (record: Held | undefined): boolean => {
 
 /** A verdict and the versions of its tags take about this many times the bytes of the verdict alone. */
 const verdictRoom = 8
+
+/** About so many bytes are counted for a tag: for its version, and for its place in an entry and a verdict. */
+const bytesOfTag = 600
 
 const overheadOf = (key: string) => 64 + 2 * key.length
 
@@ -142,7 +145,8 @@ export const make = (
   }
   // If a key has to make room, all keys are distrusted in its place.
   const distrusted = new Lru<string, number>(10_000, Infinity, undefined, (_, time) => distrustAllUntil(time))
-  const ends = new Lru<string, number>(Math.max(capacity, 10_000))
+  // These keys do not count towards `maxBytes`, so they get only a share of it beside that.
+  const ends = new Lru<string, number>(Math.max(Math.min(capacity, maxBytes / 1000), 10_000))
   let until = Infinity
   return {
     answerUntil: (time) => {
@@ -178,10 +182,11 @@ export const make = (
       if (found?.value?._tag !== "Hit" || found.expiresAt <= time) return false
       return found.expiresAt === found.endsAt || found.expiresAt - time > lifetime / 2
     },
-    hasRoomFor: (count) => {
+    hasRoomFor: (entries, versions) => {
       expiries.takeExpired(now(), drop)
       const average = held.total / Math.max(held.size, 1)
-      return held.size + count <= capacity && held.total + count * average <= maxBytes
+      const bytes = entries * average + versions * bytesOfTag
+      return held.size + entries + versions <= capacity && held.total + bytes <= maxBytes
     },
     timeLeft: (key) => (held.get(key)?.expiresAt ?? 0) - now(),
     hold: (key, value, holdFor) => {

@@ -70,6 +70,7 @@ export const make = (backend: Backend, tier: Tier): Reads => {
       isInLoad(caller) ? "closed" : confirmations?.covers(caller) === false ? "unconfirmed" : "open",
     confirm: (readTimeout) =>
       Fibers.withCaller((caller) => confirmations?.confirm(caller, readTimeout) ?? Fibers.succeed(true)),
+    // COMPAT(0.8.0, programs): Only the stores of a copy of that release bypass a consistent near cache.
     bypassing: (readTimeout, read) =>
       confirmations === undefined
         ? read

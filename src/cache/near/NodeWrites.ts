@@ -14,7 +14,9 @@ export const trustTime = 950
 /** The least time between two requests, in milliseconds, so that a busy node reports many writes in one reply. */
 const gap = 25
 
-/** The gap while confirmations bring the news. An idle node holds a poll for as long, so `trustTime` has room for it. */
+/**
+ * The gap while confirmations bring the news. An idle node holds a poll for as long, so `trustTime` has room for it.
+ */
 const longGap = 300
 
 /** The pause, in milliseconds, before a node is asked again that is silent or cannot report its writes. */
@@ -98,7 +100,9 @@ export const make = (
   /** When the last confirmation was sent, if it has shown that all is well. */
   let confirmedAt = -Infinity
   let hurried: Deferred.Deferred<void> | undefined
-  /** The last valid reply. Until its next write, a node repeats a reply word for word, which is then not parsed again. */
+  /**
+   * The last valid reply. Until its next write, a node repeats a reply word for word, which is then not parsed again.
+   */
   let last: { readonly body: string; readonly news: News } | undefined
 
   const answerOf = (command: string, { body, status }: Reply): Answer => {

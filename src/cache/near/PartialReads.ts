@@ -19,13 +19,23 @@ import type { Tier } from "./Tier.js"
 /** Reading fewer keys than this again costs less than a confirmation. */
 const worthConfirming = 8
 
-/** A read waits this many milliseconds longer for its confirmation than for its keys, so a hung server costs one timeout. */
+/**
+ * A read waits this many milliseconds longer for its confirmation than for its keys, so a hung server costs one
+ * timeout.
+ */
 const grace = 50
 
 const withinGrace = (confirmed: Effect.Effect<boolean>): Effect.Effect<boolean> =>
   Fibers.resultOf(confirmed) === undefined
     ? Effect.map(Fibers.timeoutOption(confirmed, grace), Option.contains(true))
     : confirmed
+
+type Fetched = ReadonlyMap<string, KeyResult<Read> | undefined>
+
+const haveEntriesFailed = (keys: ReadonlyArray<string>, fetched: Fetched): boolean => {
+  const entries = keys.filter((key) => !ReservedKeys.isTagVersion(key))
+  return entries.length > 0 && entries.every((key) => fetched.get(key)?._tag === "Left")
+}
 
 type PartialRead = (
   caller: Fiber.RuntimeFiber<unknown, unknown>,
@@ -46,17 +56,14 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
     return due.some((key) => peek(key, now) === undefined) ? due : []
   }
 
-  /** Fetches keys by a request of their own, even if all are guesses: memory has then lost what the entry needs. */
-  const fromServers = (keys: ReadonlyArray<string>, options: ReadManyOptions): Results<Read> => {
-    if (keys.length === 0) return Fibers.succeed([])
-    const { isGuess } = options
-    return fetch(keys, { ...options, skipsMemory: true, isGuess: isGuess && keys.every(isGuess) ? undefined : isGuess })
-  }
+  /** Fetches keys by a request of their own, since an earlier one may be older than the entry. */
+  const fromServers = (keys: ReadonlyArray<string>, options: ReadManyOptions): Results<Read> =>
+    keys.length === 0 ? Fibers.succeed([]) : fetch(keys, { ...options, skipsMemory: true })
 
   /** Completes the results from memory. What that has lost meanwhile, or cannot answer, takes a second request. */
   const complete = (
     keys: ReadonlyArray<string>,
-    fetched: ReadonlyMap<string, KeyResult<Read> | undefined>,
+    fetched: Fetched,
     isConfirmed: boolean,
     options: ReadManyOptions
   ): Results<Read> => {
@@ -74,15 +81,20 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
   }
 
   return (caller, keys, options) => {
-    const { readTimeout } = options
+    const { isGuess, readTimeout } = options
     const asked = toFetch(keys)
     const spared = keys.length - asked.length
     const isCovered = confirmations.covers(caller)
     const wait = isCovered || spared < worthConfirming ? undefined : confirmations.ahead(caller, readTimeout)
     if (spared === 0 || (!isCovered && wait === undefined))
       return confirmations.beside(caller, readTimeout, fromServers(keys, options))
-    const read = Eager.flatMap(fromServers(asked, options), (results) => {
+    // If memory lacks only guesses and still could not answer, its entry needs them.
+    const forAsked = isGuess !== undefined && asked.every(isGuess) ? { ...options, isGuess: undefined } : options
+    const read = Eager.flatMap(fromServers(asked, forAsked), (results) => {
       const fetched = new Map(asked.map((key, at) => [key, results[at]]))
+      // Without their entries the versions are of no use, and asking for them could take a second timeout.
+      if (results.some(Either.isLeft) && haveEntriesFailed(keys, fetched))
+        return Fibers.succeed(keys.map((key) => fetched.get(key) ?? Guesses.unread))
       const confirmed = wait === undefined ? Fibers.succeed(true) : withinGrace(wait())
       return Eager.flatMap(confirmed, (isConfirmed) => complete(keys, fetched, isConfirmed, options))
     })

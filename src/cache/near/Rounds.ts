@@ -1,19 +1,22 @@
 /**
  * Decides when a consistent near cache sends its next round, which asks every server for a confirmation. A lone
- * caller's round leaves at once, and concurrent callers wait a little to share one. A round gets its ticket when it
- * leaves, so nothing here can make a read old.
+ * caller's round leaves at once, unless the last one was shared. Concurrent callers wait a little to share one. A round
+ * gets its ticket when it leaves, so nothing here can make a read old.
  */
 import * as ReadGroups from "../../core/backend/ReadGroups.js"
 import * as AsyncContext from "../../core/runtime/AsyncContext.js"
 import * as EventLoop from "../../core/runtime/EventLoop.js"
 
+/** What the rounds need of their near cache. */
 export interface Sender {
   readonly send: (ticket: number) => void
   /** Whether a read waits for a round in flight. Only such a round holds the next one back. */
   readonly isAwaited: () => boolean
   /** The monotonic clock, in milliseconds. */
   readonly now: () => number
-  /** False for nodes in this process, which answer without the event loop. A test's clock may not wait for that loop. */
+  /**
+   * False for nodes in this process, which answer without the event loop. A test's clock may not wait for that loop.
+   */
   readonly usesEventLoop: boolean
 }
 

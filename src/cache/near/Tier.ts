@@ -6,13 +6,14 @@ import type { NearEntries } from "./NearEntries.js"
 import type { NearRequests } from "./NearRequests.js"
 
 /** The near cache's entries and the operations on them. */
-export interface Tier extends Pick<NearEntries, "isYoung" | "peek"> {
+export interface Tier extends Pick<NearEntries, "drop" | "isYoung" | "peek"> {
   readonly requests: NearRequests
   /** The held value of a key, which counts as a hit. With `withTimeLeft`, it also says how much longer it is held. */
   readonly find: (key: string, withTimeLeft: boolean) => Read | undefined
   /**
-   * Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. With `wasHeld`,
-   * it has not insisted on the time left: an unchanged value keeps its known end, and a changed one may be dropped.
+   * Holds what a read with these options has found. The read was sent at `sentAt` of the monotonic clock. With
+   * `wasHeld`, it has not insisted on the time left: an unchanged value keeps its known end, and a changed one may be
+   * dropped.
    */
   readonly hold: (key: string, read: Read, options: ReadOptions, sentAt: number, wasHeld: boolean) => void
   readonly admission: Admission

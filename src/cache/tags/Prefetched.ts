@@ -7,7 +7,7 @@ import type { Backend } from "../../core/backend/Backend.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Lifetimes } from "./Lifetimes.js"
 import type { Compared } from "./SeenVersions.js"
-import type { TagState } from "./TagState.js"
+import { HeldVersion, type TagState } from "./TagState.js"
 import type { States } from "./TagVersions.js"
 
 /** The keys of the versions that an entry will probably record. `entry/ExpectedTags.ts` says where they come from. */
@@ -24,6 +24,12 @@ export interface Target {
 
 export const noStates: States = /* @__PURE__ */ new Map()
 
+/** Whether a load may go by a state. The fence of a miss in memory is too old to make the version with. */
+const isUsable = (state: TagState): boolean => {
+  if (state instanceof HeldVersion) return !state.isEvicted
+  return state._tag === "Version" || (state._tag === "Missing" && state.isHeld !== true)
+}
+
 /** The states that the lookups have read for the expected tags, and for the tags of the entries that were found. */
 export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): States => {
   let states: Map<string, TagState> | undefined
@@ -35,9 +41,7 @@ export const fromLookups = (backend: Backend, targets: ReadonlyArray<Target>): S
     const guessed = expected.guessed.filter((key, at) => key !== recorded[at])
     for (const key of expected.named.concat(guessed, recorded)) {
       const state = compared.states.get(key)
-      // The fence of a miss in memory is too old to make the version with.
-      const isUsable = state?._tag === "Version" || (state?._tag === "Missing" && state.isHeld !== true)
-      if (isUsable) states = (states ?? new Map()).set(key, state)
+      if (state !== undefined && isUsable(state)) states = (states ?? new Map()).set(key, state)
     }
   }
   return states ?? noStates

@@ -97,17 +97,21 @@ const withoutHiddenTables = ({ context }: Backend, states: TagVersions.States): 
   return new Map(Array.from(states, ([key, state]) => [key, isHidden(key) ? TagState.unknown : state]))
 }
 
-/** The tags whose states in memory differ from an entry's record, unless another tag has ended the entry anyway. */
+/**
+ * The tags whose states in memory differ from an entry's record. If another tag has ended the entry anyway, only the
+ * next load uses them, which needs no second look at a version from after the entry's own load.
+ */
 const disputedOf = ({ loadedAt, seen, tagKeys }: Tagged, states: TagVersions.States): ReadonlyArray<string> => {
-  const disputed: Array<string> = []
+  const disputed: Array<{ readonly key: string; readonly isLater: boolean }> = []
+  let isEnded = false
   for (const [at, key] of tagKeys.entries()) {
     const state = states.get(key) ?? TagState.unknown
     if (state._tag === "Unknown") return []
     const verdict = TagState.compare(seen[at], loadedAt, state)
-    if (verdict !== "valid" && state.isHeld === true) disputed.push(key)
-    else if (verdict === "invalid") return []
+    if (verdict !== "valid" && state.isHeld === true) disputed.push({ key, isLater: state.at >= loadedAt })
+    else isEnded ||= verdict === "invalid"
   }
-  return disputed
+  return disputed.filter(({ isLater }) => !(isEnded && isLater)).map(({ key }) => key)
 }
 
 const nothingKnown: TagVersions.States = new Map()

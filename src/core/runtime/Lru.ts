@@ -28,7 +28,9 @@ export class Lru<K, V> {
     private readonly sizeOf: (key: K, value: V) => number = () => 0,
     /** Called for each entry that is evicted to make room. */
     private readonly onEvict: (key: K, value: V) => void = () => {},
-    /** Whether the least recently used entry counts as used instead of being evicted. It must not say so twice in a row. */
+    /**
+     * Whether the least recently used entry counts as used instead of being evicted. It must not say so twice in a row.
+     */
     private readonly getsSecondChance: (value: V) => boolean = () => false
   ) {}
 

@@ -4,7 +4,7 @@ import { Effect, Schema, TestClock } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as NearEntries from "../../../src/cache/near/NearEntries.js"
 import * as Service from "../../../src/core/backend/Service.js"
-import { Miss } from "../../../src/core/model/Answer.js"
+import { Hit, Miss } from "../../../src/core/model/Answer.js"
 import { inProcess } from "../../support/clusters.js"
 import { makeServer, type NearOptions, nearCacheOn } from "./processes.js"
 
@@ -65,6 +65,12 @@ for (const [limit, options] of Object.entries(limits)) {
     )
   })
 }
+
+it("a few large values leave room for many tags", () => {
+  const entries = NearEntries.make({ capacity: 1000, maxBytes: 1_000_000, lifetime: 1000 }, () => 0)
+  entries.hold("large", new Hit("x".repeat(100_000)), Infinity)
+  expect([entries.hasRoomFor(1, 200), entries.hasRoomFor(5, 1)]).toEqual([true, false])
+})
 
 describe("a watch of two versions", () => {
   const watching = () => {

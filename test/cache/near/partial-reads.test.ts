@@ -118,8 +118,16 @@ describe("an entry from the server", () => {
         (wait) => onConfirmations((send) => Effect.zipRight(wait, send)),
         reader(list("c", 2))
       )
-      yield* TestClock.adjust(100)
+      yield* TestClock.adjust(150)
       expect(yield* Fiber.join(fiber)).toBe(2)
+    })
+  )
+
+  it.scoped("that cannot be read takes no second request for its tags", () =>
+    Effect.gen(function* () {
+      const { counted, network } = yield* holding()
+      const named = lists.getOrElse("c", Effect.succeed(2), { extraTags: authors })
+      expect(yield* network.during(() => noAnswer, counted(named))).toEqual({ value: 2, keys: 1 })
     })
   )
 
@@ -130,6 +138,15 @@ describe("an entry from the server", () => {
     })
   )
 })
+
+it.scoped("a held version that is older than an ended entry is read again for its load", () =>
+  Effect.gen(function* () {
+    const { overtaken, writer } = yield* holding()
+    const read = (value: number) => lists.getOrElse("c", loading(value), { extraTags: ["own"] })
+    const writes = Effect.all([renameAuthor, read(2), GhostDB.expireTags(["own"])])
+    expect([yield* overtaken(writes, read(3)), yield* writer(read(4))]).toEqual([3, 3])
+  })
+)
 
 describe("a load under a version that was replaced after the confirmation", () => {
   it.scoped("reads its parts from the server", () =>
@@ -152,10 +169,11 @@ describe("a load under a version that was replaced after the confirmation", () =
   )
 })
 
-it.scoped("no entry is stored under versions that the node has evicted", () =>
+it.scoped("versions that the node has evicted still serve hits, but no load", () =>
   Effect.gen(function* () {
     const { reader, writer } = yield* holding()
     yield* writer(GhostDB.putMany(Array.from({ length: 1000 }, (_, at) => [`filler:${at}`, 0] as const)))
+    expect(yield* reader(list("a", 2))).toBe(1)
     yield* reader(list("c", 1))
     expect(yield* writer(list("c", 2))).toBe(1)
   })
