@@ -18,6 +18,7 @@ import * as Subscribers from "../../core/backend/Subscribers.js"
 import { Hit, Miss } from "../../core/model/Answer.js"
 import * as JsonValue from "../../core/model/JsonValue.js"
 import { type ShortText, Ttl } from "../../core/model/Ttl.js"
+import { evictedPrefix } from "../../core/model/Wire.js"
 import * as BackgroundWrites from "../../core/runtime/BackgroundWrites.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as ClientMetrics from "../../core/telemetry/ClientMetrics.js"
@@ -201,8 +202,8 @@ const makeTier = (
   const reported = (key: string) => {
     drop(key)
     // A channel of untyped code may report a key that is no string.
-    if (!String(key).startsWith(ReservedKeys.evicted)) return
-    const tagKey = key.slice(ReservedKeys.evicted.length)
+    if (!String(key).startsWith(evictedPrefix)) return
+    const tagKey = key.slice(evictedPrefix.length)
     const held = entries.peek(tagKey, now())
     const version = held && TagVersions.stateOfRead(tagKey, held)
     if (version instanceof HeldVersion) version.isEvicted = true

@@ -67,9 +67,6 @@ export const tag = (tag: string): string => `${mark}tag:${tag}`.toWellFormed()
  */
 export const prefix = (prefix: string): string => `${mark}prefix:${prefix}`.toWellFormed()
 
-/** A node reports an evicted tag version as a write of its key behind this text. No entry has such a key. */
-export const evicted = "\u0001evicted:"
-
 /** Puts a key, a tag or a prefix (`text`) into the namespace `name`, which must not contain a colon. */
 export const inNamespace = (name: string, text: string): string => `${mark}namespace:${name}:${text}`
 

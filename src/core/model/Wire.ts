@@ -44,3 +44,6 @@ export const textOf = (body: Body): JsonText | undefined => (typeof body === "fu
  * @since 0.1.0
  */
 export const withheld: Reply = { status: 0, body: "" }
+
+/** A node reports an evicted tag version as a write of its key behind this text, so that no client drops the version. */
+export const evictedPrefix = "\u0001evicted:"
