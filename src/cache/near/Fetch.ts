@@ -62,8 +62,9 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
         )
       }
     })
-    // A read inside a load, and that of a near cache above this one, never gets a shared value.
-    const mayShare = fresh !== true && withTimeLeft !== true
+    // A read inside a load, and that of a near cache above this one, never gets a shared value. A near cache that is not
+    // consistent shares only what memory answers.
+    const mayShare = tier.confirmations !== undefined && fresh !== true && withTimeLeft !== true
     return Effect.flatMap(results, (exits) =>
       exits.every(Exit.isSuccess)
         ? Effect.succeed(exits.map(({ value }, at) => Either.right(mayShare ? withSlot(keys[at] ?? "", value) : value)))
