@@ -87,6 +87,11 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
       }
     })
 
+    it("goes on from a mix with a delay to one with two processes", async () => {
+      const { code, stderr, stdout } = await bench("--only service --contender ioredis --mix 5,1,1 --mix 5,0,1,2")
+      expect(code, stdout + stderr).toBe(0)
+    })
+
     it("finds old responses of a Map in two processes, and none of this package or without a cache", async () => {
       const { code, stderr, stdout } = await bench(
         "--only service --contender none,map,near,nodes-1 --mix 20,0,16,2 --rounds 2 --warm-up 50"

@@ -17,6 +17,9 @@ export const countingProxy = async (to: number) => {
     while (held[0] !== undefined && held[0].until <= performance.now()) held.shift()?.send()
     if (held.length > 0) setImmediate(release)
   }
+  const hold = (send: () => void) => {
+    if (held.push({ until: performance.now() + delay, send }) === 1) setImmediate(release)
+  }
   const server = createServer({ noDelay: true }, (client) => {
     const upstream = connect(to, "127.0.0.1").setNoDelay(true)
     client.on("data", (bytes) => {
@@ -24,15 +27,15 @@ export const countingProxy = async (to: number) => {
       hasReplied = false
       upstream.write(bytes)
     })
-    upstream.on("data", (bytes) => {
-      const send = () => {
+    upstream.on("data", (bytes) =>
+      hold(() => {
         hasReplied = true
         client.write(bytes)
-      }
-      if (held.push({ until: performance.now() + delay, send }) === 1) setImmediate(release)
-    })
+      })
+    )
     client.on("error", () => {}).on("close", () => upstream.destroy())
-    upstream.on("error", () => {}).on("close", () => client.destroy())
+    // The end waits its turn too, or the reply to a `QUIT` would be lost.
+    upstream.on("error", () => {}).on("close", () => hold(() => client.destroySoon()))
   })
   await once(server.listen(0, "127.0.0.1"), "listening")
   return { port: (server.address() as AddressInfo).port, trips: () => trips }
