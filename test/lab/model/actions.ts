@@ -282,7 +282,7 @@ const read = (scene: Scene, action: Read): Act => {
       return "an audit's value"
     }
     const mayBeShared = scene.by.nearCaches.some(({ shareValues }) => shareValues)
-    if (Exit.isSuccess(exit) && (!mayBeShared || scene.loading !== undefined || isInTransaction || way === "refresh"))
+    if (Exit.isSuccess(exit) && (!mayBeShared || scene.isNested === true || isInTransaction || way === "refresh"))
       Audits.changeOwn(scene, name, exit.value)
     refresh?.end(Exit.isSuccess(exit) || isInTransaction, Exit.isSuccess(exit))
     for (const { value } of refresh?.changes ?? []) {
