@@ -47,6 +47,10 @@ const searches = {
   "tls authentication": "guide/security.html#authentication-and-tls",
   ttl: "guide/stores.html#choose-a-ttl",
   "row level security": "guide/tenants.html#row-level-security",
+  "drizzle relational query": "guide/with-postgresql.html#drizzles-relational-queries",
+  "why is my value stale": "guide/errors.html#i-read-an-old-value-after-a-write",
+  "uuid primary key": "guide/outbox.html#declared-tables",
+  "cache not found 404": "guide/stores.html#negative-caching",
   NoMoreServers: "guide/errors.html",
   'Error: Dynamic require of "events" is not supported': "guide/errors.html#dynamic-require-of-events",
   "GhostDB has another ring than other clients": "guide/errors.html#another-program-misses-my-entries"
