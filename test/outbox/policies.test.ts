@@ -77,6 +77,17 @@ const services = {
 
 const withoutMembership: Edit = [/yield\* Outbox\.reads\(memberRows.*/, ""]
 
+/** With these edits, each read of the Drizzle service follows an insert in a transaction, which its load is given. */
+const inTransaction: ReadonlyArray<Edit> = [
+  [/export const listDrafts/, "const read"],
+  [
+    /$/,
+    `export const listDrafts = (user) => Effect.flatMap(Db, (db) => Transactions.drizzle(db)((tx) =>
+      Effect.promise(() => tx.execute(sql\`insert into drafts values \${[user.tenant, user.id, "new"]}\`)).pipe(
+        Effect.andThen(Effect.provideService(read(user), Db, tx)))))`
+  ]
+]
+
 const ann = { tenant: "acme", id: 1 }
 const users = [ann, { tenant: "acme", id: 2 }, { tenant: "globex", id: 1 }, { tenant: "globex", id: 2 }]
 const ownDrafts = [["acme 1"], ["acme 2"], ["globex 1"], ["globex 2"]]
@@ -210,6 +221,15 @@ describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () =
           expect(yield* readAll).toEqual(ownDrafts)
           yield* GhostDB.expireTags(["outbox-table:drafts", "outbox-table:drafts/"])
           expect(yield* readAll).toEqual([[], [], [], []])
+        })
+      )
+    )
+
+    it.effect("gives each user only their own rows, with uncommitted ones, in a transaction of Drizzle", () =>
+      serving(edited(services.Drizzle, inTransaction), ({ execute, readAll }) =>
+        Effect.gen(function* () {
+          expect(yield* readAll).toEqual(ownDrafts.map((titles) => [...titles, "new"]))
+          expect(yield* execute(identity)).toMatchObject([{ name: "service" }])
         })
       )
     )
