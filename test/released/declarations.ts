@@ -1,4 +1,4 @@
-/** What effect-ghostdb 0.8.0 offers. Written by recordDeclarations.ts; README.md explains it. */
+/** What effect-ghostdb 0.9.0 offers. Written by recordDeclarations.ts; README.md explains it. */
 import type * as Cause from "effect/Cause"
 import type * as Config from "effect/Config"
 import type * as ConfigError from "effect/ConfigError"
@@ -77,12 +77,6 @@ export interface Released {
   "Resolver.cached": Gives<{ <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends ghostdb.Expiry, G = never, K = string>(options: ghostdb.Resolver.CachedOptions<Req, E, R, X, G, K>): (self: RequestResolver.RequestResolver<Req>) => Effect.Effect<RequestResolver.RequestResolver<Req>, never, ghostdb.GhostDB | R>; <Req extends Request.Request<unknown, unknown>, E extends ParseError, R, X extends ghostdb.Expiry, G = never, K = string>(self: RequestResolver.RequestResolver<Req>, options: ghostdb.Resolver.CachedOptions<Req, E, R, X, G, K>): Effect.Effect<RequestResolver.RequestResolver<Req>, never, ghostdb.GhostDB | R>; }, typeof ghostdb.Resolver.cached>
   "Resolver.forCallers": Calls<<Req, R>(self: RequestResolver.RequestResolver<Req, R>) => RequestResolver.RequestResolver<Req, R>, typeof ghostdb.Resolver.forCallers, 1>
   "Stats.layer": Calls<(options?: ghostdb.Stats.StatsOptions) => Layer.Layer<never, never, ghostdb.GhostDB>, typeof ghostdb.Stats.layer, 0 | 1>
-  "Invalidations.throughNodes": Gives<Effect.Effect<ghostdb.Invalidations.Invalidations, never, ghostdb.GhostDB | Scope.Scope>, typeof ghostdb.Invalidations.throughNodes>
-  "Invalidations.inProcess": Gives<Effect.Effect<ghostdb.Invalidations.Invalidations>, typeof ghostdb.Invalidations.inProcess>
-  "NearCache": Gives<Context.TagClass<ghostdb.NearCache, "effect-ghostdb/NearCache", ghostdb.NearCacheService>, typeof ghostdb.NearCache>
-  "NearCache.layer, overload 1": Calls<(options: ghostdb.ConsistentNearCacheOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.NearCache, never, ghostdb.GhostDB>, (typeof ghostdb.NearCache)["layer"], 1>
-  "NearCache.layer": Calls<(options: ghostdb.NearCacheLayerOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.NearCache, never, ghostdb.GhostDB>, (typeof ghostdb.NearCache)["layer"], 1>
-  "NearCache.together": Calls<<A, E, R>(self: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>, (typeof ghostdb.NearCache)["together"], 1>
   "LoadTimeout, made by new": Takes<ConstructorParameters<typeof ghostdb.LoadTimeout>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"LoadTimeout">; } & { key: typeof Schema.String; waited: typeof Schema.Number; }>>
   "LoadTimeout._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"LoadTimeout">; }>, Pick<ghostdb.LoadTimeout, "_tag">>
   "LoadTimeout.key": Gives<Schema.Struct.Type<{ key: typeof Schema.String; }>, Pick<ghostdb.LoadTimeout, "key">>
@@ -219,6 +213,12 @@ export interface Released {
   "GhostDBTest": Gives<Layer.Layer<ghostdb.GhostDB>, typeof ghostdb.GhostDBTest>
   "TestCluster": Gives<Context.TagClass<ghostdb.TestCluster, "effect-ghostdb/TestCluster", ghostdb.TestClusterService>, typeof ghostdb.TestCluster>
   "TestCluster.layer": Calls<(_0?: ghostdb.TestClusterOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.TestCluster>, (typeof ghostdb.TestCluster)["layer"], 0 | 1>
+  "Invalidations.throughNodes": Gives<Effect.Effect<ghostdb.Invalidations.Invalidations, never, ghostdb.GhostDB | Scope.Scope>, typeof ghostdb.Invalidations.throughNodes>
+  "Invalidations.inProcess": Gives<Effect.Effect<ghostdb.Invalidations.Invalidations>, typeof ghostdb.Invalidations.inProcess>
+  "NearCache": Gives<Context.TagClass<ghostdb.NearCache, "effect-ghostdb/NearCache", ghostdb.NearCacheService>, typeof ghostdb.NearCache>
+  "NearCache.layer, overload 1": Calls<(options: ghostdb.ConsistentNearCacheOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.NearCache, never, ghostdb.GhostDB>, (typeof ghostdb.NearCache)["layer"], 1>
+  "NearCache.layer": Calls<(options: ghostdb.NearCacheLayerOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.NearCache, never, ghostdb.GhostDB>, (typeof ghostdb.NearCache)["layer"], 1>
+  "NearCache.together": Calls<<A, E, R>(self: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>, (typeof ghostdb.NearCache)["together"], 1>
   "CacheNode.make": Calls<(options?: ghostdb.CacheNode.CacheNodeOptions) => Effect.Effect<ghostdb.CacheNode.CacheNode>, typeof ghostdb.CacheNode.make, 0 | 1>
   "NodeServer.ServeError, made by new": Takes<ConstructorParameters<typeof ghostdb.NodeServer.ServeError>[0], Schema.Struct.Constructor<{ readonly _tag: Schema.tag<"ServeError">; } & { host: typeof Schema.String; port: typeof Schema.Number; cause: typeof Schema.Defect; }>>
   "NodeServer.ServeError._tag": Gives<Schema.Struct.Type<{ readonly _tag: Schema.tag<"ServeError">; }>, Pick<ghostdb.NodeServer.ServeError, "_tag">>
@@ -316,33 +316,6 @@ export interface Released {
   "LookupResult.timeLeft": <A>() => Gives<Option.Option<Duration.Duration>, ghostdb.LookupResult<A>["timeLeft"]>
   "LookupResult.reason": <A>() => Gives<(ghostdb.MissReason | undefined) | undefined, ghostdb.LookupResult<A>["reason"]>
   "LookupResult.notStored": <A>() => Gives<(ghostdb.NotStoredReason | undefined) | undefined, ghostdb.LookupResult<A>["notStored"]>
-  "Invalidation, given": Gives<{ readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined; }, ghostdb.Invalidation>
-  "Invalidation, taken": Takes<ghostdb.Invalidation, { readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined; }>
-  "Invalidations.Invalidations.publish": Calls<(invalidation: ghostdb.Invalidation) => Effect.Effect<void>, ghostdb.Invalidations.Invalidations["publish"], 1>
-  "Invalidations.Invalidations.publish, taken": Takes<Pick<ghostdb.Invalidations.Invalidations, "publish">, { readonly publish: (invalidation: ghostdb.Invalidation) => Effect.Effect<void> }>
-  "Invalidations.Invalidations.stream": Gives<Stream.Stream<ghostdb.Invalidation>, ghostdb.Invalidations.Invalidations["stream"]>
-  "Invalidations.Invalidations.stream, taken": Takes<Pick<ghostdb.Invalidations.Invalidations, "stream">, { readonly stream: Stream.Stream<ghostdb.Invalidation> }>
-  "Invalidations.Invalidations needs no more": Takes<ghostdb.Invalidations.Invalidations, Pick<ghostdb.Invalidations.Invalidations, "publish" | "stream">>
-  "ConsistentNearCacheOptions.consistent": Takes<Pick<ghostdb.ConsistentNearCacheOptions, "consistent">, { readonly consistent: true }>
-  "ConsistentNearCacheOptions.ttl": Takes<Pick<ghostdb.ConsistentNearCacheOptions, "ttl">, { readonly ttl?: ghostdb.Ttl | ghostdb.ShortText | undefined }>
-  "ConsistentNearCacheOptions needs no more": Takes<ghostdb.ConsistentNearCacheOptions, Pick<ghostdb.ConsistentNearCacheOptions, "consistent"> & Omit<ghostdb.NearCacheLayerOptions, "consistent" | "ttl">>
-  "NearCacheLayerOptions.invalidations": Takes<Pick<ghostdb.NearCacheLayerOptions, "invalidations">, { readonly invalidations?: ghostdb.Invalidations.Invalidations | Effect.Effect<ghostdb.Invalidations.Invalidations, never, ghostdb.GhostDB | Scope.Scope> | undefined }>
-  "NearCacheLayerOptions needs no more": Takes<ghostdb.NearCacheLayerOptions, Pick<ghostdb.NearCacheLayerOptions, never> & Omit<ghostdb.NearCacheOptions, "invalidations">>
-  "NearCacheOptions.capacity": Takes<Pick<ghostdb.NearCacheOptions, "capacity">, { readonly capacity: number }>
-  "NearCacheOptions.maxBytes": Takes<Pick<ghostdb.NearCacheOptions, "maxBytes">, { readonly maxBytes?: number | undefined }>
-  "NearCacheOptions.ttl": Takes<Pick<ghostdb.NearCacheOptions, "ttl">, { readonly ttl: ghostdb.Ttl | ghostdb.ShortText }>
-  "NearCacheOptions.absenceTtl": Takes<Pick<ghostdb.NearCacheOptions, "absenceTtl">, { readonly absenceTtl?: ghostdb.Ttl | ghostdb.ShortText | undefined }>
-  "NearCacheOptions.shareValues": Takes<Pick<ghostdb.NearCacheOptions, "shareValues">, { readonly shareValues?: boolean | undefined }>
-  "NearCacheOptions.consistent": Takes<Pick<ghostdb.NearCacheOptions, "consistent">, { readonly consistent?: boolean | undefined }>
-  "NearCacheOptions.invalidations": Takes<Pick<ghostdb.NearCacheOptions, "invalidations">, { readonly invalidations?: ghostdb.Invalidations.Invalidations | undefined }>
-  "NearCacheOptions needs no more": Takes<ghostdb.NearCacheOptions, Pick<ghostdb.NearCacheOptions, "capacity" | "ttl">>
-  "NearCacheService.stats": Gives<Effect.Effect<ghostdb.NearCacheStats>, ghostdb.NearCacheService["stats"]>
-  "NearCacheService.bytes": Gives<Effect.Effect<number>, ghostdb.NearCacheService["bytes"]>
-  "NearCacheService.clear": Gives<Effect.Effect<void>, ghostdb.NearCacheService["clear"]>
-  "NearCacheStats.hits": Gives<number, ghostdb.NearCacheStats["hits"]>
-  "NearCacheStats.misses": Gives<number, ghostdb.NearCacheStats["misses"]>
-  "NearCacheStats.size": Gives<number, ghostdb.NearCacheStats["size"]>
-  "NearCacheStats.confirmations": Gives<(number | undefined) | undefined, ghostdb.NearCacheStats["confirmations"]>
   "AuditOptions.share": <A>() => Takes<Pick<ghostdb.AuditOptions<A>, "share">, { readonly share?: number | undefined }>
   "AuditOptions.equivalence": <A>() => Takes<Pick<ghostdb.AuditOptions<A>, "equivalence">, { readonly equivalence?: Equivalence.Equivalence<A> | undefined }>
   "AuditOptions.grace": <A>() => Takes<Pick<ghostdb.AuditOptions<A>, "grace">, { readonly grace?: ghostdb.DurationLike | ghostdb.ShortText | undefined }>
@@ -421,7 +394,7 @@ export interface Released {
   "ReadStats.missReasons": Gives<{ readonly [Reason in ghostdb.MissReason]?: number; }, ghostdb.ReadStats["missReasons"]>
   "ReadStats.notStored": Gives<{ readonly [Reason in ghostdb.NotStoredReason]?: number; }, ghostdb.ReadStats["notStored"]>
   "ReadStats.failedAudits": Gives<number, ghostdb.ReadStats["failedAudits"]>
-  "MissReason, taken": Takes<ghostdb.MissReason, "key" | "absent" | "expired" | "invalidated" | "version" | "undecodable" | "negative" | "outage" | "transaction" | "namespace" | "off">
+  "MissReason, taken": Takes<ghostdb.MissReason, "key" | "absent" | "expired" | "invalidated" | "version" | "undecodable" | "negative" | "outage" | "unapplied" | "transaction" | "namespace" | "off">
   "NotStoredReason, taken": Takes<ghostdb.NotStoredReason, "absent" | "outage" | "failed" | "interrupted" | "overtaken" | "too_large" | "unfit" | "ttl" | "inner" | "refused" | "bypassed">
   "AuditStats.audited": Gives<number, ghostdb.AuditStats["audited"]>
   "AuditStats.outdated": Gives<number, ghostdb.AuditStats["outdated"]>
@@ -758,6 +731,33 @@ export interface Released {
   "TestClusterService.leader": Gives<Effect.Effect<Option.Option<string>>, ghostdb.TestClusterService["leader"]>
   "TestClusterService.stepDown": Gives<Effect.Effect<void>, ghostdb.TestClusterService["stepDown"]>
   "TestClusterService.client": Calls<(options?: ghostdb.GhostDBOptions) => Effect.Effect<ghostdb.GhostDBService, never, Scope.Scope>, ghostdb.TestClusterService["client"], 0 | 1>
+  "Invalidation, given": Gives<{ readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined; }, ghostdb.Invalidation>
+  "Invalidation, taken": Takes<ghostdb.Invalidation, { readonly _tag: "Keys"; readonly keys: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "Tags"; readonly tags: ReadonlyArray<string>; readonly from?: string | undefined; } | { readonly _tag: "All"; readonly from?: string | undefined; readonly silent?: boolean | undefined; }>
+  "Invalidations.Invalidations.publish": Calls<(invalidation: ghostdb.Invalidation) => Effect.Effect<void>, ghostdb.Invalidations.Invalidations["publish"], 1>
+  "Invalidations.Invalidations.publish, taken": Takes<Pick<ghostdb.Invalidations.Invalidations, "publish">, { readonly publish: (invalidation: ghostdb.Invalidation) => Effect.Effect<void> }>
+  "Invalidations.Invalidations.stream": Gives<Stream.Stream<ghostdb.Invalidation>, ghostdb.Invalidations.Invalidations["stream"]>
+  "Invalidations.Invalidations.stream, taken": Takes<Pick<ghostdb.Invalidations.Invalidations, "stream">, { readonly stream: Stream.Stream<ghostdb.Invalidation> }>
+  "Invalidations.Invalidations needs no more": Takes<ghostdb.Invalidations.Invalidations, Pick<ghostdb.Invalidations.Invalidations, "publish" | "stream">>
+  "ConsistentNearCacheOptions.consistent": Takes<Pick<ghostdb.ConsistentNearCacheOptions, "consistent">, { readonly consistent: true }>
+  "ConsistentNearCacheOptions.ttl": Takes<Pick<ghostdb.ConsistentNearCacheOptions, "ttl">, { readonly ttl?: ghostdb.Ttl | ghostdb.ShortText | undefined }>
+  "ConsistentNearCacheOptions needs no more": Takes<ghostdb.ConsistentNearCacheOptions, Pick<ghostdb.ConsistentNearCacheOptions, "consistent"> & Omit<ghostdb.NearCacheLayerOptions, "consistent" | "ttl">>
+  "NearCacheLayerOptions.invalidations": Takes<Pick<ghostdb.NearCacheLayerOptions, "invalidations">, { readonly invalidations?: ghostdb.Invalidations.Invalidations | Effect.Effect<ghostdb.Invalidations.Invalidations, never, ghostdb.GhostDB | Scope.Scope> | undefined }>
+  "NearCacheLayerOptions needs no more": Takes<ghostdb.NearCacheLayerOptions, Pick<ghostdb.NearCacheLayerOptions, never> & Omit<ghostdb.NearCacheOptions, "invalidations">>
+  "NearCacheOptions.capacity": Takes<Pick<ghostdb.NearCacheOptions, "capacity">, { readonly capacity: number }>
+  "NearCacheOptions.maxBytes": Takes<Pick<ghostdb.NearCacheOptions, "maxBytes">, { readonly maxBytes?: number | undefined }>
+  "NearCacheOptions.ttl": Takes<Pick<ghostdb.NearCacheOptions, "ttl">, { readonly ttl: ghostdb.Ttl | ghostdb.ShortText }>
+  "NearCacheOptions.absenceTtl": Takes<Pick<ghostdb.NearCacheOptions, "absenceTtl">, { readonly absenceTtl?: ghostdb.Ttl | ghostdb.ShortText | undefined }>
+  "NearCacheOptions.shareValues": Takes<Pick<ghostdb.NearCacheOptions, "shareValues">, { readonly shareValues?: boolean | undefined }>
+  "NearCacheOptions.consistent": Takes<Pick<ghostdb.NearCacheOptions, "consistent">, { readonly consistent?: boolean | undefined }>
+  "NearCacheOptions.invalidations": Takes<Pick<ghostdb.NearCacheOptions, "invalidations">, { readonly invalidations?: ghostdb.Invalidations.Invalidations | undefined }>
+  "NearCacheOptions needs no more": Takes<ghostdb.NearCacheOptions, Pick<ghostdb.NearCacheOptions, "capacity" | "ttl">>
+  "NearCacheService.stats": Gives<Effect.Effect<ghostdb.NearCacheStats>, ghostdb.NearCacheService["stats"]>
+  "NearCacheService.bytes": Gives<Effect.Effect<number>, ghostdb.NearCacheService["bytes"]>
+  "NearCacheService.clear": Gives<Effect.Effect<void>, ghostdb.NearCacheService["clear"]>
+  "NearCacheStats.hits": Gives<number, ghostdb.NearCacheStats["hits"]>
+  "NearCacheStats.misses": Gives<number, ghostdb.NearCacheStats["misses"]>
+  "NearCacheStats.size": Gives<number, ghostdb.NearCacheStats["size"]>
+  "NearCacheStats.confirmations": Gives<(number | undefined) | undefined, ghostdb.NearCacheStats["confirmations"]>
   "CacheNode.CommandCounts, given": Gives<{ readonly [Command in ghostdb.CacheNode.NodeCommand | "unknown"]: number; }, ghostdb.CacheNode.CommandCounts>
   "CacheNode.NodeCommand, taken": Takes<ghostdb.CacheNode.NodeCommand, "flush" | "ping" | "nodeSize" | "get" | "put" | "add" | "delete" | "systemMetrics" | "applicationMetrics" | "getLeader">
   "CacheNode.NodeReply.status": Gives<number, ghostdb.CacheNode.NodeReply["status"]>

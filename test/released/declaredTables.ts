@@ -70,15 +70,18 @@ const readers = {
 /** The name of a reader, which is also the key of its entry. */
 export type ReaderName = keyof typeof readers
 
-/** Starts a release's own client, pool and outbox, and runs effects with them. The outbox polls only at first. */
-export const startLayers = (release: Release, node: string, tables: ReadonlyArray<Rule>, options?: LayerOptions) =>
+/**
+ * Starts a release's own client, pool and outbox, and runs effects with them. `server` is a node's address or the URL
+ * of Redis. The outbox polls only at first.
+ */
+export const startLayers = (release: Release, server: string, tables: ReadonlyArray<Rule>, options?: LayerOptions) =>
   Effect.gen(function* () {
-    const { Client, GhostDB, Outbox, SocketTransport } = release
-    const client = Client.layer({ nodes: [node], attemptTimeout: "1 minute", deadline: "2 minutes" })
-    const layer = Layer.provideMerge(
-      Outbox.layer(tables, { ...noPolls, ...options }),
-      Layer.provide(client, SocketTransport.layer)
-    )
+    const { Client, GhostDB, Outbox, Redis, SocketTransport } = release
+    const limits = { attemptTimeout: "1 minute", deadline: "2 minutes" } as const
+    const client = server.startsWith("redis:")
+      ? Redis.layer({ url: server, ...limits })
+      : Layer.provide(Client.layer({ nodes: [server], ...limits }), SocketTransport.layer)
+    const layer = Layer.provideMerge(Outbox.layer(tables, { ...noPolls, ...options }), client)
     const onOwnPool = yield* session(undefined, {})
     const db = Context.get(yield* onOwnPool(Layer.build(layer)), GhostDB)
     return <A, E>(effect: Effect.Effect<A, E, GhostDB>) => Effect.provideService(effect, GhostDB, db)
@@ -107,11 +110,11 @@ export const processesOf = <Tables extends Record<string, Rule>, Name extends st
   const migration = (release: Release) => release.Outbox.migration(Object.values(declare(release)))
 
   /** Starts a process of a release, which applies notes only in `applyNotes`. */
-  const startProcess = (release: Release, node: string) =>
+  const startProcess = (release: Release, server: string) =>
     Effect.gen(function* () {
       const { GhostDB, Outbox } = release
       const tables = declare(release)
-      const inProcess = yield* startLayers(release, node, Object.values(tables), options)
+      const inProcess = yield* startLayers(release, server, Object.values(tables), options)
 
       const entryOf = (store: string, name: Name) => {
         const { isCommon, rows, tenant } = readers[name]

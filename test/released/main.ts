@@ -16,6 +16,7 @@ import * as seventh from "./0.5.0-1e3acdd/program.js"
 import * as eighth from "./0.6.0-f53ebfb/program.js"
 import * as ninth from "./0.7.0-78c141e/program.js"
 import * as tenth from "./0.8.0-c0bb0de/program.js"
+import * as eleventh from "./0.9.0-793bfd2/program.js"
 import { missing } from "./check.js"
 import { accepted, refused } from "./commandLines.js"
 import type { ReleaseName } from "./releases.js"
@@ -37,7 +38,8 @@ const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.5.0-1e3acdd": Effect.zipRight(seventh.program, withRedis(seventh.onRedis)),
   "0.6.0-f53ebfb": Effect.zipRight(eighth.program, withRedis(eighth.onRedis)),
   "0.7.0-78c141e": Effect.zipRight(ninth.program, withRedis(ninth.onRedis)),
-  "0.8.0-c0bb0de": Effect.zipRight(tenth.program, withRedis(tenth.onRedis))
+  "0.8.0-c0bb0de": Effect.zipRight(tenth.program, withRedis(tenth.onRedis)),
+  "0.9.0-793bfd2": eleventh.program
 }
 
 if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")

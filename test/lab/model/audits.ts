@@ -21,13 +21,9 @@ export const isOfAudit = (id: number): boolean => id < 0
  * Whether a client runs under `GhostDB.audited`, which checks its shared values. Its stores then have `audit: false`,
  * since a test's audits of hits take real time.
  */
-export const checksSharedValues = (
-  { seed, stores }: Program,
-  { isPerRequest, isReleased, layers }: ClientPlan
-): boolean =>
+export const checksSharedValues = ({ seed, stores }: Program, { isPerRequest, layers }: ClientPlan): boolean =>
   seed % 3 !== 0 &&
   !isPerRequest &&
-  !isReleased &&
   stores.every(({ audit }) => audit === undefined) &&
   layers.some((layer) => typeof layer === "object" && layer.shareValues)
 
