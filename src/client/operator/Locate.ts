@@ -1,8 +1,8 @@
 /** Asks a node of this package, or a gateway, how long it keeps an entry and which server holds it. */
 import * as Effect from "effect/Effect"
-import { isRecord, parse } from "../../core/model/JsonCodec.js"
+import * as Schema from "effect/Schema"
 import { request } from "../cluster/request.js"
-import { ok } from "../protocol/Decode.js"
+import { fromJson, ok } from "../protocol/Decode.js"
 import { greet } from "../protocol/Dialects.js"
 import type { Connections } from "../transport/Transport.js"
 
@@ -14,13 +14,13 @@ export interface Located {
   readonly server?: string | undefined
 }
 
-const read = (reply: unknown): Located => {
-  const { KeptFor, Server } = isRecord(reply) ? reply : {}
-  return {
-    keptFor: KeptFor === null ? Infinity : typeof KeptFor === "number" ? KeptFor : undefined,
-    server: typeof Server === "string" ? Server : undefined
-  }
-}
+const hasLifetime = Schema.is(Schema.Struct({ KeptFor: Schema.NullOr(Schema.Number) }))
+const hasServer = Schema.is(Schema.Struct({ Server: Schema.String }))
+
+const read = (document: unknown): Located => ({
+  keptFor: hasLifetime(document) ? (document.KeptFor ?? Infinity) : undefined,
+  server: hasServer(document) ? document.Server : undefined
+})
 
 export const locate = (connections: Connections, node: string, key: string): Effect.Effect<Located> =>
   Effect.gen(function* () {
@@ -30,6 +30,6 @@ export const locate = (connections: Connections, node: string, key: string): Eff
     return yield* request(connections, node, {
       command: "locate",
       encode: () => JSON.stringify({ Key: key }),
-      decode: ({ body }) => ok(read(parse(body)))
+      decode: fromJson((document) => ok(read(document)))
     })
   }).pipe(Effect.orElseSucceed(() => ({})))

@@ -3,11 +3,30 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Answer from "../../core/model/Answer.js"
 import type { Dialect } from "../../core/model/Dialect.js"
+import { decodeRedirect, type Redirect } from "../../core/model/Fallback.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
 import type { FlushResult } from "../../core/model/GhostDBService.js"
 import { isRecord, parse } from "../../core/model/JsonCodec.js"
 import { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.js"
 import type { Reply } from "../../core/model/Wire.js"
-import type { Decoded } from "./Protocol.js"
+import { isRedirect } from "./Extensions.js"
+
+/** A node has not carried a command out, and asks for a step of the handoff first. Users never see this. */
+export interface Redirected {
+  readonly reason: "Redirected"
+  readonly redirect: Redirect
+}
+
+/** The meaning of a reply: the answer to the command, or why there is none. */
+export type Decoded<A> =
+  | { readonly ok: true; readonly answer: A }
+  | { readonly ok: false; readonly fault: Fault | Redirected }
+
+/** Reads a reply. */
+export type ReplyReader<A> = (reply: Reply) => Decoded<A>
+
+/** Reads the parsed body of a reply, which is undefined if the body is not JSON. */
+export type DocumentReader<A> = (document: unknown) => Decoded<A>
 
 export const ok = <A>(answer: A): Decoded<A> => ({ ok: true, answer })
 
@@ -64,39 +83,18 @@ export const flushOutcome = (message: string): Decoded<FlushResult> =>
 /** The most rows of metrics in a reply. A server keeps some thousand. */
 const mostRows = 100_000
 
-/**
- * Makes a reader for rows of metrics of the class `type`. The field `Timestamp` is text, all others are numbers, and a
- * missing field gets its default.
- */
-const rows = <Row extends object>(type: {
-  readonly prototype: Row
-  readonly fields: object
-}): ((u: unknown) => Decoded<ReadonlyArray<Row>>) => {
-  const defaults = Object.keys(type.fields).map((name) => [name, name === "Timestamp" ? "" : 0] as const)
-  // Rows are read without the class's schema, which takes 50 times as long as parsing them.
-  const read = (from: unknown): Row | undefined => {
-    if (!isRecord(from)) return undefined
-    const row: Record<string, unknown> = Object.create(type.prototype)
-    for (const [name, missing] of defaults) {
-      const value = from[name] ?? missing
-      if (typeof value !== typeof missing) return undefined
-      row[name] = value
-    }
-    // The cast is safe because the row has each field of the class, with a value of its type.
-    return row as Row
-  }
-  return (u) => {
-    if (u === null) return ok([])
-    if (!Array.isArray(u)) return bad("malformed metrics")
-    if (u.length > mostRows) return bad(`more than ${mostRows} rows of metrics`)
-    const decoded = u.map(read)
-    return decoded.every((row) => row !== undefined) ? ok(decoded) : bad("malformed metrics")
+/** Makes a reader for rows of metrics. A server that has none yet sends `null`. */
+const rows = <Row, I>(row: Schema.Schema<Row, I>): DocumentReader<ReadonlyArray<Row>> => {
+  const decode = Schema.decodeUnknownOption(Schema.NullOr(Schema.Array(row)))
+  return (document) => {
+    if (Array.isArray(document) && document.length > mostRows) return bad(`more than ${mostRows} rows of metrics`)
+    return Option.match(decode(document), { onNone: () => bad("malformed metrics"), onSome: (all) => ok(all ?? []) })
   }
 }
 
-export const snitchRows = rows<SnitchMetrics>(SnitchMetrics)
+export const snitchRows = rows(SnitchMetrics)
 
-export const watchdogRows = rows<WatchdogMetrics>(WatchdogMetrics)
+export const watchdogRows = rows(WatchdogMetrics)
 
 export const none: Decoded<Option.Option<never>> = ok(Option.none())
 
@@ -116,20 +114,32 @@ const misfit = (fields: Schema.Struct.Fields, u: unknown): string => {
   return ""
 }
 
+/** Makes a reader for replies whose body is JSON. It checks the HTTP status, and parses the body once. */
+export const fromJson =
+  <A>(read: DocumentReader<A>): ReplyReader<A> =>
+  (reply) =>
+    reply.status === 200 ? read(parse(reply.body)) : notOk(reply)
+
 /**
- * Makes readers for replies whose body is JSON of the schema `envelope`. A reader checks the HTTP status and the
- * schema, and then passes the parsed body to `read`. `dialect` is only for the error message.
+ * Makes readers for documents of the schema `envelope`, which pass a document that fits to `read`. A node may send a
+ * redirect in its place. `dialect` is only for the error message.
  */
 export const enveloped = <T, I>(
   envelope: Schema.Schema<T, I> & { readonly fields: Schema.Struct.Fields },
   dialect: Dialect
-): (<A>(read: (reply: T) => Decoded<A>) => (reply: Reply) => Decoded<A>) => {
+): (<A>(read: (reply: T) => Decoded<A>) => DocumentReader<A>) => {
   const fits = Schema.is(envelope)
-  return (read) => (reply) => {
-    if (reply.status !== 200) return notOk(reply)
-    const parsed: unknown = parse(reply.body)
-    if (fits(parsed)) return read(parsed)
-    const member = misfit(envelope.fields, parsed)
+  return (read) => (document) => {
+    if (fits(document)) return read(document)
+    if (isRedirect(document)) return redirected(document.Returned)
+    const member = misfit(envelope.fields, document)
     return bad(`the body is not a ${dialect} reply${member === "" ? "" : `: see its ${member}`}`)
   }
+}
+
+const redirected = (text: string): Decoded<never> => {
+  const redirect = decodeRedirect(text)
+  return redirect === undefined
+    ? bad("the redirect is malformed")
+    : { ok: false, fault: { reason: "Redirected", redirect } }
 }

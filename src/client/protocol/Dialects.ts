@@ -1,9 +1,10 @@
 /** The dialects by name, and the ping that tells them apart. */
 import * as Schema from "effect/Schema"
 import type { Dialect } from "../../core/model/Dialect.js"
-import { isRecord, parse } from "../../core/model/JsonCodec.js"
-import { type Claim, isIdOrEmpty } from "../../core/model/RingId.js"
+import { parse } from "../../core/model/JsonCodec.js"
+import type { Claim } from "../../core/model/RingId.js"
 import { bad, notOk, ok } from "./Decode.js"
+import { hasFence, hasNamesake, hasRing, replacesEntries } from "./Extensions.js"
 import { envelopes, gobj } from "./Gobj.js"
 import type { Protocol, Request } from "./Protocol.js"
 import { fencedV1, v1 } from "./V1.js"
@@ -26,6 +27,7 @@ const fencedProtocols: typeof protocols = { v1: fencedV1, v2: gobj("v2", true), 
 export const protocolOf = (dialect: Dialect, hasFences: boolean | undefined): Protocol =>
   (hasFences === false ? protocols : fencedProtocols)[dialect]
 
+const lacksGobj = Schema.is(Schema.Struct({ Gobj: Schema.optional(Schema.Undefined) }))
 const isV2 = Schema.is(envelopes.v2)
 
 const isRaft = Schema.is(envelopes.raft)
@@ -59,19 +61,18 @@ export const greet: Omit<Request<Greeting>, "whenTooLarge"> = {
   encode: () => '{"Replaces":null,"Fence":""}',
   decode: (reply) => {
     if (reply.status !== 200) return notOk(reply)
-    const parsed = parse(reply.body)
-    const { Fence, Gobj, Namesake, Replaces, Ring } = isRecord(parsed) ? parsed : {}
-    const replaces = Replaces === true
-    const isV1 = reply.body === "" || (replaces && Gobj === undefined)
+    const parsed: unknown = parse(reply.body)
+    const replaces = replacesEntries(parsed)
+    const isV1 = reply.body === "" || (replaces && lacksGobj(parsed))
     const dialect = isV1 ? "v1" : isV2(parsed) ? "v2" : isRaft(parsed) ? "raft" : undefined
     return dialect === undefined
       ? bad("the body is not an answer to a ping")
       : ok({
           dialect,
           replaces,
-          fence: typeof Fence === "string" ? Fence : undefined,
-          ring: isIdOrEmpty(Ring) ? Ring : undefined,
-          ...(Namesake === true ? { hasNamesake: true as const } : {})
+          fence: hasFence(parsed) ? parsed.Fence : undefined,
+          ring: hasRing(parsed) ? parsed.Ring : undefined,
+          ...(hasNamesake(parsed) ? { hasNamesake: true as const } : {})
         })
   }
 }

@@ -1,25 +1,10 @@
 /** The requests of the hinted handoff, and what it adds to commands on keys. `server/handoff/README.md` explains it. */
 
-import { decodeRedirect } from "../../core/model/Fallback.js"
 import * as HandoffMessages from "../../core/model/HandoffMessages.js"
-import { parse, wrapped } from "../../core/model/JsonCodec.js"
-import type { JsonText, Reply } from "../../core/model/Wire.js"
-import { bad, notOk, ok } from "./Decode.js"
-import type { Protocol, ReplyReader, Request } from "./Protocol.js"
-
-const redirectStart = '{"Returned":"'
-
-/** Reads a reply that may be a redirect. */
-export const redirectable =
-  <A>(read: ReplyReader<A>): ReplyReader<A> =>
-  (reply) => {
-    const { body, status } = reply
-    if (!body.startsWith(redirectStart) || status !== 200) return read(reply)
-    const redirect = decodeRedirect(body.slice(redirectStart.length, body.indexOf('"', redirectStart.length)))
-    return redirect === undefined
-      ? bad("the redirect is malformed")
-      : { ok: false, fault: { reason: "Redirected", redirect } }
-  }
+import { wrapped } from "../../core/model/JsonCodec.js"
+import type { JsonText } from "../../core/model/Wire.js"
+import { bad, fromJson, ok } from "./Decode.js"
+import type { Protocol, Request } from "./Protocol.js"
 
 const withAbsent = (json: JsonText, absent: string, seen: string): JsonText => {
   const member = `${json.length > 2 ? "," : ""}"Absent":${JSON.stringify(absent)},"Seen":"${seen}"}`
@@ -34,7 +19,7 @@ const inPlaceOf = <A>(absent: string, seen: () => string, request: Request<A>): 
   earlier: request.earlier,
   encode: () => withAbsent(request.encode(), absent, seen()),
   whenTooLarge: request.whenTooLarge,
-  decode: redirectable(request.decode)
+  decode: request.decode
 })
 
 /**
@@ -56,11 +41,10 @@ export type OwnRequest<A> = Omit<Request<A>, "whenTooLarge">
 const requestOf = <A>(message: HandoffMessages.Message, read: (document: unknown) => A | undefined): OwnRequest<A> => ({
   command: "handover",
   encode: () => JSON.stringify(HandoffMessages.encode(message)),
-  decode: (reply: Reply) => {
-    if (reply.status !== 200) return notOk(reply)
-    const answer = read(parse(reply.body))
+  decode: fromJson((document) => {
+    const answer = read(document)
     return answer === undefined ? bad("the body is not an answer to a handover") : ok(answer)
-  }
+  })
 })
 
 /** The messages that a node answers with its status. */

@@ -4,9 +4,8 @@
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { parse } from "../../core/model/JsonCodec.js"
 import type { NodeMemory } from "../../core/model/NodeMemory.js"
-import { notOk, ok } from "./Decode.js"
+import { fromJson, ok } from "./Decode.js"
 import type { Request } from "./Protocol.js"
 
 const decode = Schema.decodeUnknownOption(
@@ -23,6 +22,5 @@ const decode = Schema.decodeUnknownOption(
 export const memory: Omit<Request<Option.Option<NodeMemory>>, "whenTooLarge"> = {
   command: "ping",
   encode: () => '{"Memory":null}',
-  decode: (reply) =>
-    reply.status === 200 ? ok(Option.map(decode(parse(reply.body)), ({ Memory }) => Memory)) : notOk(reply)
+  decode: fromJson((document) => ok(Option.map(decode(document), ({ Memory }) => Memory)))
 }

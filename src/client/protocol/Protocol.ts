@@ -2,29 +2,20 @@
  * The three dialects of GhostDB's servers: requests out, replies in. Pure; knows neither nodes nor connections.
  *
  * A {@link Protocol} makes a {@link Request} for each command: where it is posted, its body, and how its reply is read.
- * Reading never throws: a reply that does not answer the command is a `BadReply` {@link Fault}.
+ * Reading never throws: a reply that does not answer the command is a `BadReply` fault.
  */
 
 import * as Option from "effect/Option"
 import { Hit, miss, type Read, type Written } from "../../core/model/Answer.js"
 import type { Dialect } from "../../core/model/Dialect.js"
-import type { Redirect } from "../../core/model/Fallback.js"
 import { type Fence, isBroken } from "../../core/model/Fence.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
 import type { DeleteResult, FlushResult, StoreResult } from "../../core/model/GhostDBService.js"
 import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.js"
-import type { JsonText, Reply } from "../../core/model/Wire.js"
+import type { JsonText } from "../../core/model/Wire.js"
+import { type DocumentReader, fromJson, ok, type ReplyReader } from "./Decode.js"
+import { hasTimeLeft, refusesFence } from "./Extensions.js"
 
-/** A node has not carried a command out, and asks for a step of the handoff first. Users never see this. */
-export interface Redirected {
-  readonly reason: "Redirected"
-  readonly redirect: Redirect
-}
-
-/** The meaning of a reply: the answer to the command, or why there is none. */
-export type Decoded<A> =
-  | { readonly ok: true; readonly answer: A }
-  | { readonly ok: false; readonly fault: Fault | Redirected }
+export type { Decoded, Redirected } from "./Decode.js"
 
 /** One command in one dialect. */
 export interface Request<A> {
@@ -39,7 +30,7 @@ export interface Request<A> {
   readonly earlier?: ReadonlyArray<Omit<Request<unknown>, "whenTooLarge">> | undefined
   /** The answer if the request is too large to be sent. */
   readonly whenTooLarge: A
-  readonly decode: (reply: Reply) => Decoded<A>
+  readonly decode: ReplyReader<A>
 }
 
 /**
@@ -68,25 +59,22 @@ interface OnKeys {
   readonly delete: (key: string) => Request<DeleteResult>
 }
 
-/** Reads a reply. */
-export type ReplyReader<A> = (reply: Reply) => Decoded<A>
-
 /** The request of a command without arguments. */
-export const unkeyed = <A>(command: string, whenTooLarge: NoInfer<A>, decode: ReplyReader<A>): Request<A> => ({
+export const unkeyed = <A>(command: string, whenTooLarge: NoInfer<A>, read: DocumentReader<A>): Request<A> => ({
   command,
   encode: () => "{}",
   whenTooLarge,
-  decode
+  decode: fromJson(read)
 })
 
 /** What a dialect says about keys: the bodies of requests, and the meaning of replies. */
 export interface KeyDialect {
   readonly key: (key: string, question?: Question) => JsonText
   readonly entry: (key: string, json: () => JsonText, ttl: number, fence?: Fence | undefined) => JsonText
-  readonly found: (key: string) => ReplyReader<Read>
-  readonly put: (key: string) => ReplyReader<StoreResult>
-  readonly added: ReplyReader<StoreResult>
-  readonly removed: ReplyReader<DeleteResult>
+  readonly found: (key: string) => DocumentReader<Read>
+  readonly put: (key: string) => DocumentReader<StoreResult>
+  readonly added: DocumentReader<StoreResult>
+  readonly removed: DocumentReader<DeleteResult>
 }
 
 /**
@@ -94,12 +82,16 @@ export interface KeyDialect {
  * long-lived: it then allocates them in the old space, where they keep all that they refer to from being collected.
  */
 class KeyRequest<A> implements Request<A> {
+  readonly decode: ReplyReader<A>
+
   constructor(
     readonly command: string,
     readonly encode: () => JsonText,
     readonly whenTooLarge: A,
-    readonly decode: ReplyReader<A>
-  ) {}
+    read: DocumentReader<A>
+  ) {
+    this.decode = fromJson(read)
+  }
 }
 
 /** A `put` that is preceded by a `delete` of its key. */
@@ -107,10 +99,10 @@ class PutRequest extends KeyRequest<Written> {
   constructor(
     private readonly key: string,
     encode: () => JsonText,
-    decode: ReplyReader<Written>,
+    read: DocumentReader<Written>,
     private readonly remove: (key: string) => Request<DeleteResult>
   ) {
-    super("put", encode, "TOO_LARGE", decode)
+    super("put", encode, "TOO_LARGE", read)
   }
 
   get earlier(): ReadonlyArray<Request<DeleteResult>> {
@@ -122,52 +114,49 @@ class PutRequest extends KeyRequest<Written> {
  * The JSON member `Fence` of a request, with a leading comma. A write uses it to send back the fence that the node
  * handed out before the load. Even when empty, it tells a node that the client understands fences.
  */
-export const memberOf = (fence?: Fence): string => (fence === undefined ? ',"Fence":""' : `,"Fence":"${fence.text}"`)
+export const memberOf = (fence?: Fence): string =>
+  fence === undefined ? ',"Fence":""' : `,"Fence":${JSON.stringify(fence.text)}`
 
 /** The JSON members `Fence` and, if the time left is wanted, `Left`, for a request that names only a key. */
 export const membersOf = (question?: Question): string =>
   question?.withTimeLeft === true ? `${memberOf(question.fence)},"Left":""` : memberOf(question?.fence)
 
-/** Reads a reply to which a node may have appended the member `Left`, the milliseconds that the entry has left. */
+/** Reads the reply to a `get` that has asked how long the entry has left. */
 const timed =
-  (read: ReplyReader<Read>): ReplyReader<Read> =>
-  (reply) => {
-    const [ending, millis] = /,"Left":(\d+)\}\n$/.exec(reply.body.slice(-32)) ?? []
-    if (ending === undefined) return read(reply)
-    const decoded = read({ ...reply, body: `${reply.body.slice(0, -ending.length)}}\n` })
-    if (!decoded.ok || decoded.answer._tag === "Miss") return decoded
-    return { ok: true, answer: new Hit(decoded.answer.value, Number(millis)) }
+  (read: DocumentReader<Read>): DocumentReader<Read> =>
+  (document) => {
+    const decoded = read(document)
+    return decoded.ok && decoded.answer._tag === "Hit" && hasTimeLeft(document)
+      ? ok(new Hit(decoded.answer.value, document.Left))
+      : decoded
   }
 
-/**
- * Reads the reply to a `put` or an `add` that carried a fence. An empty `Fence` in the reply means that the node
- * refused the value, because the fence did not hold.
- */
+/** Reads the reply to a `put` or an `add` that carried a fence. */
 const fenced =
-  (read: ReplyReader<Written>): ReplyReader<Written> =>
-  (reply) =>
-    reply.status === 200 && reply.body.endsWith(',"Fence":""}\n') ? { ok: true, answer: "REFUSED" } : read(reply)
+  (read: DocumentReader<Written>): DocumentReader<Written> =>
+  (document) =>
+    refusesFence(document) ? ok("REFUSED") : read(document)
 
 /** The commands on keys, which all dialects have. */
 export const onKeys = (dialect: KeyDialect): OnKeys => {
   const remove = (key: string) => new KeyRequest("delete", () => dialect.key(key), "NOT_FOUND", dialect.removed)
   return {
     get: (key, question) => {
-      const decode = question?.withTimeLeft === true ? timed(dialect.found(key)) : dialect.found(key)
-      return new KeyRequest<Read>("get", () => dialect.key(key, question), miss, decode)
+      const read = question?.withTimeLeft === true ? timed(dialect.found(key)) : dialect.found(key)
+      return new KeyRequest<Read>("get", () => dialect.key(key, question), miss, read)
     },
     put: (key, json, ttl, fence) => {
-      const decode = fence === undefined ? dialect.put(key) : fenced(dialect.put(key))
+      const read = fence === undefined ? dialect.put(key) : fenced(dialect.put(key))
       const encode = () => dialect.entry(key, json, ttl, fence)
       // A `put` with a valid fence is not preceded by a `delete`. A node that hands out fences replaces entries by
       // itself, and the `delete` would count as a write and invalidate the fence.
       return fence === undefined || isBroken(fence)
-        ? new PutRequest(key, encode, decode, remove)
-        : new KeyRequest<Written>("put", encode, "TOO_LARGE", decode)
+        ? new PutRequest(key, encode, read, remove)
+        : new KeyRequest<Written>("put", encode, "TOO_LARGE", read)
     },
     add: (key, json, ttl, fence) => {
-      const decode = fence === undefined ? dialect.added : fenced(dialect.added)
-      return new KeyRequest<Written>("add", () => dialect.entry(key, json, ttl, fence), "TOO_LARGE", decode)
+      const read = fence === undefined ? dialect.added : fenced(dialect.added)
+      return new KeyRequest<Written>("add", () => dialect.entry(key, json, ttl, fence), "TOO_LARGE", read)
     },
     delete: remove
   }

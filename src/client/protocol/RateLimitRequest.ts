@@ -1,5 +1,7 @@
 /** The command `count` of this package's nodes. It is written like an `add`, and answered like a `get`. */
-import { type CountReply, type CountRequest, isCountReply } from "../../core/model/RateLimitProtocol.js"
+import * as Schema from "effect/Schema"
+import { parse } from "../../core/model/JsonCodec.js"
+import type { CountReply, CountRequest } from "../../core/model/RateLimitProtocol.js"
 import type { Reply } from "../../core/model/Wire.js"
 import { bad, ok } from "./Decode.js"
 import type { Protocol, Request } from "./Protocol.js"
@@ -7,12 +9,21 @@ import type { Protocol, Request } from "./Protocol.js"
 /** `UNKNOWN`: the node has no such command. `NOT_STORED`: the request or the count is too large. */
 export type CountResult = CountReply | "UNKNOWN" | "NOT_STORED"
 
+const isCountReply = Schema.is(
+  Schema.Struct({
+    now: Schema.Finite,
+    count: Schema.optional(Schema.Struct({ tokens: Schema.Finite, at: Schema.Finite, until: Schema.Finite }))
+  })
+)
+
+const isUnknownCommand = Schema.is(Schema.Struct({ Error: Schema.Literal("INVALID_COMMAND_ERR") }))
+
 /**
  * Whether a reply says that the node lacks the command. A v1 node answers an unknown command with 404. The other
  * statuses are those of a proxy that passes known paths only.
  */
 const isUnknown = ({ body, status }: Reply): boolean =>
-  status === 200 ? body.endsWith('"Error":"INVALID_COMMAND_ERR"}\n') : status >= 403 && status <= 405
+  status === 200 ? isUnknownCommand(parse(body)) : status >= 403 && status <= 405
 
 export const count = (protocol: Protocol, key: string, request: CountRequest): Request<CountResult> => {
   const { command, decode, encode } = protocol.get(key)
@@ -34,9 +45,8 @@ export const count = (protocol: Protocol, key: string, request: CountRequest): R
     encode: protocol.add(key, () => JSON.stringify(request), 0).encode,
     whenTooLarge: "NOT_STORED",
     decode: (reply) => {
-      if (isUnknown(reply)) return ok("UNKNOWN")
       const found = decode(reply)
-      if (!found.ok) return found
+      if (!found.ok) return isUnknown(reply) ? ok("UNKNOWN") : found
       if (found.answer._tag === "Miss") return ok("NOT_STORED")
       const value: unknown = found.answer.value
       return isCountReply(value) ? ok(value) : bad("the value is not an answer to a count")

@@ -7,9 +7,11 @@ import { Hit, Miss, type Read } from "../../core/model/Answer.js"
 import { jsonText, parse, stringOf, wrapped } from "../../core/model/JsonCodec.js"
 import {
   bad,
+  type DocumentReader,
   deleteOutcome,
   enveloped,
   flushOutcome,
+  fromJson,
   miss,
   none,
   notOk,
@@ -18,8 +20,16 @@ import {
   storeOutcome,
   watchdogRows
 } from "./Decode.js"
-import { redirectable } from "./HandoffRequests.js"
-import { type Decoded, type KeyDialect, memberOf, membersOf, onKeys, type Protocol, unkeyed } from "./Protocol.js"
+import {
+  type Decoded,
+  type KeyDialect,
+  memberOf,
+  membersOf,
+  onKeys,
+  type Protocol,
+  type Request,
+  unkeyed
+} from "./Protocol.js"
 
 /**
  * A v1 server's reply about a key: to `get` and, as an echo, to `put`. Only a miss on a node of this package has a
@@ -39,7 +49,7 @@ const pair = enveloped(
 const message = enveloped(Schema.Struct({ Message: Schema.String, Gobj: Schema.optional(Schema.Undefined) }), "v1")
 
 /** Metrics rows of a v1 server are JSON text inside the message. */
-const messageRows = <A>(read: (u: unknown) => Decoded<A>) => message((reply) => read(parse(reply.Message)))
+const messageRows = <A>(read: DocumentReader<A>) => message((reply) => read(parse(reply.Message)))
 
 /** Reads a reply about one key. A reply with another key belongs to another request. */
 const pairOf = <A>(key: string, read: (value: string, fence: string | undefined) => Decoded<A>) =>
@@ -64,18 +74,22 @@ const keyDialect = (hasFences: boolean): KeyDialect => {
         jsonText(JSON.stringify(stringOf(json()))),
         `,"TTL":${ttl}${own(fence)}}`
       ),
-    found: (key) => redirectable(pairOf(key, readValue)),
-    put: (key) => redirectable(pairOf(key, () => stored)),
-    added: redirectable(message((reply) => storeOutcome(reply.Message))),
-    removed: redirectable(message((reply) => deleteOutcome(reply.Message)))
+    found: (key) => pairOf(key, readValue),
+    put: (key) => pairOf(key, () => stored),
+    added: message((reply) => storeOutcome(reply.Message)),
+    removed: message((reply) => deleteOutcome(reply.Message))
   }
 }
 
 const keyCommands = onKeys(keyDialect(false))
 
 /** A request for a command that v1 servers lack. Their status 404 is read as an empty answer. */
-const lacking = (command: string) =>
-  unkeyed<Option.Option<never>>(command, Option.none(), (reply) => (reply.status === 404 ? none : notOk(reply)))
+const lacking = (command: string): Request<Option.Option<never>> => ({
+  command,
+  encode: () => "{}",
+  whenTooLarge: Option.none(),
+  decode: (reply) => (reply.status === 404 ? none : notOk(reply))
+})
 
 /** A key that no user has. It is put and deleted before each flush. */
 const filler = "\u0001flush"
@@ -92,7 +106,7 @@ export const v1: Protocol = {
     // deleting a key before the flush prevents that.
     earlier: [keyCommands.put(filler, () => "0", 1), keyCommands.delete(filler)],
     whenTooLarge: "ERR_FLUSH",
-    decode: message((reply) => flushOutcome(reply.Message))
+    decode: fromJson(message((reply) => flushOutcome(reply.Message)))
   },
   nodeSize: lacking("nodeSize"),
   getLeader: lacking("getLeader"),

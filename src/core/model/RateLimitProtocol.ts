@@ -15,7 +15,7 @@
 import type * as Effect from "effect/Effect"
 import type { KeyError, NoMoreServers } from "./GhostDBError.js"
 import { isRecord } from "./JsonCodec.js"
-import { type Found, isCount, isTake, isVersion, type Take, type Version } from "./RateCount.js"
+import { type Found, isTake, isVersion, type Take, type Version } from "./RateCount.js"
 
 /** Calls on one key, which the server counts in their order. */
 export interface CountRequest {
@@ -85,6 +85,3 @@ export const isCountRequest = (u: unknown): u is CountRequest =>
   u.takes.length <= maxTakes &&
   u.takes.every(isTake) &&
   (u.inherited === undefined || isVersion(u.inherited))
-
-export const isCountReply = (u: unknown): u is CountReply =>
-  isRecord(u) && Number.isFinite(u.now) && (u.count === undefined || isCount(u.count))
