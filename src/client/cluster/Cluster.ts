@@ -2,7 +2,6 @@
  * Assembles a client's cluster from its parts: the state, handshakes, handoffs, revival and the leader search.
  */
 import * as Effect from "effect/Effect"
-import type * as Ref from "effect/Ref"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Settings } from "../../core/model/GhostDBConfig.js"
@@ -20,7 +19,7 @@ import * as LeaderSearch from "./LeaderSearch.js"
 import * as RetryDelays from "./RetryDelays.js"
 import * as Revival from "./Revival.js"
 import * as RingCheck from "./RingCheck.js"
-import * as RingRef from "./RingRef.js"
+import * as Routing from "./Routing.js"
 import * as SharedHostName from "./SharedHostName.js"
 import * as StateRef from "./StateRef.js"
 
@@ -34,7 +33,8 @@ export interface Cluster
     Pick<RetryDelays.Delays, "delay">,
     Pick<AbsentOwners.Absences, "answered" | "protocolFor"> {
   readonly state: StateRef.StateRef
-  readonly ring: Ref.Ref<Ring>
+  /** The ring of `state`, without the dead nodes whose keys have failed over. */
+  readonly ring: Effect.Effect<Ring>
   /**
    * A connection to the node was lost, refused or reset, or the node did not answer: it no longer counts as the leader
    * until it confirms that.
@@ -63,7 +63,13 @@ export const make = Effect.fnUntraced(function* (
   const ref = yield* StateRef.make(
     ClusterState.make(nodes, { replicas: settings.replicas, dialect, now: clock.unsafeCurrentTimeMillis() })
   )
-  const ring = yield* RingRef.make(ref, settings.failover)
+  // A ring without its dead nodes takes long to make, so all who read one state share it.
+  const ringOfState = new WeakMap<ClusterState.ClusterState, Ring>()
+  const ring = Effect.map(ref.get, (state) => {
+    const current = ringOfState.get(state) ?? Routing.currentRing(state, settings.failover)
+    ringOfState.set(state, current)
+    return current
+  })
   const { connections, delay } = yield* RetryDelays.make(transport)
   const rings = yield* RingCheck.make(ref, connections, role)
   const namesakes = yield* SharedHostName.make(connections, role.onNamesakes)

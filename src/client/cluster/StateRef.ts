@@ -1,4 +1,7 @@
-/** The state of the cluster in one place. Its changes are counted and logged. */
+/**
+ * The client's managed `Ref`, which holds the ring with the state of its nodes. Commands route by it, and
+ * `GhostDB.ring` reads it. Its changes are counted and logged.
+ */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Latest from "../../core/runtime/Latest.js"

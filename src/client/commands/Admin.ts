@@ -2,7 +2,6 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
-import * as Ref from "effect/Ref"
 import type { Admin } from "../../core/backend/Backend.js"
 import type { NoMoreServers } from "../../core/model/GhostDBError.js"
 import type { Metrics } from "../../core/model/Metrics.js"
@@ -107,6 +106,6 @@ export const admin = (env: Environment): Admin => {
     getSnitchMetrics: metrics(env, "getSnitchMetrics", (protocol) => protocol.getSnitchMetrics),
     getWatchdogMetrics: metrics(env, "getWatchdogMetrics", (protocol) => protocol.getWatchdogMetrics),
     topology: env.cluster.topology,
-    ring: Ref.get(env.cluster.ring)
+    ring: env.cluster.ring
   }
 }

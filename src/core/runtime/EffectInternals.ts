@@ -8,6 +8,7 @@ import * as Exit from "effect/Exit"
 import type * as FiberRef from "effect/FiberRef"
 import * as FiberRefs from "effect/FiberRefs"
 import * as ParseResult from "effect/ParseResult"
+import * as Ref from "effect/Ref"
 import * as Request from "effect/Request"
 import * as RequestBlock from "effect/RequestBlock"
 import * as RequestResolver from "effect/RequestResolver"
@@ -118,6 +119,20 @@ export const isOfBatch = (reference: FiberRef.FiberRef<unknown>): boolean => {
   }
   return ofBatches.includes(reference)
 }
+
+// Refs
+
+// The cast names the private cell of a `Ref`, which `showsCell` tests.
+const inCell = <A>(ref: Ref.Ref<A>): A => (ref as Ref.Ref<A> & { readonly ref: { readonly current: A } }).ref.current
+
+const showsCell = /* @__PURE__ */ Probes.once(() => {
+  const ref = Ref.unsafeMake("old")
+  Effect.runSync(Ref.set(ref, "new"))
+  return inCell(ref) === "new"
+})
+
+/** Reads a `Ref` synchronously. Without its private cell, that takes a fiber, which is only slower. */
+export const valueOfRef = <A>(ref: Ref.Ref<A>): A => (showsCell() ? inCell(ref) : Effect.runSync(Ref.get(ref)))
 
 // Schemas
 

@@ -1,15 +1,18 @@
-/** Holds the latest state of something, for readers that need no history. */
+/** Holds the latest state of something in a `Ref`, for readers that need no history. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Ref from "effect/Ref"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import * as EffectInternals from "./EffectInternals.js"
 import * as Fibers from "./Fibers.js"
 
 /**
- * Like a `SubscriptionRef`, but the state is read without an Effect, an update needs no lock, a slow consumer causes no
- * backlog, and the streams end with the scope.
+ * Like a `SubscriptionRef`, but the state can be read without an Effect, an update needs no lock, a slow consumer
+ * causes no backlog, and the streams end with the scope.
  */
 export interface Latest<S extends object> {
+  /** The value of the `Ref`, read synchronously, which saves the hot path a step of its fiber. */
   readonly current: S
   /** {@link current} as an effect. */
   readonly get: Effect.Effect<S>
@@ -36,12 +39,14 @@ export const make = Effect.fnUntraced(function* <S extends object>(
   initial: S,
   { onUpdate = () => Effect.void, whenClosed = (last) => last }: LatestOptions<S> = {}
 ): Effect.fn.Return<Latest<S>, never, Scope.Scope> {
+  const ref = yield* Ref.make(initial)
   let closed = false
   /** Opens when the current state is replaced. */
   let replaced = Effect.unsafeMakeLatch()
   const looks = new Set<() => void>()
   const publish = (state: S) => {
-    latest.current = state
+    // The `Ref` is set within this step, so that no fiber sees a state before `looks` have seen it.
+    Effect.runSync(Ref.set(ref, state))
     const before = replaced
     replaced = Effect.unsafeMakeLatch()
     before.unsafeOpen()
@@ -54,9 +59,11 @@ export const make = Effect.fnUntraced(function* <S extends object>(
       publish(whenClosed(latest.current))
     })
   )
-  const latest: Latest<S> & { current: S } = {
-    current: initial,
-    get: Effect.sync(() => latest.current),
+  const latest: Latest<S> = {
+    get current() {
+      return EffectInternals.valueOfRef(ref)
+    },
+    get: Ref.get(ref),
     // This stream has no scope, since `Stream.unwrapScoped` brings 7 KB of Effect's queues and channels into every
     // bundle.
     changes: Stream.suspend(() => {

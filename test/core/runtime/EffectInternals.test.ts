@@ -5,6 +5,7 @@ import { runChanged } from "../../support/renamed.js"
 const steps = { _steps: "_parked" }
 const parts = { effect_instruction_i: "instruction" }
 const copy = { "new Proxy(": "((target) => target)(" }
+const cell = { "this.ref = ": "this.cell = ", "this.ref)": "this.cell)", "this.ref,": "this.cell," }
 const key = { "SqlClient/TransactionConnection": "SqlClient/Transaction" }
 
 describe.concurrent("no traversal hangs, and no old or rolled-back value is served", () => {
@@ -13,6 +14,7 @@ describe.concurrent("no traversal hangs, and no old or rolled-back value is serv
     ["without a fiber's _steps", steps, [2], [/_steps of a fiber, so .* a fiber of its own, .* interrupts the fibers/]],
     ["without the parts of a step", parts, [1, 1], [/effect_instruction_i0 .* sent one by one/]],
     ["if requests are not copied", copy, [1, 1], [/copy that Effect.request makes .* sent one by one/]],
+    ["if a Ref has another cell", cell, [2], []],
     ["if transactions have another key", key, [2], []],
     ["without any of these", { ...steps, ...parts, ...copy, ...key }, [1, 1], [/_steps/, /effect_instruction_i0/]]
   ])("%s", async (_, changes, batches, warnings) => {

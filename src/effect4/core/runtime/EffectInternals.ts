@@ -7,6 +7,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Metric from "effect/Metric"
+import * as Ref from "effect/Ref"
 import * as References from "effect/References"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
@@ -140,6 +141,11 @@ export const takeWaiters = <A, E>(
   deferred: Deferred.Deferred<A, E>,
   result: Effect.Effect<A, E>
 ): ReadonlyArray<Resume<A, E>> | undefined => (showsWaiters() ? takeByMembers : takeByWaiting)(deferred, result)
+
+// Refs
+
+/** Reads a `Ref` synchronously, which needs a private member only on Effect 3. */
+export const valueOfRef: <A>(ref: Ref.Ref<A>) => A = Ref.getUnsafe
 
 // SQL
 
