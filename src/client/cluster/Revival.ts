@@ -1,5 +1,4 @@
 /** Revival: dead nodes are pinged on a schedule, and by commands that find no live node. */
-import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
@@ -7,7 +6,6 @@ import type { Dialect } from "../../core/model/Dialect.js"
 import type { Redirect } from "../../core/model/Fallback.js"
 import type { Settings } from "../../core/model/GhostDBConfig.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
-import * as Backoff from "../../core/runtime/Backoff.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as SharedWork from "../../core/runtime/SharedWork.js"
 import * as Dialects from "../protocol/Dialects.js"
@@ -16,6 +14,7 @@ import type { Absences } from "./AbsentOwners.js"
 import * as ClusterState from "./ClusterState.js"
 import type { Handoff } from "./HandoffClient.js"
 import { type Handshake, headroom } from "./Handshake.js"
+import * as ReviveSchedule from "./ReviveSchedule.js"
 import { request } from "./request.js"
 import type { StateRef } from "./StateRef.js"
 
@@ -134,28 +133,8 @@ export const make = Effect.fnUntraced(function* (
     })
   )
 
-  /** The number of deaths at the last probe. */
-  let known = 0
-  const probeBySchedule = Effect.suspend(() => {
-    const backoff = Backoff.make(settings.revive, clock)
-    const step: Effect.Effect<void> = Effect.flatMap(backoff.next(undefined, Infinity), (goesOn) => {
-      known = ref.current.deaths
-      return goesOn ? Effect.zipRight(probe, step) : Effect.void
-    })
-    return step
-  })
-  // The schedule runs from a death until no node is dead. If the schedule ends earlier, the next death restarts it.
-  const revival = ref
-    .until(({ counts, deaths }) => counts.dead > 0 && deaths > known)
-    .pipe(
-      Effect.zipRight(
-        Effect.raceFirst(
-          probeBySchedule,
-          ref.until(({ counts }) => counts.dead === 0)
-        )
-      )
-    )
-  if (connections.isolatesCallers !== true) yield* Fibers.forkScoped(Effect.forever(revival))
+  const schedule = ReviveSchedule.make(ref, settings.revive, clock, probe)
+  if (connections.isolatesCallers !== true) yield* Fibers.forkScoped(schedule.inBackground)
 
   return {
     follow: (node, redirect, deadline) =>
@@ -177,37 +156,8 @@ export const make = Effect.fnUntraced(function* (
           }
         }
       }),
-    probeInPassing: makeInPassing(ref, settings, clock, probe),
+    probeInPassing: schedule.inPassing,
     probeDead: (deadline) =>
       Effect.suspend(() => (Fibers.now(clock) < probeAgainAt ? Effect.void : probes.run("dead nodes", deadline)))
   }
 })
-
-/**
- * Makes {@link Revival.probeInPassing}. The `revive` schedule starts when a node dies. Each call only checks whether
- * the next probe is due, so callers never wait for the schedule's delays.
- */
-const makeInPassing = (
-  ref: StateRef,
-  { revive }: Settings,
-  clock: Clock.Clock,
-  probe: Effect.Effect<void>
-): Effect.Effect<void> => {
-  let current: { readonly backoff: Backoff.Backoff<undefined>; deaths: number; dueAt: number } | undefined
-  return Effect.suspend(() => {
-    const { counts, deaths } = ref.current
-    if (counts.dead === 0) {
-      current = undefined
-      return Effect.void
-    }
-    const hasEnded = current === undefined || (current.dueAt === Infinity && deaths > current.deaths)
-    if (hasEnded) current = { backoff: Backoff.make(revive, clock), deaths, dueAt: -Infinity }
-    const schedule = current
-    if (schedule === undefined || Fibers.now(clock) < schedule.dueAt) return Effect.void
-    return Effect.flatMap(schedule.backoff.nextAt(undefined), (time = Infinity) => {
-      schedule.dueAt = time
-      schedule.deaths = deaths
-      return hasEnded ? Effect.void : Effect.asVoid(Effect.forkDaemon(Effect.interruptible(probe)))
-    })
-  })
-}
