@@ -50,6 +50,11 @@ export interface Suspicion {
     dialectUsed: Dialect | undefined,
     deadline: number
   ) => Effect.Effect<FailureVerdict>
+  /**
+   * Like {@link Suspicion.failed}, for a command that goes on retrying unless the node is dead. Its failure counts only
+   * if it is the one that reaches `failureThreshold`.
+   */
+  readonly failedSoFar: Suspicion["failed"]
   /** The command's deadline passed between attempts on the node: like {@link Suspicion.failed}, but without a ping. */
   readonly timedOut: (node: string, fault: Fault) => Effect.Effect<void>
 }
@@ -72,6 +77,11 @@ export const make = Effect.fnUntraced(function* (
   })
   const checks = yield* makeChecks(ref, handshake, connections, settings, verdicts, suspects)
   const { markDead, suspect } = verdicts
+  const suspectIfLast: Verdicts["suspect"] = (node, fault) =>
+    Effect.suspend(() => {
+      const before = ref.current.nodes.get(node)?.consecutiveFailures ?? 0
+      return before + 1 >= settings.failureThreshold ? suspect(node, fault) : Effect.succeed("suspect" as const)
+    })
   return {
     isSilent: checks.isSilent,
     suspects,
@@ -83,6 +93,7 @@ export const make = Effect.fnUntraced(function* (
       }),
     unanswered: checks.start,
     failed: makeFailed(ref, handshake, verdicts),
+    failedSoFar: makeFailed(ref, handshake, { markDead, suspect: suspectIfLast }),
     timedOut: (node, fault) =>
       Effect.suspend(() => {
         const faultClass = ClusterState.classify(fault)
@@ -104,7 +115,7 @@ const makeVerdicts = (ref: StateRef, { interrupt }: Connections, { failureThresh
     Effect.flatMap(ref.update(transition), ({ after, before }) => {
       const live = ClusterState.isLive(after, node)
       return !live && ClusterState.isLive(before, node) ? Effect.as(interrupt(node), live) : Effect.succeed(live)
-    })
+    }).pipe(Effect.uninterruptible)
   return {
     markDead: (node, fault) =>
       Effect.as(

@@ -64,7 +64,15 @@ export const make = Effect.fnUntraced(function* (
   const search = Effect.fnUntraced(function* (endsAt: number) {
     const asked = yield* ref.get
     const refused = new Map<string, NodeFailure>()
-    const members: RaftMembers.RaftMembers = { ref, handshake, timedOut, connections, now, refusals: refused }
+    const members: RaftMembers.RaftMembers = {
+      ref,
+      handshake,
+      timedOut,
+      unanswered,
+      connections,
+      now,
+      refusals: refused
+    }
     const nodes = ClusterState.liveNodes(asked).filter(({ node }) => !isSilent(node))
     const voters = nodes.filter(({ dialect }) => dialect === undefined || dialect === "raft").map(({ node }) => node)
     const poll = yield* RaftMembers.poll(members, voters, endsAt)
@@ -99,7 +107,15 @@ export const make = Effect.fnUntraced(function* (
   })
 
   const isNamed = Effect.suspend(() => {
-    const members: RaftMembers.RaftMembers = { ref, handshake, timedOut, connections, now, refusals: new Map() }
+    const members: RaftMembers.RaftMembers = {
+      ref,
+      handshake,
+      timedOut,
+      unanswered,
+      connections,
+      now,
+      refusals: new Map()
+    }
     return isNamedLeader(members, isSilent, raftAddress, now() + attemptTimeout * headroom)
   })
 

@@ -9,7 +9,7 @@ import type * as Protocol from "../protocol/Protocol.js"
 import type { Connections } from "../transport/Transport.js"
 import * as ClusterState from "./ClusterState.js"
 import type { Suspicion } from "./FailureDetector.js"
-import type { Handshake } from "./Handshake.js"
+import { type Handshake, isTimeout } from "./Handshake.js"
 import { type Claim, Votes } from "./LeaderVotes.js"
 import { request } from "./request.js"
 import type { StateRef } from "./StateRef.js"
@@ -19,6 +19,7 @@ export interface RaftMembers {
   readonly ref: StateRef
   readonly handshake: Handshake
   readonly timedOut: Suspicion["timedOut"]
+  readonly unanswered: Suspicion["unanswered"]
   readonly connections: Connections
   /** Collects the failure of each member that refuses a request, such as with HTTP 401. */
   readonly refusals: Map<string, NodeFailure>
@@ -39,23 +40,25 @@ export interface Poll {
  * Sends a request to a raft member and returns its answer. None if the request fails, or the node is not a raft member.
  */
 const ask = <A>(
-  { connections, handshake, refusals, timedOut }: RaftMembers,
+  { connections, handshake, refusals, timedOut, unanswered }: RaftMembers,
   node: string,
   toRequest: (protocol: Protocol.Protocol) => Protocol.Request<A>,
   endsAt: number
 ): Effect.Effect<Option.Option<A>> => {
-  const noteRefusal = (fault: Fault) =>
-    Effect.sync(() => {
+  // A silent member holds up every search, so that callers with a short timeout never get as far as trying it.
+  const note = (fault: Fault) =>
+    Effect.suspend(() => {
       if (ClusterState.classify(fault) === "refusal") refusals.set(node, { ...fault, node })
+      return isTimeout(fault) ? unanswered(node) : Effect.void
     })
   return handshake.handshake(node, endsAt).pipe(
-    Effect.tapError(noteRefusal),
+    Effect.tapError(note),
     Effect.filterOrFail(({ dialect }) => dialect === "raft"),
     Effect.flatMap((protocol) =>
       // An unreachable member is marked dead here. While other members serve, commands may never go to this one, so
       // only the search would notice.
       Effect.tapError(request(connections, node, toRequest(protocol), endsAt), (fault) =>
-        ClusterState.classify(fault) === "down" ? timedOut(node, fault) : noteRefusal(fault)
+        ClusterState.classify(fault) === "down" ? timedOut(node, fault) : note(fault)
       )
     ),
     Effect.option

@@ -9,7 +9,7 @@ import * as Telemetry from "../../core/telemetry/Telemetry.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
 import { entriesOf } from "../protocol/Protocol.js"
-import { type Environment, noMoreServers, now, type ToRequest } from "./Command.js"
+import { type Environment, handshake, noMoreServers, now, type ToRequest } from "./Command.js"
 import { runOn, runUnkeyed } from "./Execute.js"
 
 /**
@@ -31,12 +31,10 @@ const broadcast = <A>(
       runUnkeyed(env, { recorder, toRequest, startedAt, deadline, route: Routing.routeToLeader })
     )
     const runOnNode = (node: string) =>
-      Effect.flatMap(
-        wantsLeader ? Effect.option(env.cluster.handshake(node, deadline)) : Effect.succeedNone,
-        (protocol) =>
-          Option.exists(protocol, ({ dialect }) => dialect === "raft")
-            ? onLeader
-            : runOn(env, recorder, node, toRequest, wantsLeader, startedAt)
+      Effect.flatMap(wantsLeader ? Effect.option(handshake(env, node, deadline)) : Effect.succeedNone, (protocol) =>
+        Option.exists(protocol, ({ dialect }) => dialect === "raft")
+          ? onLeader
+          : runOn(env, recorder, node, toRequest, wantsLeader, startedAt)
       )
     let nodes = yield* live
     if (nodes.length === 0) nodes = yield* Effect.zipRight(env.cluster.probeDead(deadline), live)

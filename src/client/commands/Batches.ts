@@ -19,7 +19,6 @@ import * as CommandSpan from "../../core/telemetry/CommandSpan.js"
 import * as Telemetry from "../../core/telemetry/Telemetry.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import type * as Protocol from "../protocol/Protocol.js"
-import type { Exchanges } from "../transport/Transport.js"
 import {
   type AddEvent,
   attemptFailed,
@@ -39,6 +38,7 @@ import {
 import { eventsOf, keyCommand, routeKey } from "./Execute.js"
 import { lateFailure, runWithFailover } from "./Failover.js"
 import { lateHandoff } from "./FailoverState.js"
+import { Group, type GroupOwner } from "./Group.js"
 
 /** The command on many keys. */
 export interface ManyCommand<A> {
@@ -61,7 +61,7 @@ const maxSingles = 64
  */
 export const runMany = <A>(env: Environment, command: ManyCommand<A>): Effect.Effect<Array<KeyResult<A>>> =>
   Effect.withFiberRuntime((fiber) => {
-    // Interruptible only while it waits, so that requests without an outcome are always withdrawn.
+    // Interruptible only while it waits, so that requests without an outcome are never forgotten.
     const run = (addEvent?: AddEvent) =>
       Effect.uninterruptibleMask((restore) => new Batch(env, command, addEvent, restore).run())
     if (!env.isTraced(fiber)) return run()
@@ -77,35 +77,6 @@ export const runMany = <A>(env: Environment, command: ManyCommand<A>): Effect.Ef
     })
   })
 
-/**
- * Keys that go to one node together. It is a class and not an object literal, for the same reason as `KeyRequest` in
- * protocol/.
- */
-class Group<A> implements Exchanges {
-  readonly indices: Array<number> = []
-  /**
-   * The batch's count of failures when this group's last reply arrived. A comparison with `Failed.at` shows whether a
-   * reply came after a given failure.
-   */
-  repliedAfter = 0
-  withdraw: (() => void) | undefined
-  readonly body: Exchanges["body"]
-  readonly onReply: Exchanges["onReply"]
-  readonly onFault: Exchanges["onFault"]
-  earlier: Exchanges["earlier"]
-  size = 0
-
-  constructor(
-    batch: Batch<A>,
-    readonly to: ClusterState.NodeState,
-    readonly protocol: Protocol.Protocol
-  ) {
-    this.body = (at) => batch.encode(this, this.indices[at] ?? 0)
-    this.onReply = (at, reply) => batch.onReply(this, this.indices[at] ?? 0, reply)
-    this.onFault = (at, fault) => batch.onFault(this, this.indices[at] ?? 0, fault)
-  }
-}
-
 interface Failed extends FirstAttempt {
   readonly index: number
   /** The place of this failure among the failures of the batch, from 1. */
@@ -118,9 +89,9 @@ interface Failed extends FirstAttempt {
 type Left = number | Failed
 
 /** One batch in flight. The members that only failures need are made at the first failure. */
-class Batch<A> {
+class Batch<A> implements GroupOwner {
   readonly #startedAt: number
-  readonly #groups: Array<Group<A>> = []
+  readonly #groups: Array<Group> = []
   #results: Array<KeyResult<A>>
   #left: Array<Left> = []
   #inFlight = 0
@@ -170,7 +141,7 @@ class Batch<A> {
       return Effect.succeed(results)
     })
     return Effect.catchAllCause(proceed, (cause) => {
-      this.#withdraw()
+      this.#abandon()
       return Effect.failCause(cause)
     })
   }
@@ -180,7 +151,7 @@ class Batch<A> {
     const { command, env } = this
     const [left, time, state] = [this.#left, now(env), env.cluster.state.current]
     const deadline = this.#startedAt + env.settings.deadline
-    const groups = new Map<string, Group<A>>()
+    const groups = new Map<string, Group>()
     const singles = new Map<unknown, Left>()
     this.#left = []
     for (const one of left) {
@@ -233,7 +204,7 @@ class Batch<A> {
     return next
   }
 
-  #post(group: Group<A>, deadline: number): Effect.Effect<void> {
+  #post(group: Group, deadline: number): Effect.Effect<void> {
     const { env } = this
     const { indices, protocol, size, to } = group
     const request = (at: number) => this.command.toRequest(protocol, indices[at] ?? 0)
@@ -250,7 +221,7 @@ class Batch<A> {
     })
   }
 
-  encode({ protocol }: Group<A>, index: number) {
+  encode({ protocol }: Group, index: number) {
     const request = this.command.toRequest(protocol, index)
     try {
       const body = request.encode()
@@ -265,7 +236,7 @@ class Batch<A> {
     return undefined
   }
 
-  onReply(group: Group<A>, index: number, reply: Reply): void {
+  onReply(group: Group, index: number, reply: Reply): void {
     const request = this.command.toRequest(group.protocol, index)
     if (reply.status === tooLarge) {
       this.#defer(index, warnRefused(this.env, request, this.#key(index)))
@@ -287,7 +258,7 @@ class Batch<A> {
     this.#landed(1)
   }
 
-  onFault({ protocol: { dialect }, to: { node } }: Group<A>, index: number, fault: Failed["fault"]): void {
+  onFault({ protocol: { dialect }, to: { node } }: Group, index: number, fault: Failed["fault"]): void {
     const since = this.env.cluster.state.current.nodes.get(node)?.since
     this.#left.push({ index, node, dialect, fault, since, at: ++this.#failures })
     this.#landed(1)
@@ -315,7 +286,7 @@ class Batch<A> {
     if (guesses === undefined || isUnanswered || (this.#groups.length === 1 && this.#groups[0]?.size === keys.length))
       return
     this.#grace ??= new Grace(this.env.deadlines, guesses, keys, this.#results, (results) => {
-      this.#withdraw()
+      for (const group of this.#groups) group.cancel()
       this.#results = results
       this.#left = []
       this.#landed(this.#inFlight)
@@ -323,9 +294,15 @@ class Batch<A> {
     this.#grace.start(now(this.env))
   }
 
-  #withdraw(): void {
+  /** Leaves the requests in flight, and the failures that no round has followed up, to the client. */
+  #abandon(): void {
+    const { abandoned, cluster } = this.env
     this.#grace?.end()
-    for (const { withdraw } of this.#groups) withdraw?.()
+    const failures = this.#left.flatMap((one) => failureOf(one, cluster.state.current) ?? [])
+    for (const [node, fault] of new Map(failures.map(({ fault, node }) => [node, fault]))) {
+      if (fault.reason !== "Redirected") abandoned.report(node, fault)
+    }
+    for (const group of this.#groups) group.abandon(abandoned, this.command.operation)
   }
 
   /** Runs keys as single commands. A key with a failed attempt continues from that attempt. */

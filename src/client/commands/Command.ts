@@ -22,11 +22,13 @@ import * as Routing from "../cluster/Routing.js"
 import { protocolOf } from "../protocol/Dialects.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import type { Connections, EarlierRequest } from "../transport/Transport.js"
+import type { Abandoned } from "./Abandoned.js"
 import type * as FailoverState from "./FailoverState.js"
 
 /** What every command needs. */
 export interface Environment {
   readonly cluster: Cluster.Cluster
+  readonly abandoned: Abandoned
   readonly post: Connections["post"]
   readonly exchange: NonNullable<Connections["exchange"]>
   readonly postMany: NonNullable<Connections["postMany"]>
@@ -91,6 +93,13 @@ export const attemptFailed = (env: Environment, node: string, { reason }: Fault,
   env.attempts.failed(node, reason)
   addEvent?.("attempt failed", node, reason)
 }
+
+/** Waits for the protocol of a node. A handshake that fails counts against the node even if the caller has left. */
+export const handshake = (
+  { abandoned, cluster }: Environment,
+  node: string,
+  deadline: number
+): Effect.Effect<Protocol.Protocol, Fault> => abandoned.waitFor(node, cluster.handshake(node, deadline))
 
 // Keys
 

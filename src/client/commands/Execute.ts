@@ -19,6 +19,7 @@ import {
   earlierOn,
   elapsed,
   type FirstAttempt,
+  handshake,
   now,
   Outgoing,
   prepare,
@@ -113,7 +114,7 @@ class FastPath<A> implements Keyed<A> {
     if (env.breaker?.isSilent(node) === true) return this.fallBack()
     if (dialect === undefined) {
       // Thousands of commands may wait for a node's first answer, so each holds no more memory than a queued request.
-      return Effect.matchEffect(env.unlessSilent(node, env.cluster.handshake(node, deadline), Effect.fail), {
+      return Effect.matchEffect(env.unlessSilent(node, handshake(env, node, deadline), Effect.fail), {
         onFailure: (fault) => this.fallBack({ node, dialect, fault }),
         onSuccess: () => this.run(now(env))
       })
@@ -204,12 +205,16 @@ export const keyCommand = <A>(env: Environment, keyed: Keyed<A>): Command<A> => 
 }
 
 /** Runs a command without a key, for which there is no KeyError. */
-export const runUnkeyed = <A>(env: Environment, command: Command<A>): Effect.Effect<A, NoMoreServers> =>
+export const runUnkeyed = <A>(
+  env: Environment,
+  command: Command<A>,
+  first?: FirstAttempt
+): Effect.Effect<A, NoMoreServers> =>
   Effect.withFiberRuntime((fiber) =>
     Effect.catchTag(
       env.isTraced(fiber)
-        ? traced(env, command.recorder, undefined, (addEvent) => runWithFailover(env, command, undefined, addEvent))
-        : runWithFailover(env, command),
+        ? traced(env, command.recorder, undefined, (addEvent) => runWithFailover(env, command, first, addEvent))
+        : runWithFailover(env, command, first),
       "KeyError",
       Effect.die
     )
@@ -231,4 +236,24 @@ export const runOn = <A>(
     startedAt,
     deadline: startedAt + env.settings.deadline,
     route: (state) => Routing.routeTo(state, node, wantsLeader)
+  })
+
+/**
+ * Tests a node with an ordinary `get`, so that a failure can take the node out of the ring. With a fault, it makes only
+ * the attempts that would have followed that fault.
+ */
+export const runProbe = (env: Environment, node: string, fault?: Fault): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const startedAt = now(env)
+    const probe: Command<unknown> = {
+      recorder: Telemetry.recorder("get", undefined),
+      toRequest: (protocol) => protocol.get("\u0001probe"),
+      only: node,
+      isProbe: true,
+      startedAt,
+      deadline: startedAt + env.settings.deadline,
+      route: (state) => Routing.routeTo(state, node, false)
+    }
+    const dialect = env.cluster.state.current.nodes.get(node)?.dialect
+    return Effect.ignore(runUnkeyed(env, probe, fault && { node, dialect, fault }))
   })

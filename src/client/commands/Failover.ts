@@ -17,12 +17,14 @@ import {
   type Environment,
   elapsed,
   type FirstAttempt,
+  handshake,
   noMoreServers,
   now,
   Outgoing,
   prepare
 } from "./Command.js"
 import * as FailoverState from "./FailoverState.js"
+import { Retries } from "./Retries.js"
 
 /**
  * Runs a command that cannot take the fast path: the node's dialect is unknown, an attempt failed, or there is no live
@@ -48,7 +50,9 @@ export const runWithFailover = <A>(
         case "Attempt":
           return tryNode(progress, step.node, step.route)
         case "ProbeDead":
-          return Effect.flatMap(cluster.probeDead(deadline), () => run(FailoverState.afterProbe(progress)))
+          return Effect.flatMap(env.abandoned.waitFor(node, cluster.probeDead(deadline)), () =>
+            run(FailoverState.afterProbe(progress))
+          )
         case "FindLeader":
           return Effect.flatMap(cluster.findLeader(deadline), (leader) =>
             run(FailoverState.afterSearch(progress, Option.getOrUndefined(leader)))
@@ -86,14 +90,19 @@ export const runWithFailover = <A>(
       }
     })
 
-  const afterFailure = (progress: FailoverState.Progress, failure: NodeFailure, dialectUsed: Dialect | undefined) =>
-    Effect.flatMap((first?.report ?? cluster.failed)(failure.node, failure, dialectUsed, deadline), (verdict) => {
-      if (verdict === "dead" || verdict === "redirect") {
-        env.attempts.failedOver()
-        addEvent("failover", failure.node, failure.reason)
+  const afterFailure = (progress: FailoverState.Progress, failure: NodeFailure, dialectUsed: Dialect | undefined) => {
+    const judged = (first?.report ?? cluster.failed)(failure.node, failure, dialectUsed, deadline)
+    return Effect.flatMap(
+      reportingIfAbandoned(env, judged, () => failure),
+      (verdict) => {
+        if (verdict === "dead" || verdict === "redirect") {
+          env.attempts.failedOver()
+          addEvent("failover", failure.node, failure.reason)
+        }
+        return run(FailoverState.afterFailure(progress, failure, verdict))
       }
-      return run(FailoverState.afterFailure(progress, failure, verdict))
-    })
+    )
+  }
 
   let election: Backoff.Backoff<undefined> | undefined
   const awaitLeader = (progress: FailoverState.Progress): CommandResult<A> => {
@@ -119,6 +128,19 @@ export const runWithFailover = <A>(
     }
   })
 }
+
+/** Runs an effect that follows up a failure. If its caller leaves, the client takes that over. */
+const reportingIfAbandoned = <A>(
+  { abandoned }: Environment,
+  effect: Effect.Effect<A>,
+  lastFailure: () => NodeFailure | undefined
+): Effect.Effect<A> =>
+  Effect.onInterrupt(effect, () =>
+    Effect.sync(() => {
+      const failure = lastFailure()
+      if (failure !== undefined) abandoned.report(failure.node, failure)
+    })
+  )
 
 /** Whether a fault means that no time is left for the command. */
 const isLate = ({ reason }: Fault, isPastDeadline: boolean): boolean =>
@@ -205,13 +227,14 @@ const attemptOn = <A>(
   addEvent: AddEvent,
   first: FirstAttempt | undefined
 ): Effect.Effect<Attempted<A>> => {
-  const { cluster, settings } = env
+  const { cluster } = env
   const { deadline } = command
   let dialectUsed = first?.dialect
   let counts: NodeFailure | undefined
-  let backoff: Backoff.Backoff<NodeFailure> | undefined
+  let retries: Retries | undefined
+  const startedAt = first === undefined ? now(env) : command.startedAt
 
-  const once = Effect.flatMap(cluster.handshake(node, deadline), (protocol): Attempt<A> => {
+  const once = Effect.flatMap(handshake(env, node, deadline), (protocol): Attempt<A> => {
     const to = route(cluster.state.current)
     if (to === "no leader" && counts !== undefined) return searchedLeader
     return typeof to === "object" && to.node === node ? send(protocol) : moved
@@ -259,8 +282,8 @@ const attemptOn = <A>(
     if (now(env) >= deadline) return Effect.as(unanswered, late(failure))
     const failed: Attempted<A> = { _tag: "Failed", failure: deathOf(node) ?? failure, dialectUsed }
     if (!ClusterState.isRepeatable(fault) || !isLive()) return Effect.succeed(failed)
-    backoff ??= Backoff.make(settings.retry, env.clock, (millis) => cluster.delay(node, millis))
-    const next = Effect.flatMap(backoff.next(failure, deadline), (again) => {
+    retries ??= new Retries(env, command, startedAt)
+    const next = Effect.flatMap(retries.next(failure, dialectUsed), (again) => {
       if (!again || !isLive()) return Effect.succeed({ ...failed, failure: deathOf(node) ?? failure })
       return now(env) >= deadline ? Effect.succeed(late(failure)) : attempt()
     })
@@ -277,5 +300,6 @@ const attemptOn = <A>(
   /** Why the node is dead, if another command found that out during this attempt. */
   const deathOf = (node: string) => cluster.state.current.nodes.get(node)?.death
 
-  return first === undefined ? attempt() : Effect.suspend(() => afterFault(first.fault))
+  const attempts = first === undefined ? attempt() : Effect.suspend(() => afterFault(first.fault))
+  return reportingIfAbandoned(env, attempts, () => counts)
 }

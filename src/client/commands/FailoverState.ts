@@ -15,6 +15,8 @@ export interface Destination {
   readonly withoutLeader?: Destination["route"] | undefined
   /** The only node that may run the command; absent if any node may. */
   readonly only?: string | undefined
+  /** Set if the command only tests its node, on behalf of commands that may go to another. */
+  readonly isProbe?: true
 }
 
 /** The progress of a command. */

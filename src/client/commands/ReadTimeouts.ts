@@ -3,15 +3,15 @@
  * `core/backend/CircuitBreaker.ts` explains.
  */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import * as CircuitBreaker from "../../core/backend/CircuitBreaker.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
 import { type JsonText, type Reply, withheld } from "../../core/model/Wire.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Telemetry from "../../core/telemetry/Telemetry.js"
 import type { Connections, Exchange, Exchanges } from "../transport/Transport.js"
 import { type Environment, now } from "./Command.js"
-import { runOn } from "./Execute.js"
+import { runProbe } from "./Execute.js"
 
 type Breaker = CircuitBreaker.Breaker<string>
 
@@ -31,7 +31,7 @@ export const make = (
         node: string,
         effect: Effect.Effect<A, E>,
         orElse: (fault: Fault) => Effect.Effect<A, E>
-      ) => Effect.suspend(() => (isWatched(node) ? race(breaker, node, effect, orElse) : effect))
+      ) => Effect.suspend(() => (isWatched(node) ? race(env, breaker, node, effect, orElse) : effect))
       const postMany: Environment["postMany"] = (node, command, exchanges, deadline) =>
         isWatched(node)
           ? new Watched(breaker, node, exchanges).post(env, command, deadline)
@@ -42,9 +42,9 @@ export const make = (
         // background, such as pinging dead nodes. So the request must go through it, and not through `postMany`.
         if (isolatesCallers === true) {
           const sent = Fibers.withCaller((_, own) => env.exchange(node, command, exchange, deadline, own))
-          return race(breaker, node, sent, (fault) => exchange.onFault(fault))
+          return race(env, breaker, node, sent, (fault) => exchange.onFault(fault))
         }
-        const single = new Single(exchange, caller)
+        const single = new Single(env, node, exchange, caller)
         return Effect.flatMap(postMany(node, command, single, deadline), () => single.outcome())
       }
       return { ...env, breaker, unlessSilent, postMany, exchange }
@@ -58,14 +58,12 @@ export const make = (
 const pauseWhileDead = 100
 
 /**
- * Tests a node that the circuit breaker has found silent. It sends an ordinary `get`, so a failure can take the node
- * out of the ring. While no node is live, a read would have to wait for the pings of the dead nodes. So the probe sends
- * these pings instead, and lasts until a node is back.
+ * Tests a node that the circuit breaker has found silent. While no node is live, a read would have to wait for the
+ * pings of the dead nodes. So the probe sends these pings instead, and lasts until a node is back.
  */
 const probe = (env: Environment, node: string): Effect.Effect<unknown> =>
   Effect.gen(function* () {
-    const unrecorded = Telemetry.recorder("get", undefined)
-    yield* Effect.ignore(runOn(env, unrecorded, node, (protocol) => protocol.get("\u0001probe"), false, now(env)))
+    yield* runProbe(env, node)
     const isNoneLive = () => env.cluster.state.current.counts.live === 0
     while (isNoneLive()) {
       yield* env.cluster.probeDead(now(env) + env.settings.deadline)
@@ -75,6 +73,7 @@ const probe = (env: Environment, node: string): Effect.Effect<unknown> =>
 
 /** Interrupts an effect if the node falls silent. That takes fibers, so it is used only off the fast path. */
 const race = <A, E>(
+  { abandoned }: Environment,
   breaker: Breaker,
   node: string,
   effect: Effect.Effect<A, E>,
@@ -86,13 +85,18 @@ const race = <A, E>(
   let waiting: CircuitBreaker.Waiting | undefined
   const silence = Fibers.async<A, E>((resume) => {
     waiting = breaker.watch(node, () => resume(givenUp))
-    return Effect.sync(() => waiting?.end())
   })
+  const endWatch = (exit: Exit.Exit<A, E>) =>
+    Effect.sync(() => {
+      if (waiting !== undefined && Exit.isInterrupted(exit)) abandoned.endWatch(node, breaker, waiting)
+      else waiting?.end()
+    })
   // The breaker is told only of a failed request (a plain `Fault`), after which its command goes on. An `Error` is the
   // failure of a whole command.
   const onFailure = (failure: E) =>
     Effect.sync(() => waiting !== undefined && !(failure instanceof Error) && breaker.failed(node, waiting))
-  return Effect.tapError(Fibers.interruptible(Effect.interruptible(Effect.raceFirst(effect, silence))), onFailure)
+  const raced = Fibers.interruptible(Effect.interruptible(Effect.raceFirst(effect, silence)))
+  return Effect.tapError(Effect.onExit(raced, endWatch), onFailure)
 }
 
 /**
@@ -103,6 +107,7 @@ class Watched implements Exchanges {
   readonly size: number
   readonly earlier: Exchanges["earlier"]
   readonly #hasOutcome: Array<boolean> = []
+  /** The number of requests that have no outcome, and are not withdrawn. */
   #open: number
   #waiting: CircuitBreaker.Waiting | undefined
   #withdraw: (() => void) | undefined
@@ -128,7 +133,8 @@ class Watched implements Exchanges {
       this.#withdraw = withdraw
       if (this.#open > 0) this.#watch()
       return () => {
-        this.#waiting?.end()
+        if (this.#open > 0) env.abandoned.endWatch(node, breaker, this.#watch())
+        this.#open = 0
         withdraw()
       }
     })
@@ -165,6 +171,7 @@ class Watched implements Exchanges {
   }
 
   #giveUp(): void {
+    if (this.#open === 0) return
     this.#withdraw?.()
     for (let index = 0; index < this.size; index++) this.onFault(index, this.breaker.fault)
   }
@@ -178,6 +185,8 @@ class Single<A, E> implements Exchanges {
   #resume: ((next: Effect.Effect<A, E>) => void) | undefined
 
   constructor(
+    private readonly env: Environment,
+    private readonly node: string,
     private readonly exchange: Exchange<A, E>,
     private readonly caller: Fibers.Caller
   ) {
@@ -205,10 +214,12 @@ class Single<A, E> implements Exchanges {
 
   onReply(_: number, reply: Reply): void {
     if (Fibers.isWaiting(this.caller)) this.#goOn(Effect.suspend(() => this.exchange.onReply(reply)))
+    else this.env.abandoned.report(this.node, reply)
   }
 
   onFault(_: number, fault: Fault): void {
-    this.#goOn(Effect.suspend(() => this.exchange.onFault(fault)))
+    if (Fibers.isWaiting(this.caller)) this.#goOn(Effect.suspend(() => this.exchange.onFault(fault)))
+    else this.env.abandoned.report(this.node, fault)
   }
 
   #goOn(next: Effect.Effect<A, E>): void {

@@ -108,6 +108,8 @@ export class Connection {
   private progressAt: number
   /** Like `progressAt`, but a part of a reply does not count. */
   private repliedAt: number
+  /** When a part of a reply was last read that was no progress, because nobody waits for that reply. */
+  private skippedAt = -Infinity
   /** The bytes that were read since the last reply, or since the last part that was large enough to be progress. */
   private partial = 0
   /** Whether a part of a request is still to be written. */
@@ -267,7 +269,9 @@ export class Connection {
       if (!isOverdue || !isStuck()) request.expire(tick, isOverdue && request === oldest ? timeout : deadlinePassed)
       if (isOverdue && isStuck()) {
         late += 1
-        request.settle(timeout)
+        // A node that still sends an abandoned reply is not to blame for that reply being given up.
+        if (this.skippedAt > since && !request.isWanted) request.drop()
+        else request.settle(timeout)
       }
       if (!request.isSettled) nextDeadline = Math.min(nextDeadline, request.deadline)
     }
@@ -359,6 +363,7 @@ export class Connection {
     if (this.replies !== replies || this.partial >= progressBytes) {
       this.partial = 0
       if (this.replies !== replies || this.isAwaited) this.onProgress(this.replies - replies)
+      else this.skippedAt = this.runningTime()
     }
     if (violation !== undefined) this.onViolation(violation)
   }

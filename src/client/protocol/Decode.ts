@@ -42,25 +42,28 @@ const advice: { readonly [status: number]: string } = {
   431: "the option `headers` is too long for the node"
 }
 
-/** The fault for a request that the node, or a proxy in front of it, has refused. A refusal shows that it is alive. */
-const refused = (status: number, detail: string): Decoded<never> => ({
-  ok: false,
-  fault: { reason: "BadReply", detail, status }
-})
+/**
+ * The fault for another HTTP status than 200. It has a `status` if the node, or a proxy in front of it, has refused the
+ * request, which shows that it is alive.
+ */
+export const faultOfStatus = (status: number): Fault => {
+  const detail = `HTTP status ${status}`
+  if (status < 400 || status > 499) return { reason: "BadReply", detail }
+  const advised = advice[status]
+  return { reason: "BadReply", detail: advised === undefined ? detail : `${detail}: ${advised}`, status }
+}
 
 /** Reads a reply with another HTTP status than 200. */
-export const notOk = ({ status }: Reply): Decoded<never> => {
-  const detail = `HTTP status ${status}`
-  if (status < 400 || status > 499) return bad(detail)
-  const advised = advice[status]
-  return refused(status, advised === undefined ? detail : `${detail}: ${advised}`)
-}
+export const notOk = ({ status }: Reply): Decoded<never> => ({ ok: false, fault: faultOfStatus(status) })
 
 /**
  * The fault for a reply with `INVALID_REQUEST_ERR`, by which a node refuses a request in a dialect without HTTP
  * statuses.
  */
-export const invalidRequest: Decoded<never> = refused(400, "INVALID_REQUEST_ERR")
+export const invalidRequest: Decoded<never> = {
+  ok: false,
+  fault: { reason: "BadReply", detail: "INVALID_REQUEST_ERR", status: 400 }
+}
 
 // The fault for a reply whose message the command does not expect. It does not quote the message, which may contain a
 // stored value.

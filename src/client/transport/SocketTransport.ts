@@ -101,10 +101,11 @@ export const connect = Effect.fnUntraced(function* (
     exchange: Exchange<A, E>,
     deadline: number,
     urgent: boolean,
-    caller: Fibers.Caller
+    caller: Fibers.Caller,
+    onAbandoned?: OnAbandoned
   ): Effect.Effect<A, E> =>
     Fibers.wait(caller, (resume) => {
-      const single = new OneRequester(exchange, resume, caller)
+      const single = new OneRequester(node, exchange, resume, caller, onAbandoned)
       if (closed) return single.settle(0, released)
       const pool = poolOf(node)
       pool.send(requestOf(pool, command, single, 0, deadline, exchange.earlier), urgent)
@@ -129,10 +130,17 @@ export const connect = Effect.fnUntraced(function* (
         })
   }
 
+  const exchangeWith =
+    (onAbandoned?: OnAbandoned): NonNullable<Connections["exchange"]> =>
+    (node, command, exchange, deadline, caller) =>
+      send(node, command, exchange, deadline, false, caller, onAbandoned)
+  const exchange = exchangeWith()
+
   const connections: Connections = {
     post,
     names,
-    exchange: (node, command, exchange, deadline, caller) => send(node, command, exchange, deadline, false, caller),
+    exchange,
+    reporting: { replaces: exchange, to: exchangeWith },
     postMany: (node, command, exchanges, deadline) =>
       Effect.sync(() => {
         if (closed) {
@@ -176,15 +184,20 @@ const posted = (body: Body): Exchange<Reply, Fault> => ({
   onFault: Exit.fail
 })
 
+/** Takes the outcome of a request whose caller has left. */
+type OnAbandoned = (node: string, outcome: Reply | Fault) => void
+
 /**
  * The sender of a single request. It passes the failures of http/ on as faults, and the compiler checks here that they
  * fit.
  */
 class OneRequester<A, E> implements Requester {
   constructor(
+    private readonly node: string,
     private readonly exchange: Exchange<A, E>,
     private readonly resume: (next: Effect.Effect<A, E>) => void,
-    private readonly caller: Fibers.Caller
+    private readonly caller: Fibers.Caller,
+    private readonly onAbandoned: OnAbandoned | undefined
   ) {}
 
   isWanted(): boolean {
@@ -204,7 +217,10 @@ class OneRequester<A, E> implements Requester {
   }
 
   settle(_: number, outcome: Reply | Failure): void {
-    if (!this.isWanted()) return
+    if (!this.isWanted()) {
+      this.onAbandoned?.(this.node, outcome)
+      return
+    }
     let next: Effect.Effect<A, E>
     try {
       next = "reason" in outcome ? this.exchange.onFault(outcome) : this.exchange.onReply(outcome)

@@ -179,6 +179,18 @@ export interface Connections {
    * Absent in a transport that cannot count them: successful commands then show that a node answers.
    */
   readonly replyCount?: ((node: string) => number) | undefined
+  /**
+   * Makes an exchange that works like `replaces`, but tells a listener the outcomes that no caller waits for. Without
+   * it, the client needs a fiber for each request to learn them.
+   *
+   * @internal
+   */
+  readonly reporting?:
+    | {
+        readonly replaces: Connections["exchange"]
+        readonly to: (listener: (node: string, outcome: Reply | Fault) => void) => NonNullable<Connections["exchange"]>
+      }
+    | undefined
   /** @internal */
   readonly names?: Names | undefined
   /**

@@ -24,13 +24,9 @@ export interface Backoff<In> {
 
 /**
  * Runs a schedule from its start. A `ScheduleDriver` does the same, but by the wall clock, which may be changed, and
- * always sleeps for the whole delay. `delay` is the function that sleeps, and it may return early.
+ * always sleeps for the whole delay.
  */
-export const make = <In>(
-  schedule: Schedule.Schedule<unknown, In>,
-  clock: Clock.Clock,
-  delay: (millis: number) => Effect.Effect<void> = Effect.sleep
-): Backoff<In> => {
+export const make = <In>(schedule: Schedule.Schedule<unknown, In>, clock: Clock.Clock): Backoff<In> => {
   let state = schedule.initial
   const nextAt = (input: In) =>
     Effect.suspend(() =>
@@ -44,7 +40,7 @@ export const make = <In>(
       Effect.flatMap(nextAt(input), (time) => {
         if (time === undefined) return Effect.succeed(false)
         const millis = Math.min(time, deadline) - Fibers.now(clock)
-        return millis > 0 ? Effect.as(delay(millis), true) : Effect.succeed(true)
+        return millis > 0 ? Effect.as(Effect.sleep(millis), true) : Effect.succeed(true)
       }),
     nextAt
   }

@@ -4,6 +4,8 @@ import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Layer, TestClock } from "effect"
 import { FetchTransport, GhostDBConfig, HttpClientTransport, Transport } from "effect-ghostdb"
+import { withCaller } from "../../../src/core/runtime/Fibers.js"
+import { inTime } from "../../support/inTime.js"
 import { listening } from "../../support/listening.js"
 import { all, connect, outcome } from "../../support/posts.js"
 import { echo, http, listen } from "../../support/RawServer.js"
@@ -83,6 +85,31 @@ describe("over sockets", () => {
       }
       assert.strictEqual(yield* Fiber.join(behind), "AttemptTimeout")
       assert.deepStrictEqual(yield* all(connections, server, ["next"]), ["next"])
+    })
+  )
+
+  it.scoped.each([
+    ["is not reported while it arrives", true, []],
+    ["is reported if it stops", false, ["AttemptTimeout"]]
+  ] as const)("a long reply whose caller was interrupted %s", ([, goesOn, expected]) =>
+    Effect.gen(function* () {
+      const { arrive, connections, post, server, writes } = yield* scene
+      const reported: Array<unknown> = []
+      const exchange = connections.reporting!.to((_, outcome) => reported.push("reason" in outcome && outcome.reason))
+      const request = { body: () => "long", onReply: () => Effect.void, onFault: () => Effect.void }
+      const long = yield* Effect.fork(
+        withCaller((_, caller) => exchange(server.address, "get", request, 60_000, caller))
+      )
+      yield* until(() => writes.length === 1)
+      yield* Effect.zipRight(arrive(10), Fiber.interrupt(long))
+      const parts = Effect.forever(
+        Effect.delay(
+          Effect.sync(() => goesOn && writes[0]?.(part)),
+          200
+        )
+      )
+      assert.strictEqual(yield* inTime(Effect.raceFirst(post("behind"), parts)), "AttemptTimeout")
+      assert.deepStrictEqual<unknown>(reported, expected)
     })
   )
 })

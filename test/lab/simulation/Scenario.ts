@@ -430,6 +430,14 @@ export const healedOperations = (
     })
   )
 
+/** In some worlds, every caller has a timeout that is shorter than its client's `attemptTimeout`. */
+const withTimeouts = (seed: number, { attemptTimeout }: ClientPlan, operations: ReadonlyArray<Operation>) => {
+  const random = Random.make(seed, "timeouts of the callers")
+  if (!random.chance(0.25)) return operations
+  const interruptAfter = random.pick([1, 10, attemptTimeout / 4, attemptTimeout / 2])
+  return operations.map((operation): Operation => ({ ...operation, region: "plain", interruptAfter }))
+}
+
 /** Generates the scenario of a seed. */
 export const generate = (seed: number): Scenario => {
   const random = Random.make(seed, "world")
@@ -444,7 +452,8 @@ export const generate = (seed: number): Scenario => {
   const operations: Array<Operation> = []
   const isOverloaded = random.chance(0.08)
   for (const client of clients) {
-    operations.push(...operationsOf(seed, client, nodes, keys, span, operations.length, isOverloaded))
+    const own = operationsOf(seed, client, nodes, keys, span, operations.length, isOverloaded)
+    operations.push(...withTimeouts(seed, client, own))
   }
   const healedAt = span + 500
   const worksAt = healedAt + Math.max(...clients.map((client) => revivalTakes(client) + client.deadline)) + 1000

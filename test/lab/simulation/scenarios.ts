@@ -60,6 +60,8 @@ const world = (options: {
   readonly tasks: ReadonlyArray<Task>
   readonly faults: ReadonlyArray<Fault>
   readonly leaseTime?: number
+  /** The timeout of every caller. */
+  readonly timeout?: number
 }): Scenario => {
   const healedAt = Math.max(...options.faults.map(({ until }) => until), ...options.tasks.map(({ at }) => at)) + 500
   return {
@@ -72,7 +74,7 @@ const world = (options: {
       ...task,
       id,
       region: "plain",
-      interruptAfter: undefined,
+      interruptAfter: options.timeout,
       healed: false
     })),
     faults: options.faults,
@@ -206,6 +208,24 @@ export const scenarios: ReadonlyArray<Named> = [
       ]
     }
   },
+  ...(["frozen", "down"] as const).flatMap((_tag) =>
+    (["v2", "raft"] as const).map(
+      (dialect): Named => ({
+        name: `a ${dialect} node is ${_tag}, and every caller leaves after 15 ms: all are answered again in three seconds`,
+        scenario: (seed) =>
+          world({
+            seed,
+            dialect,
+            nodes: 3,
+            timeout: 15,
+            clients: [client("client")],
+            tasks: every(20, 100, 6000, (at) => ({ client: "client", command: get(`key-${at}`) })),
+            faults: [{ _tag, at: 1000, until: 7000, node: leader, keep: false }]
+          }),
+        broken: (history) => failed({ ...history, entries: history.entries.filter(({ began }) => began > 4000) })
+      })
+    )
+  ),
   {
     name: "two neighbours on the ring are frozen: a command is answered within its deadline",
     scenario: (seed) =>

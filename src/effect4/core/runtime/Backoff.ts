@@ -21,11 +21,7 @@ export interface Backoff<In> {
 }
 
 /** Runs a schedule from its start, by the monotonic clock: `Schedule.toStepWithSleep` uses the wall clock. */
-export const make = <In>(
-  schedule: Schedule.Schedule<unknown, In>,
-  clock: Clock.Clock,
-  delay: (millis: number) => Effect.Effect<void> = Effect.sleep
-): Backoff<In> => {
+export const make = <In>(schedule: Schedule.Schedule<unknown, In>, clock: Clock.Clock): Backoff<In> => {
   let step: ((now: number, input: In) => Pull.Pull<[unknown, Duration.Duration], never, unknown>) | undefined
   const nextAt = (input: In): Effect.Effect<number | undefined> =>
     Effect.gen(function* () {
@@ -42,7 +38,7 @@ export const make = <In>(
       Effect.flatMap(nextAt(input), (time) => {
         if (time === undefined) return Effect.succeed(false)
         const millis = Math.min(time, deadline) - Fibers.now(clock)
-        return millis > 0 ? Effect.as(delay(millis), true) : Effect.succeed(true)
+        return millis > 0 ? Effect.as(Effect.sleep(millis), true) : Effect.succeed(true)
       }),
     nextAt
   }

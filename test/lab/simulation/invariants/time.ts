@@ -164,14 +164,13 @@ const isFrozenOnly = (history: History, client: string, node: string, from: numb
     return !("node" in fault) || fault.node !== node || fault.until + memory < from || fault.at > until
   })
 
-/** The commands whose request a frozen node has swallowed, except those that their caller interrupts. */
+/** The commands whose request a frozen node has swallowed while their caller waited. */
 const swallowedBy = (history: History, { key, process: client, time }: Swallowed): ReadonlyArray<Entry> =>
   history.entries.filter(
     (entry) =>
       key !== undefined &&
       entry.operation.client === client &&
       keyOf(entry) === key &&
-      entry.operation.interruptAfter === undefined &&
       entry.began <= time &&
       (entry.ended ?? Number.POSITIVE_INFINITY) > time
   )
@@ -179,7 +178,7 @@ const swallowedBy = (history: History, { key, process: client, time }: Swallowed
 /** Two attempts, whose timeouts may each be noticed a sixteenth late, and a delay between them. */
 const twoAttempts = (attemptTimeout: number): number => 2.125 * attemptTimeout + 70
 
-/** A frozen node is dead within two attempt timeouts after the first request that it swallows. */
+/** A frozen node is dead within two attempt timeouts after the first request that it swallows, whoever still waits. */
 export const aFrozenNodeIsDeadInTwoAttempts: Invariant = (history) =>
   history.swallowed.flatMap((swallowed) => {
     const { node, process: client, time } = swallowed

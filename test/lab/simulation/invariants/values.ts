@@ -268,6 +268,9 @@ const asked = (attempt: string): ReadonlyArray<string> =>
 /** The key of the entry that a flush of a v1 server adds and removes first. */
 const flushKey = "\u0001flush"
 
+/** The key that a probe reads. Its span names no key. */
+const probeKey = "\u0001probe"
+
 const stampKeys = ["\u0001tag:tag", "\u0001prefix:clearable:"]
 
 /**
@@ -301,7 +304,7 @@ export const everyRequestIsAnAttempt: Invariant = (history) => {
       const { command, key } = done
       if (done.process !== client || key === undefined || key === flushKey || !keyedCommands.has(command)) continue
       if (!isOwners(done, key)) continue
-      const attempt = attemptOf(command, key)
+      const attempt = attemptOf(command, key === probeKey ? undefined : key)
       if (!asked(attempt).some((one) => ofMany.has(one))) sent.set(attempt, (sent.get(attempt) ?? 0) + 1)
     }
     return [...sent].flatMap(([attempt, times]) => {

@@ -1,0 +1,161 @@
+/**
+ * Failure detection for commands whose callers have left, as after an `Effect.timeout`. An interruption says nothing
+ * about a node, so the client lets the request run to its own time limit. If it fails, a probe makes the remaining
+ * attempts in its place, and the node gets the verdict that a waiting caller would have reached.
+ *
+ * One request and one probe for each node are enough for that. All other abandoned requests are withdrawn.
+ */
+import * as Effect from "effect/Effect"
+import * as Runtime from "effect/Runtime"
+import type * as Scope from "effect/Scope"
+import type { Waiting } from "../../core/backend/CircuitBreaker.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type { Reply } from "../../core/model/Wire.js"
+import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import type { Cluster } from "../cluster/Cluster.js"
+import * as ClusterState from "../cluster/ClusterState.js"
+import { faultOfStatus } from "../protocol/Decode.js"
+
+/** Takes the outcome of an abandoned request, or nothing if it has ended without one. */
+export type OnOutcome = (outcome?: Reply | Fault) => void
+
+export interface Abandoned {
+  /**
+   * Offers a request that is in flight. If it is kept, the result takes its outcome, and `withdraw` is called after
+   * that, or when the client closes. If the result is undefined, its sender has to withdraw it.
+   */
+  readonly keep: (node: string, command: string, withdraw: () => void) => OnOutcome | undefined
+  /** Runs a wait for shared work, such as a handshake. If the caller leaves, the client waits in its place. */
+  readonly waitFor: <A, E extends Fault>(node: string, shared: Effect.Effect<A, E>) => Effect.Effect<A, E>
+  /** Judges the outcome of an attempt that its caller will not follow up. */
+  readonly report: (node: string, outcome: Reply | Fault) => void
+  /** Ends a circuit breaker's watch of an abandoned read, once the node has answered or has its verdict. */
+  readonly endWatch: (node: string, breaker: object, waiting: Waiting) => void
+}
+
+/** What goes on for one node. */
+interface Inquiry {
+  /** Withdraws the request that is kept. */
+  withdraw: (() => void) | undefined
+  isProbing: boolean
+  /** The first watch of each circuit breaker, which judges only its oldest request. */
+  readonly watches: Map<object, Waiting>
+}
+
+export interface Options {
+  readonly cluster: Cluster
+  /** Reads from a node until it answers or has its verdict. With a fault, it goes on after that failed attempt. */
+  readonly probe: (node: string, fault?: Fault) => Effect.Effect<unknown>
+  /**
+   * Whether a write may be kept, because the transport has either sent it or will ask for its body again. Another one
+   * may still be connecting, or may retry. There the write is withdrawn, and a probe takes its place.
+   */
+  readonly keepsWrites: boolean
+}
+
+/** The fault that an outcome holds against its node, if any. A late reply is judged by its status alone. */
+const faultOf = (outcome: Reply | Fault): Fault | undefined => {
+  if ("reason" in outcome) return outcome
+  return outcome.status >= 500 ? faultOfStatus(outcome.status) : undefined
+}
+
+export const make = Effect.fnUntraced(function* ({
+  cluster,
+  keepsWrites,
+  probe
+}: Options): Effect.fn.Return<Abandoned, never, Scope.Scope> {
+  const scope = yield* Effect.scope
+  const runFork = Runtime.runFork(yield* Effect.runtime())
+  const inquiries = new Map<string, Inquiry>()
+  let isClosed = false
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      isClosed = true
+      for (const { withdraw } of inquiries.values()) withdraw?.()
+    })
+  )
+
+  const fork = (work: Effect.Effect<unknown>) =>
+    AsyncContext.outside(() => runFork(Effect.forkIn(Effect.interruptible(work), scope)))
+
+  const open = (node: string): Inquiry => {
+    const inquiry = inquiries.get(node) ?? { withdraw: undefined, isProbing: false, watches: new Map() }
+    inquiries.set(node, inquiry)
+    return inquiry
+  }
+
+  const closeIfDone = (node: string, { isProbing, watches, withdraw }: Inquiry) => {
+    if (isProbing || withdraw !== undefined) return
+    inquiries.delete(node)
+    for (const waiting of watches.values()) waiting.end()
+  }
+
+  const startProbe = (node: string, fault?: Fault) => {
+    if (isClosed || inquiries.get(node)?.isProbing || !ClusterState.isLive(cluster.state.current, node)) return
+    const inquiry = open(node)
+    inquiry.isProbing = true
+    const end = Effect.sync(() => {
+      inquiry.isProbing = false
+      closeIfDone(node, inquiry)
+    })
+    fork(Effect.ensuring(probe(node, fault), end))
+  }
+
+  const report: Abandoned["report"] = (node, outcome) => {
+    const fault = faultOf(outcome)
+    if (fault !== undefined) startProbe(node, fault)
+  }
+
+  const keep = (node: string, withdraw: () => void): OnOutcome | undefined => {
+    if (isClosed || inquiries.get(node)?.withdraw !== undefined) return undefined
+    const inquiry = open(node)
+    inquiry.withdraw = withdraw
+    return (outcome) => {
+      if (inquiry.withdraw !== withdraw) return
+      if (outcome !== undefined) report(node, outcome)
+      inquiry.withdraw = undefined
+      closeIfDone(node, inquiry)
+      withdraw()
+    }
+  }
+
+  return {
+    keep: (node, command, withdraw) => {
+      if (keepsWrites || command === "get" || command === "ping") return keep(node, withdraw)
+      startProbe(node)
+      return undefined
+    },
+    waitFor: (node, shared) =>
+      Effect.onInterrupt(shared, () =>
+        Effect.sync(() => {
+          // The wait ends with the scope, so there is nothing to withdraw.
+          const onOutcome = keep(node, () => {})
+          if (onOutcome === undefined) return
+          fork(
+            Effect.ensuring(Effect.match(shared, { onFailure: onOutcome, onSuccess: () => {} }), Effect.sync(onOutcome))
+          )
+        })
+      ),
+    report,
+    endWatch: (node, breaker, waiting) => {
+      const watches = inquiries.get(node)?.watches
+      if (watches === undefined || watches.has(breaker)) waiting.end()
+      else watches.set(breaker, waiting)
+    }
+  }
+})
+
+/**
+ * For a transport that isolates callers, where no work may outlive its caller. Nothing is kept or probed, so an attempt
+ * that has already failed counts as it does when the deadline passes.
+ */
+export const isolated = (cluster: Cluster): Effect.Effect<Abandoned> =>
+  Effect.map(Effect.runtime(), (runtime) => ({
+    keep: () => undefined,
+    waitFor: (_, shared) => shared,
+    report: (node, outcome) => {
+      const fault = faultOf(outcome)
+      if (fault !== undefined) Runtime.runFork(runtime)(cluster.timedOut(node, fault))
+    },
+    endWatch: (_, __, waiting) => waiting.end()
+  }))

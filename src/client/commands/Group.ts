@@ -1,0 +1,69 @@
+/** The keys of a batch that go to one node together. */
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type { JsonText, Reply } from "../../core/model/Wire.js"
+import type { NodeState } from "../cluster/ClusterState.js"
+import type { Protocol } from "../protocol/Protocol.js"
+import type { Exchanges } from "../transport/Transport.js"
+import type { Abandoned, OnOutcome } from "./Abandoned.js"
+
+/** What a group needs of its batch. `index` is a key's place in the batch. */
+export interface GroupOwner {
+  readonly encode: (group: Group, index: number) => JsonText | undefined
+  readonly onReply: (group: Group, index: number, reply: Reply) => void
+  readonly onFault: (group: Group, index: number, fault: Fault) => void
+}
+
+/** It is a class and not an object literal, for the same reason as `KeyRequest` in protocol/. */
+export class Group implements Exchanges {
+  readonly indices: Array<number> = []
+  /**
+   * The batch's count of failures when this group's last reply arrived. A comparison with `Failed.at` shows whether a
+   * reply came after a given failure.
+   */
+  repliedAfter = 0
+  withdraw: (() => void) | undefined
+  readonly body: Exchanges["body"]
+  readonly onReply: Exchanges["onReply"]
+  readonly onFault: Exchanges["onFault"]
+  earlier: Exchanges["earlier"]
+  size = 0
+  /** The number of requests that have had their outcome, or were withheld. */
+  #ended = 0
+  /** Set if the group is kept after its caller has left. It then sends nothing, and waits for one more outcome. */
+  #onOutcome: OnOutcome | undefined
+
+  constructor(
+    batch: GroupOwner,
+    readonly to: NodeState,
+    readonly protocol: Protocol
+  ) {
+    this.body = (at) => {
+      const body = this.#onOutcome === undefined ? batch.encode(this, this.indices[at] ?? 0) : undefined
+      if (body === undefined && ++this.#ended === this.size) this.#onOutcome?.()
+      return body
+    }
+    this.onReply = (at, reply) => {
+      this.#ended++
+      if (this.#onOutcome === undefined) batch.onReply(this, this.indices[at] ?? 0, reply)
+      else this.#onOutcome(reply)
+    }
+    this.onFault = (at, fault) => {
+      this.#ended++
+      if (this.#onOutcome === undefined) batch.onFault(this, this.indices[at] ?? 0, fault)
+      else this.#onOutcome(fault)
+    }
+  }
+
+  /** Ends the requests that have no outcome yet. */
+  cancel(): void {
+    this.#ended = this.size
+    this.withdraw?.()
+  }
+
+  /** Offers the requests that have no outcome yet to `abandoned`, and ends them unless it keeps them. */
+  abandon(abandoned: Abandoned, command: string): void {
+    if (this.#ended >= this.size || this.withdraw === undefined) return
+    this.#onOutcome = abandoned.keep(this.to.node, command, () => this.cancel())
+    if (this.#onOutcome === undefined) this.cancel()
+  }
+}

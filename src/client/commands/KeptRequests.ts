@@ -1,0 +1,70 @@
+/** Sends single requests so that they can outlive their callers, for which `Abandoned.ts` has the reason. */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as FiberId from "effect/FiberId"
+import * as Runtime from "effect/Runtime"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import { type Body, type JsonText, type Reply, textOf } from "../../core/model/Wire.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { exchangeOf } from "../transport/PostOnly.js"
+import type { Connections } from "../transport/Transport.js"
+import type { Abandoned, OnOutcome } from "./Abandoned.js"
+import type { Environment } from "./Command.js"
+
+/** The transport's own way to report abandoned requests, unless a wrapper has replaced its `exchange`. */
+export const reportingOf = ({ exchange, handlesEarlier, reporting }: Connections): Connections["reporting"] =>
+  handlesEarlier === true && reporting?.replaces === exchange ? reporting : undefined
+
+/** The transport's `post` and `exchange`, whose requests go to `abandoned` if their callers leave. */
+export const make = (connections: Connections, abandoned: Abandoned): Pick<Environment, "post" | "exchange"> => {
+  const { answersAtOnce, post } = connections
+  const exchange = exchangeOf(connections)
+
+  /** Runs a request in its own fiber. That starts at once, so it keeps its turn and its caller's async context. */
+  const detached = (
+    node: string,
+    command: string,
+    body: Body,
+    send: (body: () => JsonText | undefined) => Effect.Effect<Reply, Fault>
+  ): Effect.Effect<Reply, Fault> =>
+    Effect.flatMap(Effect.runtime<never>(), (runtime) =>
+      Fibers.async<Reply, Fault>((resume) => {
+        let isAbandoned = false
+        let onOutcome: OnOutcome | undefined
+        const sent = send(() => (isAbandoned ? undefined : textOf(body))).pipe(
+          Effect.tap((reply) => Effect.sync(() => onOutcome?.(reply))),
+          Effect.tapError((fault) => Effect.sync(() => onOutcome?.(fault)))
+        )
+        const fiber = Runtime.runFork(runtime)(Effect.interruptible(sent))
+        fiber.addObserver(resume)
+        return Effect.suspend(() => {
+          isAbandoned = true
+          onOutcome = abandoned.keep(node, command, () => fiber.unsafeInterruptAsFork(FiberId.none))
+          if (onOutcome === undefined) return Effect.asVoid(Fiber.interrupt(fiber))
+          // The request may have ended already, or may end in a defect.
+          fiber.addObserver(() => onOutcome?.())
+          return Effect.void
+        })
+      })
+    )
+
+  const detachedExchange: Environment["exchange"] = (node, command, one, deadline, caller) => {
+    if (answersAtOnce?.() === true) return exchange(node, command, one, deadline, caller)
+    const send = (body: () => JsonText | undefined) => {
+      const plain = { body, earlier: one.earlier, onReply: Effect.succeed<Reply>, onFault: Effect.fail<Fault> }
+      return Fibers.withCaller((_, own) => exchange(node, command, plain, deadline, own))
+    }
+    return Effect.matchEffect(
+      detached(node, command, () => one.body(), send),
+      { onFailure: (fault) => one.onFault(fault), onSuccess: (reply) => one.onReply(reply) }
+    )
+  }
+
+  return {
+    post: (node, command, body, ...limits) =>
+      answersAtOnce?.() === true
+        ? post(node, command, body, ...limits)
+        : detached(node, command, body, (body) => post(node, command, body, ...limits)),
+    exchange: reportingOf(connections)?.to(abandoned.report) ?? detachedExchange
+  }
+}

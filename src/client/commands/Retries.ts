@@ -1,0 +1,71 @@
+/**
+ * When a command tries the same node again. It follows the `retry` schedule, but keeps a last part of its deadline for
+ * the next node, because ordinary schedules such as `Schedule.exponential` never end.
+ */
+import * as Effect from "effect/Effect"
+import type { Dialect } from "../../core/model/Dialect.js"
+import type { NodeFailure } from "../../core/model/GhostDBError.js"
+import * as Backoff from "../../core/runtime/Backoff.js"
+import * as ClusterState from "../cluster/ClusterState.js"
+import { type Command, type Environment, now } from "./Command.js"
+
+/** The retries of one command on one node, from its first failure. Times are milliseconds of the monotonic clock. */
+export class Retries {
+  readonly #backoff: Backoff.Backoff<NodeFailure>
+  readonly #firstFailedAt: number
+
+  constructor(
+    private readonly env: Environment,
+    private readonly command: Command<unknown>,
+    /** When the latest attempt began. */
+    private attemptedAt: number
+  ) {
+    this.#backoff = Backoff.make(env.settings.retry, env.clock)
+    this.#firstFailedAt = now(env)
+  }
+
+  /** Waits for the next attempt, but not beyond the deadline. It gives false if there shall be none. */
+  next(failure: NodeFailure, dialectUsed: Dialect | undefined): Effect.Effect<boolean> {
+    const { command, env } = this
+    const { node } = failure
+    return Effect.flatMap(this.#backoff.nextAt(failure), (time) => {
+      if (time === undefined) return Effect.succeed(false)
+      const isInTime = Math.max(time, now(env)) <= this.#latestStart(failure)
+      if (isInTime || !this.#hasNextNode(failure)) return this.#waitUntil(node, time)
+      return Effect.flatMap(env.cluster.failedSoFar(node, failure, dialectUsed, command.deadline), (verdict) =>
+        verdict === "dead" ? Effect.succeed(false) : this.#waitUntil(node, verdict === "retry" ? now(env) : time)
+      )
+    })
+  }
+
+  /**
+   * The latest start of an attempt that leaves time for the next node, if it fails as slowly as the last one. That time
+   * is `attemptTimeout`, but at most half of what there was to spare, so that the next node can do the same.
+   */
+  #latestStart(failure: NodeFailure): number {
+    const { attemptTimeout } = this.env.settings
+    const took = Math.min(now(this.env) - this.attemptedAt, attemptTimeout)
+    // The verdict on a suspect node takes a ping too. After a timeout, that ping runs beside the attempt.
+    const needsPing = ClusterState.classify(failure) === "suspect" && failure.reason !== "AttemptTimeout"
+    const last = this.command.deadline - (needsPing ? 2 : 1) * took
+    return last - Math.min(attemptTimeout, (last - this.#firstFailedAt) / 2)
+  }
+
+  /** Whether the command would go on elsewhere if its node were dead. */
+  #hasNextNode(failure: NodeFailure): boolean {
+    const { command, env } = this
+    const state = ClusterState.died(env.cluster.state.current, failure.node, failure, 0)
+    const next = command.route(state)
+    return command.isProbe === true || (next !== "gone" && next !== "no node")
+  }
+
+  #waitUntil(node: string, time: number): Effect.Effect<boolean> {
+    const { command, env } = this
+    const millis = Math.min(time, command.deadline) - now(env)
+    const waits = millis > 0 && ClusterState.isLive(env.cluster.state.current, node)
+    return Effect.map(waits ? env.cluster.delay(node, millis) : Effect.void, () => {
+      this.attemptedAt = now(env)
+      return true
+    })
+  }
+}

@@ -1,0 +1,173 @@
+/** Every call here has an `Effect.timeout` that is shorter than the client's own time limits. */
+import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Exit, Layer, Option, Schedule, Schema, Scope } from "effect"
+import {
+  FetchTransport,
+  GhostDB,
+  type GhostDBOptions,
+  HttpClientTransport,
+  NearCache,
+  NodeServer,
+  Ring,
+  SocketTransport,
+  Transport
+} from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
+import { isInstalled } from "../redis/programs.js"
+import * as Servers from "../redis/servers.js"
+import { clientOf, topologyNow } from "../support/clients.js"
+import * as Link from "../support/Link.js"
+import { patient } from "../support/patient.js"
+import { recorder } from "../support/recorder.js"
+import { poll } from "../support/until.js"
+
+const timeout = 100
+const brisk = { attemptTimeout: "400 millis", deadline: "2 seconds" } as const
+
+/** A link to a server, which refuses connections once it is killed. */
+const linkTo = Effect.fnUntraced(function* (port: number) {
+  const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
+  return { ...(yield* Scope.extend(Link.make(port), scope)), kill: Scope.close(scope, Exit.void) }
+})
+
+/** Two nodes, of which the one behind the link has the keys. */
+const nodesOver = (transport: Layer.Layer<Transport.Transport>) =>
+  Effect.fnUntraced(function* (options: GhostDBOptions) {
+    const [owner, other] = yield* NodeServer.cluster({ nodes: 2, host: "127.0.0.1" })
+    const link = yield* linkTo(Number(owner!.address.split(":")[1]))
+    const ring = Ring.make([link.address, other!.address], { replicas: 100 })
+    const keys = Array.from({ length: 500 }, (_, at) => `${at * 7919}`).filter((key) =>
+      [key, `price:${key}`].every((one) => Option.contains(Ring.lookup(ring, one), link.address))
+    )
+    const retry = Schedule.intersect(Schedule.spaced(2 * timeout), Schedule.recurs(2))
+    return {
+      link,
+      keys: keys.slice(0, 3),
+      layer: clientOf([link, other!], { replicas: 100, retry, ...options }, transport)
+    }
+  })
+
+const redis = Effect.fnUntraced(function* ({ attemptTimeout, deadline }: GhostDBOptions) {
+  const link = yield* linkTo((yield* Servers.start(yield* Servers.freePort)).port)
+  return {
+    link,
+    keys: ["a", "b", "c"],
+    layer: Redis.layer({ url: `redis://${link.address}`, attemptTimeout, deadline })
+  }
+})
+
+const handWritten = (change: (connections: Transport.Connections) => Transport.Connections) =>
+  Layer.succeed(Transport.Transport, { connect: (settings) => Effect.map(SocketTransport.connect(settings), change) })
+
+const backEnds = {
+  sockets: nodesOver(SocketTransport.layer),
+  fetch: nodesOver(FetchTransport.layer),
+  HttpClient: nodesOver(Layer.provide(HttpClientTransport.layer, FetchHttpClient.layer)),
+  "a transport that only posts": nodesOver(
+    handWritten(({ interrupt, post, release }) => ({ interrupt, post, release }))
+  ),
+  "a wrapped transport": nodesOver(handWritten((own) => ({ ...own, exchange: (...parts) => own.exchange!(...parts) }))),
+  Redis: redis
+}
+
+type Call = (keys: ReadonlyArray<string>, readTimeout: number) => Effect.Effect<unknown, unknown, GhostDB>
+
+const prices = (readTimeout: number) =>
+  GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"], readTimeout: `${readTimeout} millis` })
+
+const commands: Record<string, Call> = {
+  get: ([key = ""]) => GhostDB.get(key),
+  put: ([key = ""]) => GhostDB.put(key, 1),
+  getMany: (keys) => GhostDB.getSomes(keys),
+  deleteMany: (keys) => GhostDB.deleteMany(keys)
+}
+
+const reads: Record<string, Call> = {
+  "a tagged getOrElse": ([key = ""], readTimeout) => prices(readTimeout).getOrElse(key, Effect.succeed(1)),
+  "a tagged getOrElseMany": (keys, readTimeout) =>
+    prices(readTimeout).getOrElseMany(keys, (missing) => Effect.succeed(new Map(missing.map((key) => [key, 1]))))
+}
+
+const dead = Effect.map(topologyNow, ({ dead }) => dead.map(({ node }) => node))
+
+/** Repeats a call under the timeout until it succeeds. */
+const untilAnswered = (call: ReturnType<Call>) => poll(Effect.exit(Effect.timeout(call, timeout)), Exit.isSuccess)
+
+for (const [name, start] of Object.entries(backEnds)) {
+  /** The only Redis has no other server to fail over to, so a command's own error is an answer too. */
+  const orError = (call: ReturnType<Call>) => (name === "Redis" ? Effect.either(call) : call)
+
+  const test = (
+    title: string,
+    options: GhostDBOptions,
+    body: (scene: Effect.Effect.Success<ReturnType<typeof redis>>) => ReturnType<Call>
+  ) =>
+    it.scopedLive(title, () =>
+      Effect.flatMap(start(options), (scene) => Effect.provide(body(scene), scene.layer)).pipe(
+        Effect.provide(recorder().layer)
+      )
+    )
+
+  describe.skipIf(name === "Redis" && !isInstalled).concurrent(`on ${name},`, () => {
+    for (const [what, call] of Object.entries({ ...commands, ...reads })) {
+      for (const [trouble, cause] of [
+        ["frozen", "freeze"],
+        ["killed", "kill"]
+      ] as const) {
+        test(`${what} gives a ${trouble} server up`, brisk, ({ keys, link }) =>
+          Effect.gen(function* () {
+            // The circuit breaker's own probe must not be what finds the trouble.
+            const one = call(keys, 3_600_000)
+            yield* untilAnswered(one)
+            yield* link[cause]
+            yield* poll(Effect.zipRight(untilAnswered(orError(one)), dead), (all) => all.join().includes(link.address))
+          })
+        )
+      }
+
+      const touchy = { ...patient, failureThreshold: 1, retry: Schedule.stop, revive: Schedule.stop }
+      test(`${what} leaves a healthy server live`, touchy, ({ keys, link }) =>
+        Effect.gen(function* () {
+          const one = call(keys, 3_600_000)
+          const hurried = Effect.replicateEffect(Effect.timeoutOption(one, 1), 20)
+          yield* hurried
+          // The replies are held, so that these calls are interrupted on any machine.
+          yield* link.freeze
+          expect((yield* hurried).filter(Option.isSome)).toEqual([])
+          yield* Effect.zipRight(link.thaw, untilAnswered(one))
+          expect(yield* dead).toEqual([])
+        })
+      )
+    }
+
+    const endless = { attemptTimeout: "1 hour", deadline: "1 hour" } as const
+    for (const [what, read] of Object.entries(reads)) {
+      for (const when of ["before its first read", "later", "behind a consistent near cache"]) {
+        test(`${what} bypasses a server that freezes ${when}`, endless, ({ keys, link }) =>
+          Effect.gen(function* () {
+            const one = read(keys, 3 * timeout)
+            if (when !== "before its first read") yield* Effect.replicateEffect(untilAnswered(one), 3)
+            yield* link.freeze
+            yield* untilAnswered(one)
+            expect(yield* dead).toEqual([])
+          }).pipe(
+            Effect.provide(when.includes("near") ? NearCache.layer({ capacity: 100, consistent: true }) : Layer.empty)
+          )
+        )
+      }
+    }
+  })
+}
+
+it.scopedLive.skipIf(!isInstalled)("writes fail at once when Redis has refused them for attemptTimeout", () =>
+  Effect.gen(function* () {
+    const server = yield* Servers.start(yield* Servers.freePort, "--min-replicas-to-write", "1")
+    const db = yield* Redis.make({ url: Servers.urlOf(server), attemptTimeout: "1 second" })
+    const error = Effect.timeoutOption(Effect.flip(db.put("key", 1)), timeout)
+    yield* poll(
+      error,
+      Option.exists(({ message }) => message.includes("NOREPLICAS"))
+    )
+  }).pipe(Effect.provide(recorder().layer))
+)
