@@ -277,7 +277,7 @@ describe("ghostdb serve for production", () => {
         [["--memory", "10m"], "256m at least"],
         [["--cert", "/none"], "--cert and --key belong together"],
         [["--store", "rediss://127.0.0.1:1", "--ca", "/dev/null"], "--ca is empty"],
-        [["--token", "a b"], "--token is"]
+        [["--token", "a b"], "--token or $GHOSTDB_TOKEN is"]
       ] as const
       for (const [args, message] of cases) {
         const { ended } = yield* start(process.execPath, [command.main, "serve", ...args], { cwd: folder() })

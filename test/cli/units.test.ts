@@ -221,7 +221,7 @@ describe("exit codes", () => {
     const detail = "HTTP status 401: the node wants credentials, or others: see the option `headers`"
     const failures = [{ node: "10.0.0.1", reason: "BadReply", detail, status: 401 }] as const
     const { line } = outcome(Cause.fail(new NoMoreServers({ failures })))
-    assert.match(line ?? "", /see --header and \$GHOSTDB_HEADERS\)$/)
+    assert.match(line ?? "", /see \$GHOSTDB_TOKEN, --header and \$GHOSTDB_HEADERS\)$/)
   })
 
   it("a defect is one line that says how to get details", () => {

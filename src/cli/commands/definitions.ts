@@ -15,6 +15,7 @@ import {
   passwordVariable,
   prefixVariable,
   text,
+  tokenVariable,
   ttl,
   whole
 } from "../line/values.js"
@@ -476,7 +477,7 @@ const serve = define({
         "answer only requests with this bearer token; @FILE reads one or more from a file, each on a line (default $GHOSTDB_TOKEN)",
         text
       ),
-      variable: "GHOSTDB_TOKEN"
+      variable: tokenVariable
     },
     cert: optional("cert FILE", "speak HTTPS, with the certificate in this PEM file; with --key", text),
     key: optional("key FILE", "the private key of --cert", text),

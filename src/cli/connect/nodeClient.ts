@@ -26,8 +26,8 @@ import * as NodeList from "../../core/model/NodeList.js"
 import type { Topology } from "../../core/model/Topology.js"
 import * as Ring from "../../core/ring/Ring.js"
 import { GhostDB } from "../../GhostDB.js"
-import { readText } from "../line/fileOptions.js"
-import { headersVariable } from "../line/values.js"
+import { readText, tokensOf } from "../line/fileOptions.js"
+import { headersVariable, tokenVariable } from "../line/values.js"
 import { NegativeAnswer, UsageError } from "../terminal/exit.js"
 import { noteUnusedPort, portOf, watchNodes } from "./nodeList.js"
 import { indifferent, type Noting, noteOverride, noting } from "./ringNotes.js"
@@ -90,8 +90,18 @@ const headersOf = (given: string): Effect.Effect<SecretHeaders, UsageError, File
 }
 
 /**
+ * The header for the token of the environment. Of several tokens it has the first, since a new one is added below it,
+ * and may not have reached every node. A variable that gives no token counts as unset: it may name a file that only
+ * the user of `serve` can read, and these nodes may need none.
+ */
+const tokenHeader = Effect.gen(function* () {
+  const [token] = yield* tokensOf(yield* Config.string(tokenVariable))
+  return { Authorization: Redacted.make(`Bearer ${token}`) }
+}).pipe(Effect.orElseSucceed((): SecretHeaders => ({})))
+
+/**
  * Reads the headers of the environment and of `--header`. A header of the command line replaces a header of the
- * environment with the same name, in upper or lower case.
+ * environment with the same name, in upper or lower case. The token is added if neither gives an `Authorization`.
  */
 const readHeaders = Effect.fnUntraced(function* (given: Option.Option<string>) {
   const fromEnvironment = yield* Effect.orElseSucceed(Config.string(headersVariable), () => "")
@@ -102,7 +112,8 @@ const readHeaders = Effect.fnUntraced(function* (given: Option.Option<string>) {
   const byName = new Map(
     all.flatMap((headers) => Object.entries(headers).map((header) => [header[0].toLowerCase(), header] as const))
   )
-  return Object.fromEntries(byName.values())
+  const headers = Object.fromEntries(byName.values())
+  return byName.has("authorization") ? headers : { ...headers, ...(yield* tokenHeader) }
 })
 
 /** The contents of the files that `--ca`, `--cert` and `--key` name. */

@@ -3,6 +3,7 @@ import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import { decodeText } from "../../client/discovery/PathOrUrl.js"
 import { UsageError } from "../terminal/exit.js"
+import { tokenVariable } from "./values.js"
 
 /** The text of the file that an option names. It may be in UTF-16, as Windows saves it. */
 export const readText = (option: string, file: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
@@ -17,3 +18,17 @@ export const readText = (option: string, file: string): Effect.Effect<string, Us
  */
 export const secretOf = (option: string, given: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
   given.startsWith("@") ? Effect.map(readText(option, given.slice(1)), (text) => text.trim()) : Effect.succeed(given)
+
+const tokenSource = `--token or $${tokenVariable}`
+
+/** Reads the tokens of `--token` or its variable, one a line, from its text or from the file that it names. */
+export const tokensOf = (given: string): Effect.Effect<ReadonlyArray<string>, UsageError, FileSystem.FileSystem> =>
+  Effect.flatMap(secretOf(tokenSource, given), (text) => {
+    const tokens = text
+      .split(/\r\n?|\n/)
+      .map((line) => line.trim())
+      .filter((line) => line !== "")
+    return tokens.length > 0 && tokens.every((token) => /^[\x21-\x7e]+$/.test(token))
+      ? Effect.succeed(tokens)
+      : new UsageError({ message: `${tokenSource} is at least one visible ASCII character, without blanks` })
+  })

@@ -92,6 +92,7 @@ export const ofProgram = (commands: ReadonlyArray<Definition>) =>
       Environment: [
         ["GHOSTDB_NODES", "the nodes or the URL of Redis, unless --nodes or --store is given"],
         ["GHOSTDB_CA, GHOSTDB_REPLICAS", "the same for --ca and --replicas"],
+        ["GHOSTDB_TOKEN", "the nodes' token, unless a header gives an Authorization; for serve, its --token"],
         ["GHOSTDB_HEADERS", "headers of each request, one a line, in addition to --header"],
         ["GHOSTDB_PREFIX", "on Redis, the same for --prefix"],
         ["GHOSTDB_PASSWORD", "the password of Redis, unless its URL has one"],

@@ -26,7 +26,7 @@ const plain: ReadonlySet<Fault["reason"]> = new Set(["Refused", "UnknownHost", "
  * the command line.
  */
 const translations: ReadonlyArray<readonly [ofClient: string | RegExp, ofCommand: string]> = [
-  ["the option `headers`", "--header and $GHOSTDB_HEADERS"],
+  ["the option `headers`", "$GHOSTDB_TOKEN, --header and $GHOSTDB_HEADERS"],
   ["the options `protocol` and `tls`", "--tls and --ca"],
   [/`protocol: \\?"https\\?"`/g, "--tls"],
   ["needs `Redis.layer`", "needs --store redis://… here and `Redis.layer` in a program"],

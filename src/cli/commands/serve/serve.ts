@@ -1,6 +1,7 @@
 /** `ghostdb serve`: runs nodes until a signal arrives, and writes a nodes file that lists them. */
 
 import { createRequire } from "node:module"
+import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
@@ -9,6 +10,7 @@ import { format } from "../../../core/model/NodeAddress.js"
 import * as NodeList from "../../../core/model/NodeList.js"
 import * as NodeServer from "../../../server/NodeServer.js"
 import * as StandaloneNode from "../../../server/StandaloneNode.js"
+import { tokenVariable } from "../../line/values.js"
 import { signal, UsageError } from "../../terminal/exit.js"
 import { escapeControls, print, printNote, toJson } from "../../terminal/output.js"
 import * as outputErrors from "../../terminal/outputErrors.js"
@@ -53,6 +55,16 @@ const standalone = (options: ServeOptions, nodes: number, isLogJson: boolean, re
     return addresses
   })
 
+/**
+ * Refuses an option that nodes for production do not take. It names the token's variable if that is set, because the
+ * command line then need not show why these are such nodes.
+ */
+const refuseInProduction = Effect.fnUntraced(function* (problem: string) {
+  const token = yield* Effect.orElseSucceed(Config.string(tokenVariable), () => "")
+  const cause = token === "" ? "" : `. $${tokenVariable} is set, which means production: unset it for development`
+  return yield* new UsageError({ message: problem + cause })
+})
+
 /** `ghostdb serve` */
 export const serve = ({
   file,
@@ -80,14 +92,14 @@ export const serve = ({
     const isForProduction = isProduction(options)
     const isSimulation = dialect === "raft" || options.emulateQuirks
     if (isForProduction && isSimulation) {
-      return yield* new UsageError({
-        message: `${dialect === "raft" ? "--dialect raft" : "--emulate-quirks"} is a simulation for development: it takes no options for production`
-      })
+      return yield* refuseInProduction(
+        `${dialect === "raft" ? "--dialect raft" : "--emulate-quirks"} is a simulation for development: it takes no options for production`
+      )
     }
     if (isForProduction && Option.isNone(file) && Option.isSome(replicas)) {
-      return yield* new UsageError({
-        message: `--replicas goes into the nodes file, and for production only --file writes one: put the line "${NodeList.replicasLine(replicas.value)}" into the file that your programs read`
-      })
+      return yield* refuseInProduction(
+        `--replicas goes into the nodes file, and for production only --file writes one: put the line "${NodeList.replicasLine(replicas.value)}" into the file that your programs read`
+      )
     }
     const isEmbedded = isSimulation || (!isForProduction && (Option.isNone(options.nodes) || nodes > maxProcesses))
     if (isForProduction) outputErrors.ignore()

@@ -8,7 +8,7 @@ import type { Dialect } from "../../../core/model/Dialect.js"
 import { type Certificates, problemOf } from "../../../server/production/Certificates.js"
 import { possibleConnections } from "../../../server/production/OpenFiles.js"
 import type { Credentials, StandaloneNodeOptions } from "../../../server/StandaloneNode.js"
-import { readText, secretOf } from "../../line/fileOptions.js"
+import { readText, tokensOf } from "../../line/fileOptions.js"
 import { UsageError } from "../../terminal/exit.js"
 
 /**
@@ -99,18 +99,6 @@ export const certificatesOf = ({
     }
     const message = problemOf(certificates, "--")
     return message === undefined ? certificates : yield* new UsageError({ message })
-  })
-
-/** Reads the tokens of `--token`, one a line, from its text or from the file that it names. */
-export const tokensOf = (given: string): Effect.Effect<ReadonlyArray<string>, UsageError, FileSystem.FileSystem> =>
-  Effect.flatMap(secretOf("--token", given), (text) => {
-    const tokens = text
-      .split(/\r\n?|\n/)
-      .map((line) => line.trim())
-      .filter((line) => line !== "")
-    return tokens.length > 0 && tokens.every((token) => /^[\x21-\x7e]+$/.test(token))
-      ? Effect.succeed(tokens)
-      : new UsageError({ message: "--token is at least one visible ASCII character, without blanks" })
   })
 
 /** Reads the files with the token and the certificates. */
