@@ -12,7 +12,9 @@ import { format } from "../core/model/NodeAddress.js"
 import type { JsonText } from "../core/model/Wire.js"
 import * as CacheNode from "./CacheNode.js"
 import * as DroppedEntries from "./node/DroppedEntries.js"
+import { memoryUsage } from "./node/NodeMetrics.js"
 import type { Listener } from "./production/Listener.js"
+import { type Figures, pages } from "./production/OperatorPages.js"
 import * as RaftGroup from "./RaftGroup.js"
 
 /**
@@ -28,6 +30,8 @@ export interface NodeServerOptions extends CacheNode.CacheNodeOptions {
   readonly port?: number | undefined
   /** Serves HTTPS instead of HTTP. Default: HTTP. */
   readonly tls?: NodeServerTls | undefined
+  /** @internal The version of this package, for `/metrics`. */
+  readonly version?: string | undefined
 }
 
 /**
@@ -106,7 +110,7 @@ const stopListening = (current: SynchronizedRef.SynchronizedRef<Option.Option<Li
 /**
  * Starts a server; the scope stops it. If other machines can reach the host, it logs a warning, because a node has no
  * access control, like GhostDB itself. Requests of web pages are rejected: any method but POST with status 405, except
- * for the `GET /ping` of the Python SDK, and a request from another origin with 403.
+ * for `GET /health`, `GET /metrics` and the `GET /ping` of the Python SDK, and a request from another origin with 403.
  *
  * @example
  * import { Effect } from "effect"
@@ -139,11 +143,31 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
       node.unsafeAnswer(command, body, clock.unsafeCurrentTimeMillis())
     // `node:http` takes long to load, so it is imported only when a server starts.
     const { listen } = yield* Effect.promise(() => import("./production/Listener.js"))
+    const figures = (listener: Listener, startedAt: number): Figures => {
+      const { memory, size } = node.unsafeUsage(clock.unsafeCurrentTimeMillis())
+      return {
+        ...node.unsafeCounts(),
+        ...listener.counts(),
+        version: options.version,
+        dialect: node.dialect,
+        startedAt,
+        entries: size,
+        evictions: memory?.evictions,
+        drops: drops.counts(),
+        entryBytes: memory?.bytes,
+        maxEntryBytes: memory?.maxBytes,
+        processBytes: memoryUsage()?.rss,
+        certificateEnd: undefined,
+        snapshot: undefined
+      }
+    }
     const listenOn = (port: number) =>
-      Effect.mapError(
-        listen({ host, port, tls, answer, writes: node.writes }),
-        (cause) => new ServeError({ host, port, cause })
-      )
+      Effect.gen(function* () {
+        const startedAt = clock.unsafeCurrentTimeMillis()
+        const served = pages(() => figures(listener, startedAt))
+        const listener: Listener = yield* listen({ host, port, tls, answer, writes: node.writes, pages: served })
+        return listener
+      }).pipe(Effect.mapError((cause) => new ServeError({ host, port, cause })))
 
     const listening = listenOn(wantedPort)
     const current = yield* Effect.acquireRelease(

@@ -30,6 +30,25 @@ const errorsOn = (host: string) =>
   })
 
 describe("ghostdb serve", () => {
+  it.scopedLive.each(["--replicas 500", "--emulate-quirks"])("has /health and /metrics with %s", (line) =>
+    Effect.gen(function* () {
+      const file = join(yield* temporaryFolder, "gdb.conf")
+      const { fiber, stderr, stdout } = yield* startHere(["serve", "--port", "0", "--file", file, ...line.split(" ")])
+      yield* until("the servers are there", () => stderr().includes("Ctrl-C ends them"))
+      const [address] = stdout().split(" ")
+      const ask = (path: string, init?: RequestInit) =>
+        Effect.promise(async () => (await fetch(`http://${address}/${path}`, init)).text())
+      yield* ask("put", { method: "POST", body: '{"Gobj":{"Key":"k","Value":1,"TTL":-1}}' })
+      assert.strictEqual(yield* ask("health"), '{"Status":"OK"}\n')
+      const metrics = yield* ask("metrics")
+      assert.includeMembers(metrics.split("\n"), ["ghostdb_entries 1", "ghostdb_put_requests_total 1"])
+      assert.match(metrics, /^ghostdb_build_info\{version="\d/m)
+      assert.strictEqual(/^ghostdb_entry_bytes [1-9]/m.test(metrics), line !== "--emulate-quirks")
+      assert.notMatch(metrics, /undefined|NaN/)
+      yield* Fiber.interrupt(fiber)
+    })
+  )
+
   it.scopedLive("writes through no link that lies where its temporary file would be", () =>
     Effect.gen(function* () {
       const folder = yield* temporaryFolder

@@ -12,18 +12,19 @@ import type { Pages } from "./RequestListener.js"
 export interface Figures extends ListenerCounts {
   readonly commands: CommandCounts
   readonly outcomes: OutcomeCounts
-  readonly version: string
+  /** The version of this package; undefined unless `ghostdb serve` runs the node. */
+  readonly version: string | undefined
   readonly dialect: Dialect
   readonly entries: number
-  /** How many entries were evicted to make room for others. */
-  readonly evictions: number
+  /** How many entries were evicted to make room for others. An imitation of a published server does not know. */
+  readonly evictions: number | undefined
   readonly drops: ReturnType<Drops["counts"]>
-  /** The bytes that the entries have taken from the system so far, and the most that they may take. */
-  readonly entryBytes: number
-  readonly maxEntryBytes: number
+  /** The bytes that the entries have taken from the system so far, and the most that they may take, if known. */
+  readonly entryBytes: number | undefined
+  readonly maxEntryBytes: number | undefined
   /** The memory of the process in bytes; undefined if it cannot be read. */
   readonly processBytes: number | undefined
-  /** When the node's TLS certificate expires, in milliseconds since the epoch; undefined without one. */
+  /** When the node's TLS certificate expires, in milliseconds since the epoch; undefined if that is unknown. */
   readonly certificateEnd: number | undefined
   /** Undefined if the node writes no snapshots. */
   readonly snapshot: SnapshotFigures | undefined
@@ -43,7 +44,7 @@ type ExposedMetric = readonly [
 ]
 
 const metricsOf = (figures: Figures): ReadonlyArray<ExposedMetric> => {
-  const { commands, outcomes, snapshot } = figures
+  const { commands, dialect, outcomes, snapshot, version } = figures
   const requests = Object.values(commands).reduce((sum, count) => sum + count, 0)
   return [
     ["ghostdb_entries", "gauge", "Entries that the node holds.", figures.entries],
@@ -92,7 +93,7 @@ const metricsOf = (figures: Figures): ReadonlyArray<ExposedMetric> => {
       "ghostdb_build_info",
       "gauge",
       "The version of the node.",
-      [[`{version="${figures.version}",dialect="${figures.dialect}"}`, 1]]
+      version === undefined ? undefined : [[`{version="${version}",dialect="${dialect}"}`, 1]]
     ]
   ]
 }

@@ -29,8 +29,9 @@ const version = (): string => createRequire(import.meta.url)("effect-ghostdb/pac
 
 /** Nodes for development, all in this process. */
 const embedded = ({ dialect, emulateQuirks, host, metricsInterval, port }: ServeOptions, nodes: number) =>
-  Effect.map(NodeServer.cluster({ nodes, dialect, host, port, metricsInterval, emulateQuirks }), (servers) =>
-    servers.map(({ address }) => address)
+  Effect.map(
+    NodeServer.cluster({ nodes, dialect, host, port, metricsInterval, emulateQuirks, version: version() }),
+    (servers) => servers.map(({ address }) => address)
   )
 
 /**
