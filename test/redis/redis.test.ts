@@ -60,6 +60,12 @@ it("refuses empty and cut-off certificates, with which other authorities would b
   expect(problemWith({ ca: pem("ca.crt") })).toBeUndefined()
 })
 
+it.each(["rediss", "redis"])("names a key of the wrong type, with a URL of %s", (scheme) => {
+  const problemWith = (key: unknown) => Redis.problemOf({ url: `${scheme}://127.0.0.1:1`, tls: { key: key as never } })
+  expect(problemWith("hunter2")).toBe("tls.key must be a Redacted, as Redacted.make(text), not a string")
+  expect(problemWith(Redacted.make(Buffer.from("hunter2")))).toBe("tls.key must hold a string in PEM, not an object")
+})
+
 describe("options without effect", () => {
   const url = "redis://127.0.0.1:1"
   const tls = { ca: "PEM" }

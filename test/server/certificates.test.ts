@@ -1,7 +1,7 @@
 /** A server refuses certificates and tokens with which it would lock its clients out, or let strangers in. */
 import { generateKeyPairSync } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Redacted } from "effect"
 import { Gateway, NodeServer, TestCluster } from "effect-ghostdb"
 import { recorder } from "../support/recorder.js"
 import { standalone } from "../support/standalone.js"
@@ -14,6 +14,8 @@ describe("a node refuses, at its start and later,", () => {
   for (const [name, texts, reason] of [
     ["an empty certificate", { cert: "" }, "tls.cert is empty"],
     ["an empty key", { key: new Uint8Array() }, "tls.key is empty"],
+    ["a Redacted key", { key: Redacted.make(serverTls.key) as never }, "tls.key must be a string or bytes in PEM"],
+    ["a missing certificate", { cert: undefined as never }, "tls.cert must be a string or bytes in PEM, not undefined"],
     ["an empty authority", { ca: " \n" }, "tls.ca is empty"],
     ["a cut-off authority", { ca: ca.slice(0, 200) }, "tls.ca is cut off"],
     ["a list of authorities whose last one is cut off", { ca: ca + ca.slice(0, 8) }, "tls.ca is cut off"],

@@ -37,6 +37,8 @@ const authorities = (text: string): string => {
  * authorities would be trusted.
  */
 export const secureContext = ({ ca, cert, key }: TlsOptions): Tls.SecureContext => {
+  const problem = Pem.keyProblem(key)
+  if (problem !== undefined) throw illegal(problem)
   const trusted = ca === undefined ? undefined : (typeof ca === "string" ? [ca] : ca).map(authorities)
   if (trusted?.length === 0) throw illegal("tls.ca is an empty list: no node could be trusted")
   return Tls.createSecureContext({

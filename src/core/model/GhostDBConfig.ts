@@ -260,11 +260,17 @@ const whole =
     typeof value === "number" && Number.isSafeInteger(value) && value >= min && value <= max
 const longerThan0 = (value: unknown) => typeof value === "number" && value > 0
 const isObject: (value: unknown) => boolean = Predicate.isRecord
-const isTls = (value: unknown) => {
-  if (!Predicate.isRecord(value)) return false
-  const { ca = [], cert = "", key } = value
-  const texts: ReadonlyArray<unknown> = [cert, ...(Array.isArray(ca) ? ca : [ca])]
-  return texts.every((text) => typeof text === "string") && (key === undefined || Redacted.isRedacted(key))
+
+/** Names the member of `tls` that has the wrong type. It shows no value, since any of them may be the key. */
+const tlsProblem = (tls: unknown): string | undefined => {
+  if (!Predicate.isRecord(tls)) return `tls must be an object, not ${kindOf(tls)}`
+  const { ca = "", cert = "", key } = tls
+  const authorities = Array.isArray(ca) ? ca.map((text, at) => [`ca[${at}]`, text]) : [["ca", ca]]
+  const [wrong] = authorities.concat([["cert", cert]]).filter(([, text]) => typeof text !== "string")
+  if (wrong !== undefined) return `tls.${wrong[0]} must be a string in PEM, not ${kindOf(wrong[1])}`
+  return key === undefined || Redacted.isRedacted(key)
+    ? undefined
+    : `tls.key must be a Redacted, as Redacted.make(text), not ${kindOf(key)}`
 }
 
 // The rules that validate the options are mainly for untyped code. In typed code, the compiler checks most of them.
@@ -275,7 +281,6 @@ const oneOf = (name: keyof Settings & keyof GhostDBOptions, ...known: ReadonlyAr
 ]
 
 const rules: ReadonlyArray<Rule> = [
-  ["an object of PEM texts, with a Redacted key", isTls, ["tls"]],
   ["a whole number between 1 and 65535", whole(1, 65535), ["port"]],
   [`a whole number between 1 and ${maxReplicas}`, whole(1, maxReplicas), ["replicas"]],
   [
@@ -322,12 +327,14 @@ export const resolve = (options: GhostDBOptions): Either.Either<Settings, string
     const value = options[name]
     return value === undefined ? [] : [[name, millis(value)]]
   })
-  // The cast is safe because the loop below checks each option by its rule.
+  // The cast is safe because each option is checked below.
   const settings = { ...defaults, ...given, ...Object.fromEntries(inMillis) } as Settings
+  const problem = tlsProblem(settings.tls)
+  if (problem !== undefined) return Either.left(problem)
   for (const [expected, ok, names] of rules) {
     for (const name of names) {
       if (ok(settings[name])) continue
-      return Either.left(`${name} must be ${expected}, not ${(name === "tls" ? kindOf : shown)(options[name])}`)
+      return Either.left(`${name} must be ${expected}, not ${shown(options[name])}`)
     }
   }
   return Either.map(RequestHeaders.resolve(settings.headers), (headers) => ({ ...settings, headers }))

@@ -4,6 +4,9 @@
  * check their texts first.
  */
 
+import * as Redacted from "effect/Redacted"
+import { kindOf } from "./shown.js"
+
 export type Kind = "certificate" | "private key"
 
 const block = /-----BEGIN ([A-Z0-9 ]+)-----(?:(?!-----).)*-----END \1-----/gs
@@ -61,4 +64,13 @@ export const problemOf = (text: string, kind: Kind): string | undefined => {
   return text.includes("-----BEGIN ")
     ? `holds no ${kind}, but something else in PEM`
     : `must be the PEM text of a ${kind}`
+}
+
+/**
+ * Says so if the `Redacted` of `tls.key` holds no string. This is checked only where the key is read, because a client
+ * without TLS ignores it.
+ */
+export const keyProblem = (key: Redacted.Redacted<unknown> | undefined): string | undefined => {
+  const text = key === undefined ? "" : Redacted.value(key)
+  return typeof text === "string" ? undefined : `tls.key must hold a string in PEM, not ${kindOf(text)}`
 }

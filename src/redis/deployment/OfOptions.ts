@@ -127,8 +127,8 @@ export const resolve = (options: RedisOptions, settings: Settings): Either.Eithe
     if (urls.length > 1 && !cluster && sentinel === undefined) {
       return Either.left("several URLs need cluster: true, or sentinel with the name of the servers")
     }
-    const { isEncrypted } = first
-    const problem = isEncrypted || options.sentinelTls === true ? certificateProblem(settings) : undefined
+    const usesTls = first.isEncrypted || options.sentinelTls === true
+    const problem = Pem.keyProblem(settings.tls.key) ?? (usesTls ? certificateProblem(settings) : undefined)
     if (problem !== undefined) return Either.left(problem)
     const seeds = urls.map(({ host, port }) => ({ host, port }))
     return Either.right((run) => ofUrls(options, first, seeds, settings, run))

@@ -7,6 +7,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Pem from "../../core/model/Pem.js"
+import { kindOf } from "../../core/model/shown.js"
 
 /** A server's certificate chain, its private key, and the authority that signs its clients' certificates, in PEM. */
 export interface Certificates {
@@ -32,6 +33,7 @@ const thrownBy = (run: () => unknown): string | undefined => {
 
 /** Says what is wrong with a PEM certificate or key, in a sentence that begins with `name`; undefined if nothing is. */
 export const problemIn = (name: string, pem: string | Uint8Array, kind: Pem.Kind): string | undefined => {
+  if (thrownBy(() => textOf(pem)) !== undefined) return `${name} must be a string or bytes in PEM, not ${kindOf(pem)}`
   const text = textOf(pem)
   const problem = Pem.problemOf(text, kind)
   if (problem !== undefined) return `${name} ${problem}`

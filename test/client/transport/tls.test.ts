@@ -93,6 +93,8 @@ describe.concurrent("over TLS", () => {
     ["a cut-off list of authorities", { ca: pem("ca.crt") + pem("ca.crt").slice(0, 200) }, /^tls\.ca is cut off/],
     ["a damaged second authority", { ca: pem("ca.crt") + pem("ca.crt").replace(/M/g, "!") }, /^tls\.ca cannot be read/],
     ["an empty certificate", { cert: "" }, /^tls\.cert is empty/],
+    ["a key that is not Redacted", { key: "hunter2" as never }, /^tls\.key must be a Redacted/],
+    ["the bytes of a key", { key: Redacted.make(Buffer.from("hunter2") as never) }, /^tls\.key must hold a string/],
     ["the path of a key", { key: Redacted.make("hunter2.key") }, /^tls\.key must be the PEM text of a private key/]
   ] satisfies ReadonlyArray<readonly [string, ClientTls, RegExp]>) {
     it.scoped(`${what} is a defect of the layer, which says why and shows no secret`, () =>

@@ -267,10 +267,15 @@ describe("GhostDBConfig", () => {
         [null, "null"]
       ]) {
         strictEqual(problem({ headers: value }), `headers must be an object, not ${shown}`)
-        strictEqual(problem({ tls: value }), `tls must be an object of PEM texts, with a Redacted key, not ${shown}`)
+        strictEqual(problem({ tls: value }), `tls must be an object, not ${shown}`)
       }
-      for (const tls of [{ ca: 1 }, { ca: ["PEM", null] }, { cert: 1 }, { cert: "PEM", key: "PEM" }]) {
-        strictEqual(problem({ tls }), "tls must be an object of PEM texts, with a Redacted key, not an object")
+      for (const [tls, message] of [
+        [{ ca: 1 }, "tls.ca must be a string in PEM, not a number"],
+        [{ ca: ["PEM", null] }, "tls.ca[1] must be a string in PEM, not null"],
+        [{ cert: Buffer.from("PEM") }, "tls.cert must be a string in PEM, not an object"],
+        [{ cert: "PEM", key: "hunter2" }, "tls.key must be a Redacted, as Redacted.make(text), not a string"]
+      ]) {
+        strictEqual(problem({ tls }), message)
       }
       for (const value of [1, null, ["a"], Redacted.make(1)]) {
         strictEqual(
