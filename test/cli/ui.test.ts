@@ -1,5 +1,6 @@
 /** What the server of `ghostdb ui` answers; its page is tested in a browser, by `npm run test:ui`. */
 import { appendFileSync } from "node:fs"
+import { type RequestOptions, request } from "node:http"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { axisTop, summed, timeLines, timeRange } from "../../src/cli/commands/ui/page/series.js"
@@ -44,7 +45,7 @@ const ui = (file: string, ...args: ReadonlyArray<string>) =>
       running.child.kill("SIGINT")
       return running.ended
     })
-    return { post, end }
+    return { url, post, end }
   })
 
 const at = (second: number) => new Date(Date.UTC(2026, 0, 1) + second * 1000)
@@ -52,7 +53,35 @@ const at = (second: number) => new Date(Date.UTC(2026, 0, 1) + second * 1000)
 const row = (second: number, gets: number, misses: number) =>
   new WatchdogMetrics({ Timestamp: at(second).toISOString(), GetRequests: gets, CacheMiss: misses })
 
+/** The first status that the server answers to the head of a request. */
+const statusOf = (url: string, options: RequestOptions) =>
+  Effect.async<number | undefined, Error>((resume) => {
+    const done = ({ statusCode }: { readonly statusCode?: number | undefined }) => {
+      resume(Effect.succeed(statusCode))
+      sent.destroy()
+    }
+    const sent = request(url, { ...options, agent: false }, done).on("information", done)
+    sent.on("error", (error) => resume(Effect.fail(error))).flushHeaders()
+  })
+
 describe("a request of the page", () => {
+  live("may have a whole URL as its target, whose host then counts", () =>
+    Effect.gen(function* () {
+      const { url } = yield* ui((yield* cluster({ nodes: 1 })).file)
+      assert.strictEqual(yield* statusOf(url, { path: url }), 200)
+      assert.strictEqual(yield* statusOf(url, { path: url.replace("127.0.0.1", "other.invalid") }), 421)
+    })
+  )
+
+  live("is refused before its body if it asks to send too much", () =>
+    Effect.gen(function* () {
+      const { url } = yield* ui((yield* cluster({ nodes: 1 })).file)
+      const asking = (length: number) =>
+        statusOf(`${url}put`, { method: "POST", headers: { expect: "100-continue", "content-length": length } })
+      assert.deepStrictEqual([yield* asking(2), yield* asking(5_000_000)], [100, 413])
+    })
+  )
+
   live("goes by the replicas of the nodes file", () =>
     Effect.gen(function* () {
       const { file } = yield* cluster({ nodes: 3 })

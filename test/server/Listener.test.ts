@@ -484,3 +484,48 @@ describe("a client that closes its side gets all answers", () => {
     }).pipe(Effect.scoped, Effect.provide(TestCluster.layer()))
   )
 })
+
+describe.each([
+  ["at once", (command: string) => ok(`"${command}"`)],
+  ["later", { later: async (command: string) => ok(`"${command}"`) }]
+])("a listener that answers %s", (_, answer) => {
+  const access = `Authorization: Bearer ${token}\r\n`
+
+  it.scopedLive.each([
+    ["POST http://node:7991/get", access, /^\S+ 200 .*"get"$/s],
+    ["POST HTTPS://[::1]/g%65t?to=/put", access, /^\S+ 200 .*"get"$/s],
+    ["POST http://node?to=/put", access, /^\S+ 200 .*""$/s],
+    ["POST //node/get", access, /^\S+ 200 .*"\/node\/get"$/s],
+    ["GET http://node/ping", access, /^\S+ 200 .*"ping"$/s],
+    ["GET http://node/health?a", "", /^\S+ 200 .*"OK"/s],
+    ["POST http://node/get", "", /^\S+ 401 /],
+    ["GET http://node/flush", access, /^\S+ 405 /],
+    ["POST http://localhost/get", `${access}Origin: http://localhost\r\n`, /^\S+ 200 /],
+    ["POST http://node/get", `${access}Origin: http://localhost\r\n`, /^\S+ 403 /]
+  ] as const)("takes the path and the host from a whole URL: %j", ([line, headers, reply]) =>
+    Effect.gen(function* () {
+      const { port } = yield* listener({ answer, pages: health() })
+      const client = yield* Effect.promise(() => Client.to(port))
+      client.socket.end(`${line} HTTP/1.1\r\nHost: localhost\r\n${headers}Content-Length: 0\r\n\r\n`)
+      yield* Effect.promise(() => client.closed)
+      expect(client.received).toMatch(reply)
+    })
+  )
+
+  it.scopedLive("lets a client that asks send 4 MiB, and refuses more with 413 after the earlier replies", () =>
+    Effect.gen(function* () {
+      const { port } = yield* listener({ answer, limits: undefined })
+      const most = 4 * 1024 * 1024
+      const asking = (length: number) =>
+        `POST /put HTTP/1.1\r\nHost: x\r\n${access}Expect: 100-continue\r\nContent-Length: ${length}\r\n\r\n`
+      yield* Effect.promise(async () => {
+        const client = await Client.to(port)
+        await client.ask(asking(most))
+        client.socket.write(" ".repeat(most) + asking(most + 1))
+        await client.closed
+        expect(statuses(client.received)).toEqual(["100", "200", "413"])
+        expect(client.received).toContain("4 MiB")
+      })
+    })
+  )
+})

@@ -4,10 +4,10 @@
  */
 
 import type { Buffer } from "node:buffer"
-import type { IncomingMessage, RequestListener, ServerResponse } from "node:http"
+import type { IncomingMessage, RequestListener, Server, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
 import { refusal } from "../node/Requests.js"
-import type { NodeReply } from "../node/ServerDialect.js"
+import { jsonType, type NodeReply } from "../node/ServerDialect.js"
 import { Turns } from "./FairScheduling.js"
 import { HttpConnection, type HttpContext } from "./HttpConnection.js"
 import { Gathered, Unfinished } from "./PartialRequests.js"
@@ -17,6 +17,25 @@ import { Unread } from "./UnreadReplies.js"
 
 /** A request with a larger body resets the connection without being read, as on GhostDB's Go servers. */
 export const maxBodyBytes = 4 * 1024 * 1024
+
+const tooLarge = refusal(413, "A request may have 4 MiB at most")
+
+/**
+ * Answers the clients that ask before they send a body (`Expect: 100-continue`), with 413 if it is too large. By itself,
+ * `node:http` invites any body. The refusal ends the connection, since the client may or may not send the body anyway.
+ */
+export const answerExpectations = (server: Server): void => {
+  server.on("checkContinue", (request, response) => {
+    if (Number(request.headers["content-length"]) > maxBodyBytes) {
+      const { body, status } = tooLarge
+      response.writeHead(status, { "Content-Type": jsonType, "Content-Length": body.length, Connection: "close" })
+      response.end(body)
+    } else {
+      response.writeContinue()
+      server.emit("request", request, response)
+    }
+  })
+}
 
 /** What `node:http` keeps of a request until its reply is written, in bytes. */
 const requestBytes = 4096
@@ -48,6 +67,19 @@ export interface RequestListenerOptions extends Omit<HttpContext, "turns" | "unr
 
 /** The pages for operators, such as `/health` and `/metrics`, by their path. A page with `isOpen` needs no token. */
 export type Pages = ReadonlyMap<string, { readonly isOpen: boolean; readonly reply: () => NodeReply }>
+
+/** What a request asks for. */
+interface Target {
+  /** The path, with its query. */
+  readonly url: string
+  readonly host: string | undefined
+}
+
+/** Reads a request's target. That may be a whole URL, whose host then replaces the header `Host` (RFC 9112, 3.2.2). */
+export const targetOf = ({ url = "/" }: IncomingMessage, host: string | undefined): Target => {
+  const start = /^https?:\/\/([^/?#]*)\/?/i.exec(url)
+  return start === null ? { url, host } : { url: `/${url.slice(start[0].length)}`, host: start[1] }
+}
 
 /** The command in the path of a request's URL. */
 const commandOf = (url: string): string => {
@@ -92,7 +124,7 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
   const admitsClient = admission(unfinished.limit / requestBytes)
   const admitsStranger = admission(unfinished.limit / requestBytes / 4)
   return (request, response) => {
-    const { socket, url = "/" } = request
+    const { method, socket } = request
     const headers = readHeaders(request.rawHeaders)
     if (headers.contentLength > maxBodyBytes) return reset(socket)
     let connection = connections.get(socket)
@@ -101,8 +133,9 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
       options.onConnection?.(socket, connection)
       connections.set(socket, connection)
     }
-    const page = pageOf(request, options)
-    const refusal = refusalOf(request, headers, options)
+    const target = targetOf(request, headers.host)
+    const page = pageOf(method, target.url, options)
+    const refusal = refusalOf(method, target, headers, options)
     const isClient = refusal === undefined && page?.isOpen !== true
     if (refusal === noAccess) options.onNoAccess?.()
     if (!(isClient ? admitsClient : admitsStranger)(socket, response)) return void socket.destroy()
@@ -111,7 +144,7 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
     receive(request, body, { expected: headers.contentLength, known: refusal ?? page?.reply(), reset }, (reply) => {
       // A refusal or an operator's page is sent at once, without waiting for clients to read earlier replies.
       if (reply !== undefined) connection.send(response, reply)
-      else connection.answer(response, commandOf(url), body)
+      else connection.answer(response, commandOf(target.url), body)
     })
   }
 }
@@ -213,7 +246,7 @@ const noAccess = refusal(401, "This node needs its token: Authorization: Bearer 
 /** The reply to a request that would exceed the memory for partly received requests. The client can send it again. */
 export const noRoom = refusal(429, "This node has no memory left for unfinished requests")
 
-const pageOf = ({ method, url = "/" }: IncomingMessage, { pages }: RequestListenerOptions) =>
+const pageOf = (method: string | undefined, url: string, { pages }: RequestListenerOptions) =>
   method === "GET" || method === "HEAD" ? pages?.get(url.replace(/\?.*$/, "")) : undefined
 
 /**
@@ -222,14 +255,15 @@ const pageOf = ({ method, url = "/" }: IncomingMessage, { pages }: RequestListen
  * of plain text, to a node on the user's machine.
  */
 const refusalOf = (
-  request: IncomingMessage,
-  { authorization, fetchSite, host, origin }: RequestFields,
+  method: string | undefined,
+  { host, url }: Target,
+  { authorization, fetchSite, origin }: RequestFields,
   options: RequestListenerOptions
 ): NodeReply | undefined => {
-  const page = pageOf(request, options)
+  const page = pageOf(method, url, options)
   // The Python SDK asks by a GET whether a node is back.
-  const isPing = request.method === "GET" && request.url === "/ping"
-  if (request.method !== "POST" && page === undefined && !isPing) return notPost
+  const isPing = method === "GET" && url === "/ping"
+  if (method !== "POST" && page === undefined && !isPing) return notPost
   if (fetchSite !== undefined && !(/^(same-origin|none)$/i.test(fetchSite) && isOwnName(host))) return foreign
   if (origin !== undefined && !isOwnOrigin(origin, host)) return foreign
   return page?.isOpen === true || options.access?.(authorization) !== false ? undefined : noAccess

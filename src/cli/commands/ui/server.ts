@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import { listen } from "../../../server/production/HttpServer.js"
+import { answerExpectations, maxBodyBytes, targetOf } from "../../../server/production/RequestListener.js"
 import { UsageError } from "../../terminal/exit.js"
 
 /** The answer to a request of the page; a failure is shown to the user. */
@@ -35,8 +36,6 @@ export interface Server {
 /** Formats a server-sent event. */
 export const event = (name: string, data: unknown): string => `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`
 
-const maxBody = 4 * 1024 * 1024
-
 const hashOf = (text: string): string => `'sha256-${createHash("sha256").update(text).digest("base64")}'`
 
 const between = (page: string, tag: string): string =>
@@ -65,7 +64,7 @@ const safeHeaders = {
 const hostName = (host: string): string => host.replace(/:\d+$/, "").replace(/^\[|\]$/g, "")
 
 /**
- * Whether the `Host` header is an IP address, `localhost` or the server's own host. It is not enough that a name
+ * Whether the request's host is an IP address, `localhost` or the server's own host. It is not enough that a name
  * resolves to this machine: another site can make its own name do so (DNS rebinding).
  */
 const isOwnHost = (host: string | undefined, own: string): boolean => {
@@ -74,10 +73,10 @@ const isOwnHost = (host: string | undefined, own: string): boolean => {
   return isIP(name) !== 0 || name === "localhost" || name === own
 }
 
-const isOwnOrigin = ({ headers }: Http.IncomingMessage): boolean =>
+const isOwnOrigin = ({ headers }: Http.IncomingMessage, host: string | undefined): boolean =>
   headers.origin === undefined
     ? headers["sec-fetch-site"] === undefined || ["same-origin", "none"].includes(String(headers["sec-fetch-site"]))
-    : headers.origin === `http://${headers.host}`
+    : headers.origin === `http://${host}`
 
 const sameToken = (given: string, token: string): boolean =>
   given.length === token.length && timingSafeEqual(Buffer.from(given), Buffer.from(token))
@@ -87,7 +86,7 @@ const readBody = async (request: Http.IncomingMessage): Promise<unknown> => {
   let size = 0
   for await (const chunk of request) {
     size += chunk.length
-    if (size > maxBody) throw new Error("the request is too large")
+    if (size > maxBodyBytes) throw new Error("the request is too large")
     chunks.push(chunk)
   }
   return JSON.parse(Buffer.concat(chunks).toString("utf8"))
@@ -145,14 +144,15 @@ export const serve = ({
 
     const server = Http.createServer((request, response) => {
       response.on("error", () => undefined)
-      const [, given = "", path] = /^\/([\w-]+)\/([\w-]*)$/.exec(request.url ?? "") ?? []
-      if (!isOwnHost(request.headers.host, host)) return end(response, 421, "text/plain", "not this host")
+      const target = targetOf(request, request.headers.host)
+      const [, given = "", path] = /^\/([\w-]+)\/([\w-]*)$/.exec(target.url) ?? []
+      if (!isOwnHost(target.host, host)) return end(response, 421, "text/plain", "not this host")
       if (path === undefined || !sameToken(given, token)) return end(response, 404, "text/plain", "not found")
       // Any site may link to the page; all other requests must come from the page itself.
       if (path === "" && request.method === "GET") {
         return end(response, 200, "text/html", page, { "content-security-policy": contentSecurityPolicy })
       }
-      if (!isOwnOrigin(request)) return end(response, 403, "text/plain", "another origin")
+      if (!isOwnOrigin(request, target.host)) return end(response, 403, "text/plain", "another origin")
       if (path === "events" && request.method === "GET") return follow(response)
       const handler = Object.hasOwn(handlers, path) ? handlers[path] : undefined
       if (handler === undefined) return end(response, 404, "text/plain", "not found")
@@ -161,6 +161,7 @@ export const serve = ({
       }
       return void handle(runtime, handler, request, response)
     })
+    answerExpectations(server)
 
     const actual = yield* Effect.mapError(
       listen(server, host, port),
