@@ -2,6 +2,7 @@
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
@@ -80,8 +81,37 @@ const readAny = Effect.fnUntraced(function* (fs: Files, file: string): Effect.fn
   return text.length > maxFileBytes ? yield* Effect.fail(new TooLarge()) : text
 })
 
-const readContent = (fs: Files, file: string, timeout: number): Effect.Effect<string, NodesFileError> =>
-  readAny(fs, file).pipe(
+/** A file that stays the same when the process changes its working directory. */
+export interface PinnedFile {
+  /** The path as it was given, which messages show. */
+  readonly file: string
+  /** The path that leads to the file now. */
+  readonly locate: () => string
+}
+
+/**
+ * Pins a relative path to the present working directory. The path is used as given until that changes, because the
+ * process may lack the right to pass through the folders above it.
+ */
+export const pin = (path: Paths, file: string): PinnedFile => {
+  // `resolve` throws if the working directory has been removed.
+  const workingDirectory = () => Either.getOrUndefined(Either.try(() => path.resolve()))
+  const start = path.parse(file).root === "" ? workingDirectory() : undefined
+  // The parts are not normalized, since `..` after a symbolic link does not undo that link.
+  return { file, locate: () => (start === undefined || start === workingDirectory() ? file : start + path.sep + file) }
+}
+
+/** Reads the file, and reads it again if the working directory has changed meanwhile. */
+const readPinned = (fs: Files, locate: () => string): Effect.Effect<string, Error> =>
+  Effect.suspend(() => {
+    const place = locate()
+    return Effect.flatMap(Effect.exit(readAny(fs, place)), (text) =>
+      locate() === place ? text : readPinned(fs, locate)
+    )
+  })
+
+const readContent = (fs: Files, { file, locate }: PinnedFile, timeout: number): Effect.Effect<string, NodesFileError> =>
+  readPinned(fs, locate).pipe(
     Effect.mapError((error) =>
       nodesFileError(redact(file), {
         reason: error instanceof TooLarge ? tooLarge : `cannot be read: ${reasonOf(file, error)}`
@@ -97,7 +127,7 @@ const readContent = (fs: Files, file: string, timeout: number): Effect.Effect<st
 
 /** See {@link NodesFile.readFile}. */
 export const read = (fs: Files, file: string): Effect.Effect<Parsed, NodesFileError> =>
-  Effect.flatMap(readContent(fs, file, durationMillis("timeout", defaultTimeout)), (content) =>
+  Effect.flatMap(readContent(fs, { file, locate: () => file }, durationMillis("timeout", defaultTimeout)), (content) =>
     load(redact(file), content)
   )
 
@@ -144,14 +174,14 @@ export const watch = Effect.fnUntraced(function* (
   fs: Files,
   changes: Changes,
   path: Paths,
-  file: string,
+  pinned: PinnedFile,
   options?: WatchFileOptions
 ): Effect.fn.Return<Watched, NodesFileError> {
-  const shown = redact(file)
+  const shown = redact(pinned.file)
   const timeout = durationMillis("timeout", options?.timeout ?? defaultTimeout)
   const debounce = durationMillis("debounce", options?.debounce ?? "100 millis")
-  const read = readContent(fs, file, timeout)
-  const directories = directoriesOf(fs, path, file)
+  const read = readContent(fs, pinned, timeout)
+  const directories = Effect.suspend(() => directoriesOf(fs, path, pinned.locate()))
   const readings = Effect.gen(function* () {
     const lastWarning = yield* Ref.make("")
     const warn = (cause: Cause.Cause<unknown>) => {

@@ -82,7 +82,8 @@ const files: Files = {
  */
 export const changes: Changes = (directory, matters) => Stream.unwrapScoped(changesIn(directory, matters))
 
+/** Watches a file. A relative path starts at the working directory of this call, however often the effect runs. */
 export const watchLocal = (
   file: string,
   options?: FileWatch.WatchFileOptions
-): Effect.Effect<Watched, NodesFileError> => FileWatch.watch(files, changes, path, file, options)
+): Effect.Effect<Watched, NodesFileError> => FileWatch.watch(files, changes, path, FileWatch.pin(path, file), options)

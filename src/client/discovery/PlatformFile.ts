@@ -20,5 +20,6 @@ export const watchFile = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Watched, NodesFileError, FileSystem.FileSystem | Path.Path> {
   const fs = yield* FileSystem.FileSystem
   const changes: Changes = (directory, matters) => Stream.filter(fs.watch(directory), ({ path }) => matters(path))
-  return yield* FileWatch.watch(fs, changes, yield* Path.Path, file, options)
+  const path = yield* Path.Path
+  return yield* FileWatch.watch(fs, changes, path, FileWatch.pin(path, file), options)
 })

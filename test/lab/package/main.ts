@@ -163,6 +163,21 @@ const withoutRedis = async () => {
   match((await ghostdb("serve", "--store", "redis://127.0.0.1:1")).stderr, /npm install ioredis/)
 }
 
+/** A nodes file at a URL needs a package, and the layer fails with its name instead of waiting for the file. */
+const withoutPlatform = async () => {
+  rmSync(join(folder, "node_modules", "@effect", "platform"), { recursive: true })
+  for (const failOpen of [false, true]) {
+    const program = `import { Effect } from "effect"; import { GhostDBLive } from "effect-ghostdb"
+const layer = GhostDBLive("http://user:s3cret@127.0.0.1:1/nodes?s3cret", { failOpen: ${failOpen} })
+const error = await Effect.runPromise(Effect.flip(Effect.provide(Effect.void, layer)))
+console.log(error._tag, error.message)`
+    match(
+      await succeed(process.execPath, ["--input-type=module", "--eval", program]),
+      /^NodesFileError http:\/\/127\.0\.0\.1:1\/nodes: .*npm install @effect\/platform@0\n$/
+    )
+  }
+}
+
 const programs = async () => {
   writeFileSync(join(folder, "first.js"), support.firstProgram(3))
   writeFileSync(join(folder, "typed.ts"), support.firstProgram(3))
@@ -225,6 +240,7 @@ try {
     await prints(["get", "key"], 0, /^1$/m)
   })
   console.log("the node of the compose file: ok")
+  await withoutPlatform()
 } finally {
   rmSync(folder, { recursive: true })
 }
