@@ -8,7 +8,11 @@
 # In a clone:
 #
 #   npm ci && npm pack --pack-destination examples/deploy
-#   GHOSTDB_TOKEN=$(openssl rand -hex 24) docker compose --file examples/deploy/compose.yaml up --detach
+#   cd examples/deploy
+#   test -e .env || (umask 077 && echo "GHOSTDB_TOKEN=$(openssl rand -hex 24)" > .env)
+#   docker compose up --detach
+#
+# Each later command of Compose reads the token from .env. Give it to your programs with `env_file: .env`.
 x-node: &node
   build: .
   command: --memory 1g

@@ -41,6 +41,11 @@ describe("the files in examples/deploy", () => {
     }
   )
 
+  it("keep the token of Compose in the file that its later commands read, and that git and npm ignore", () => {
+    expect(read("examples/deploy/compose.yaml")).toMatch(/test -e \.env \|\| .*GHOSTDB_TOKEN=.* > \.env/)
+    expect(read("examples/deploy/.gitignore").split("\n")).toContain(".env")
+  })
+
   it("let a node see the boot id, by which it keeps its entries when it is killed", () => {
     expect(read("examples/deploy/ghostdb.service")).not.toMatch(/^ProcSubset=pid/m)
   })
