@@ -141,8 +141,9 @@ export class Connection {
     const buffer = Buffer.allocUnsafeSlow(readBytes)
     const onread: Net.OnReadOpts = {
       buffer,
-      callback: (length) => {
-        this.onData(buffer.subarray(0, length))
+      // The bytes are taken from the callback's argument, because Bun before 1.4 fills a `Buffer` of its own.
+      callback: (length, filled: Buffer) => {
+        this.onData(filled.subarray(0, length))
         return true
       }
     }

@@ -130,7 +130,13 @@ const runContract = async (
   return contractResult(await support.succeed(command, [...before, `${entry}.mjs`, ...args], path))
 }
 
-const denoCommand = async () => [await tools.deno(), "run", "-A"]
+const denoCommand = async (version?: string) => [await tools.deno(version), "run", "-A"]
+
+/** The oldest versions that `examples/guide/runtimes.md` names, and the newest. */
+const ends = [
+  { end: "oldest", bun: "1.2.16", deno: "2.8.0" },
+  { end: "newest", bun: "1", deno: "2" }
+]
 
 // Package managers
 
@@ -288,11 +294,14 @@ const audits = async (tarball: string, edition: Edition) => {
   const path = makeFolder(`audits-${edition}`, {})
   await install(path, tarball, `effect@${edition}`, "@electric-sql/pglite", "drizzle-orm")
   copyProgram(edition, "test/lab/package/entries/audit.ts", join(path, "audit.test.ts"))
-  const runners = {
-    "bun test": async () => support.run(await tools.bun(), ["test", "audit.test.ts"], path),
-    "deno test": async () => support.run(await tools.deno(), ["test", "-A", "--no-check", "audit.test.ts"], path)
-  }
-  for (const [name, run] of Object.entries(runners)) {
+  const runners = ends.flatMap(({ bun, deno, end }) =>
+    Object.entries({
+      [`${end} bun test`]: async () => support.run(await tools.bun(bun), ["test", "audit.test.ts"], path),
+      [`${end} deno test`]: async () =>
+        support.run(await tools.deno(deno), ["test", "-A", "--no-check", "audit.test.ts"], path)
+    })
+  )
+  for (const [name, run] of runners) {
     await cell(`runtimes, Effect ${edition}`, `${name}, audits of a wrapped driver`, async () => {
       const { stderr, stdout } = await run()
       const printed = stripVTControlCharacters(stdout + stderr)
@@ -310,15 +319,16 @@ const runtimes = async (project: Project) => {
       const version = (await support.succeed(binary, ["--version"], served)).split("\n")[0]?.replace(/^deno /, "")
       return `${await runContract(entry, served, binary, ...args)} (${version})`
     })
-  const bun = async () => [await tools.bun()]
   const nodes = ["20.15", "20", "22", "24", "latest"]
   for (const version of nodes) await contract(`Node ${version}`, "live", async () => [await tools.node(version)])
-  await contract("Bun", "live", bun)
-  await contract("Deno", "live", denoCommand)
   await workers(project)
   await contract("Node 20", "fetch", async () => [await tools.node("20")])
-  await contract("Bun", "fetch", bun)
-  await contract("Deno", "fetch", denoCommand)
+  for (const { bun, deno, end } of ends) {
+    for (const entry of ["live", "fetch"] as const) {
+      await contract(`${end} Bun`, entry, async () => [await tools.bun(bun)])
+      await contract(`${end} Deno`, entry, () => denoCommand(deno))
+    }
+  }
 }
 
 // TypeScript

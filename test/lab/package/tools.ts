@@ -26,13 +26,13 @@ export const tool = (name: string, packages: ReadonlyArray<string>, script?: str
 }
 
 const binary = async (name: string, version: string, script?: string) =>
-  join(await tool(name, [`${name}@${version}`], script), "node_modules", ".bin", name)
+  join(await tool(`${name}-${version}`, [`${name}@${version}`], script), "node_modules", ".bin", name)
 
 /** The install scripts of these two put the binary for this platform in place. */
-export const bun = (): Promise<string> => binary("bun", "1", "bun")
+export const bun = (version = "1"): Promise<string> => binary("bun", version, "bun")
 export const pnpm = (): Promise<string> => binary("pnpm", "12", "pnpm")
 
-export const deno = (): Promise<string> => binary("deno", "2")
+export const deno = (version = "2"): Promise<string> => binary("deno", version)
 
 export const npm12 = (): Promise<string> => binary("npm", "12")
 
