@@ -32,11 +32,20 @@ const authorities = (text: string): string => {
   return lines
 }
 
+/** Whether the runtime compares a certificate with the host's name. An older Bun skips that if it gets a TLS context. */
+const checksNames = (): boolean => {
+  const { bun } = process.versions
+  return bun === undefined || bun.localeCompare("1.3.13", "en", { numeric: true }) >= 0
+}
+
 /**
  * Makes the TLS context. Throws if a certificate or a key cannot be used: without the given authorities, other
- * authorities would be trusted.
+ * authorities would be trusted. It also throws if the runtime cannot verify a node.
  */
-export const secureContext = ({ ca, cert, key }: TlsOptions): Tls.SecureContext => {
+export const secureContext = ({ ca, cert, key, rejectUnauthorized }: TlsOptions): Tls.SecureContext => {
+  if (rejectUnauthorized !== false && !checksNames()) {
+    throw illegal("TLS needs Bun 1.3.13 or newer: this Bun would accept the certificate of another host")
+  }
   const problem = Pem.keyProblem(key)
   if (problem !== undefined) throw illegal(problem)
   const trusted = ca === undefined ? undefined : (typeof ca === "string" ? [ca] : ca).map(authorities)

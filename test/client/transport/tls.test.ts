@@ -3,6 +3,7 @@ import type { TlsOptions } from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
 import { Cause, Effect, Either, Exit, Layer, Option, Redacted, Schedule } from "effect"
 import { type ClientOptions, GhostDB, NodeServer } from "effect-ghostdb"
+import { secureContext } from "../../../src/client/transport/Certificates.js"
 import { topologyNow } from "../../support/clients.js"
 import * as HostileServer from "../../support/HostileServer.js"
 import { client, failureOf, reasonsOf } from "../../support/scene.js"
@@ -152,4 +153,18 @@ describe.concurrent("over TLS", () => {
       assert.deepStrictEqual(reasonsOf(failure), [`127.0.0.1:${port} Unreachable`])
     })
   )
+})
+
+it("refuses TLS on a Bun that would accept the certificate of another host", () => {
+  const onBun = (bun: string, tls: ClientTls) => () => {
+    Object.assign(process.versions, { bun })
+    try {
+      secureContext(tls)
+    } finally {
+      Reflect.deleteProperty(process.versions, "bun")
+    }
+  }
+  for (const version of ["1.2.16", "1.3.2", "1.3.12"]) assert.throws(onBun(version, {}), /Bun 1\.3\.13 or newer/)
+  for (const version of ["1.3.13", "1.4.0", "1.10.0", "2.0.0"]) assert.doesNotThrow(onBun(version, {}))
+  assert.doesNotThrow(onBun("1.3.0", { rejectUnauthorized: false }))
 })
