@@ -32,7 +32,7 @@ const authorities = (text: string): string => {
   return lines
 }
 
-/** Whether the runtime compares a certificate with the host's name. An older Bun skips that if it gets a TLS context. */
+/** Whether the runtime compares a certificate with the host's name. Given a TLS context, an older Bun does not. */
 const checksNames = (): boolean => {
   const { bun } = process.versions
   return bun === undefined || bun.localeCompare("1.3.13", "en", { numeric: true }) >= 0

@@ -21,7 +21,7 @@ export const maxBodyBytes = 4 * 1024 * 1024
 const tooLarge = refusal(413, "A request may have 4 MiB at most")
 
 /**
- * Answers the clients that ask before they send a body (`Expect: 100-continue`), with 413 if it is too large. By itself,
+ * Answers clients that ask before they send a body (`Expect: 100-continue`), with 413 if it is too large. By itself,
  * `node:http` invites any body. The refusal ends the connection, since the client may or may not send the body anyway.
  */
 export const answerExpectations = (server: Server): void => {
