@@ -102,7 +102,8 @@ export class Dialing {
     this.sockets.add(socket)
     this.dialled.set(socket, address)
     socket.once(this.dialer.readyEvent, () => {
-      if (!this.sockets.delete(socket)) return
+      // The dialer may have refused the certificate in an earlier listener.
+      if (socket.destroyed || !this.sockets.delete(socket)) return
       this.cancel()
       this.onReady(socket)
     })

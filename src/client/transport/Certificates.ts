@@ -32,20 +32,23 @@ const authorities = (text: string): string => {
   return lines
 }
 
-/** Whether the runtime compares a certificate with the host's name. Given a TLS context, an older Bun does not. */
-const checksNames = (): boolean => {
-  const { bun } = process.versions
-  return bun === undefined || bun.localeCompare("1.3.13", "en", { numeric: true }) >= 0
+/**
+ * Makes a new socket fail if its certificate is for another host than `name`. Only Bun needs that: before 1.3.13, it
+ * skips this check for a socket with a TLS context.
+ */
+export const requireName = (socket: Tls.TLSSocket, name: string): void => {
+  if (process.versions.bun === undefined) return
+  socket.once("secureConnect", () => {
+    const mismatch = Tls.checkServerIdentity(name, socket.getPeerCertificate())
+    if (mismatch !== undefined) socket.destroy(mismatch)
+  })
 }
 
 /**
  * Makes the TLS context. Throws if a certificate or a key cannot be used: without the given authorities, other
- * authorities would be trusted. It also throws if the runtime cannot verify a node.
+ * authorities would be trusted.
  */
-export const secureContext = ({ ca, cert, key, rejectUnauthorized }: TlsOptions): Tls.SecureContext => {
-  if (rejectUnauthorized !== false && !checksNames()) {
-    throw illegal("TLS needs Bun 1.3.13 or newer: this Bun would accept the certificate of another host")
-  }
+export const secureContext = ({ ca, cert, key }: TlsOptions): Tls.SecureContext => {
   const problem = Pem.keyProblem(key)
   if (problem !== undefined) throw illegal(problem)
   const trusted = ca === undefined ? undefined : (typeof ca === "string" ? [ca] : ca).map(authorities)

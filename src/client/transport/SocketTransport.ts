@@ -391,17 +391,19 @@ const makePool = (
         onConnect()
         const to = { host: address, port, onread }
         // A connection serves many requests, and belongs to none.
-        return AsyncContext.outside(() =>
-          secureContext === undefined
-            ? Net.connect(to)
-            : Tls.connect({
-                ...to,
-                secureContext,
-                ...(servername === undefined ? {} : { servername }),
-                rejectUnauthorized: settings.tls.rejectUnauthorized ?? true,
-                ALPNProtocols: ["http/1.1"]
-              })
-        )
+        return AsyncContext.outside(() => {
+          if (secureContext === undefined) return Net.connect(to)
+          const rejectUnauthorized = settings.tls.rejectUnauthorized ?? true
+          const socket = Tls.connect({
+            ...to,
+            secureContext,
+            ...(servername === undefined ? {} : { servername }),
+            rejectUnauthorized,
+            ALPNProtocols: ["http/1.1"]
+          })
+          if (rejectUnauthorized !== false) Certificates.requireName(socket, servername || address)
+          return socket
+        })
       },
       readyEvent: secureContext === undefined ? "connect" : "secureConnect",
       maxReplyBytes: settings.maxReplyBytes,

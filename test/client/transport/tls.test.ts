@@ -1,9 +1,9 @@
 import * as Net from "node:net"
-import type { TlsOptions } from "node:tls"
+import { connect, type TlsOptions } from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
 import { Cause, Effect, Either, Exit, Layer, Option, Redacted, Schedule } from "effect"
 import { type ClientOptions, GhostDB, NodeServer } from "effect-ghostdb"
-import { secureContext } from "../../../src/client/transport/Certificates.js"
+import { requireName } from "../../../src/client/transport/Certificates.js"
 import { topologyNow } from "../../support/clients.js"
 import * as HostileServer from "../../support/HostileServer.js"
 import { client, failureOf, reasonsOf } from "../../support/scene.js"
@@ -155,16 +155,20 @@ describe.concurrent("over TLS", () => {
   )
 })
 
-it("refuses TLS on a Bun that would accept the certificate of another host", () => {
-  const onBun = (bun: string, tls: ClientTls) => () => {
-    Object.assign(process.versions, { bun })
-    try {
-      secureContext(tls)
-    } finally {
-      Reflect.deleteProperty(process.versions, "bun")
-    }
-  }
-  for (const version of ["1.2.16", "1.3.2", "1.3.12"]) assert.throws(onBun(version, {}), /Bun 1\.3\.13 or newer/)
-  for (const version of ["1.3.13", "1.4.0", "1.10.0", "2.0.0"]) assert.doesNotThrow(onBun(version, {}))
-  assert.doesNotThrow(onBun("1.3.0", { rejectUnauthorized: false }))
-})
+it.scopedLive.each([
+  ["127.0.0.1", false],
+  ["other.example", true]
+] as const)("on a Bun that skips the check of names, the client checks the name %s itself", ([name, isRefused]) =>
+  Effect.gen(function* () {
+    const { address } = yield* NodeServer.make({ host: "127.0.0.1", port: 0, tls: serverTls })
+    const to = { host: "127.0.0.1", port: Number(address.split(":")[1]), ca: pem("ca.crt") }
+    const socket = connect({ ...to, checkServerIdentity: () => undefined }).on("error", () => {})
+    Object.assign(process.versions, { bun: "1.3.0" })
+    requireName(socket, name)
+    Reflect.deleteProperty(process.versions, "bun")
+    yield* Effect.promise(() => new Promise((resolve) => socket.once("secureConnect", resolve)))
+    const { destroyed } = socket
+    socket.destroy()
+    assert.strictEqual(destroyed, isRefused)
+  })
+)
