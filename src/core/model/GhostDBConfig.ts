@@ -54,13 +54,13 @@ export interface GhostDBOptions {
   readonly replicas?: number | undefined
   /**
    * When to try the same node again after a failed attempt; its input is the failure. Consulted only once an attempt
-   * has failed. Default: twice, after about 20 and 40 ms.
+   * has failed. It need not end, since a command that can fail over keeps a last part of its `deadline` for the next
+   * node. Default: twice, after about 20 and 40 ms.
    */
   readonly retry?: Schedule.Schedule<unknown, NodeFailure> | undefined
   /**
-   * When to ping dead nodes. The schedule starts when a node dies while all others are live. If it ends, the next death
-   * of a node starts it again. Default: every second, with a jitter of a fifth so that many clients do not return at
-   * once.
+   * When to ping dead nodes. The schedule starts anew whenever a node dies. Default: every second, with a jitter of a
+   * fifth so that many clients do not return at once.
    */
   readonly revive?: Schedule.Schedule<unknown> | undefined
   /** How long one attempt on one node may take, connecting included. Default 1 second. */
