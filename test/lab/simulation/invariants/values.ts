@@ -297,8 +297,9 @@ export const everyRequestIsAnAttempt: Invariant = (history) => {
     // A store with tags reads its entry and their versions by one such command.
     for (const key of ["store-4", "clearable:store-5", ...stampKeys]) ofMany.add(attemptOf("get", key))
     // The retries of failed expiries write their versions by one such command.
-    const ofRetries = (attempt: string) =>
-      stampKeys.some((key) => attempt.endsWith(key)) ? [attemptOf("BATCH put")] : []
+    if (history.attempts.get(client)?.has(attemptOf("BATCH put"))) {
+      for (const key of stampKeys) ofMany.add(attemptOf("put", key))
+    }
     const sent = new Map<string, number>()
     for (const done of history.executions) {
       const { command, key } = done
@@ -308,10 +309,7 @@ export const everyRequestIsAnAttempt: Invariant = (history) => {
       if (!asked(attempt).some((one) => ofMany.has(one))) sent.set(attempt, (sent.get(attempt) ?? 0) + 1)
     }
     return [...sent].flatMap(([attempt, times]) => {
-      const told = [...asked(attempt), ...ofRetries(attempt)].reduce(
-        (sum, one) => sum + (history.attempts.get(client)?.get(one) ?? 0),
-        0
-      )
+      const told = asked(attempt).reduce((sum, one) => sum + (history.attempts.get(client)?.get(one) ?? 0), 0)
       return times > told ? [`${client}: ${attempt} was carried out ${times} times in ${told} attempts`] : []
     })
   })
