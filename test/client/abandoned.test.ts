@@ -50,15 +50,17 @@ describe.each(Object.entries(calls))("one abandoned %s", (_, call) => {
     )
   }
 
-  it.effect("is enough if a proxy's error comes after the caller has left", () =>
-    Effect.gen(function* () {
-      const [cluster, node] = [yield* TestCluster, yield* owner]
-      yield* call
-      yield* cluster.inject(node, { reply: "", status: 502 })
-      yield* cluster.inject(node, { latency: "100 millis" })
-      yield* Effect.zipRight(within(10, call), TestClock.adjust(500))
-      expect(yield* dead).toEqual([node])
-    }).pipe(inCluster())
+  it.effect.each([502, 302, 200])(
+    "is enough if a proxy's page with status %i comes after the caller has left",
+    (status) =>
+      Effect.gen(function* () {
+        const [cluster, node] = [yield* TestCluster, yield* owner]
+        yield* call
+        yield* cluster.inject(node, { reply: "<html>", status })
+        yield* cluster.inject(node, { latency: "100 millis" })
+        yield* Effect.zipRight(within(10, call), TestClock.adjust(500))
+        expect(yield* dead).toEqual([node])
+      }).pipe(inCluster())
   )
 
   it.effect.each(["refuse", "reset", "hang"] as const)("leaves a node live whose fault %s a retry overcomes", (fault) =>
@@ -79,6 +81,70 @@ it.effect("abandoned reads of a slow node leave it live, and the circuit breaker
     expect(yield* Effect.replicateEffect(within(30, read), 100)).not.toContain(true)
     expect(yield* dead).toEqual([])
   }).pipe(inCluster({ nodes: 1, client: { failureThreshold: 1, retry: Schedule.stop, revive: Schedule.stop } }))
+)
+
+it.effect("a late answer clears the failures before it", () =>
+  Effect.gen(function* () {
+    const [cluster, node] = [yield* TestCluster, yield* owner]
+    const read = Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(500))
+    yield* Effect.zipRight(read, cluster.inject(node, { latency: "50 millis" }))
+    for (let round = 0; round < 5; round++) {
+      yield* cluster.inject(node, { reply: "", status: 500 }, { times: 1 })
+      yield* Effect.zipRight(read, read)
+      expect(yield* dead).toEqual([])
+    }
+  }).pipe(inCluster({ client: { retry: Schedule.stop, revive: Schedule.stop } }))
+)
+
+it.effect("a probe that succeeds does not clear the failures of writers who have waited", () =>
+  Effect.gen(function* () {
+    const [cluster, node] = [yield* TestCluster, yield* owner]
+    yield* cluster.inject(node, { reply: "", status: 503 }, { command: "put" })
+    const put = Effect.ignore(GhostDB.put("key", 1))
+    yield* Effect.replicateEffect(Effect.all([within(10, put), TestClock.adjust(100), within(100, put)]), 3)
+    expect(yield* dead).toEqual([node])
+  }).pipe(inCluster({ client: { revive: Schedule.stop } }))
+)
+
+describe("under a retry that never ends,", () => {
+  const client = { retry: Schedule.exponential(10), revive: Schedule.stop }
+  const abandonRefused = Effect.gen(function* () {
+    const fault = yield* (yield* TestCluster).inject(yield* owner, "refuse")
+    yield* Effect.zipRight(within(5, GhostDB.get("key")), TestClock.adjust(4500))
+    return fault
+  })
+
+  it.effect("a probe gives a node up before the deadline if its keys can fail over", () =>
+    Effect.map(Effect.zipRight(abandonRefused, dead), (all) => expect(all).toHaveLength(1)).pipe(inCluster({ client }))
+  )
+
+  it.effect.each([
+    [1, "standIn", true],
+    [1, "standIn", false],
+    [3, "none", true]
+  ] as const)(
+    "it waits for the deadline otherwise (%i nodes, %s), and spares a node that is back: %s",
+    ([nodes, failover, isBack]) =>
+      Effect.gen(function* () {
+        const { heal } = yield* abandonRefused
+        expect(yield* dead).toEqual([])
+        if (isBack) yield* heal
+        yield* TestClock.adjust(1000)
+        expect(yield* dead).toHaveLength(isBack ? 0 : 1)
+      }).pipe(inCluster({ nodes, client: { ...client, failover } }))
+  )
+})
+
+it.effect("a handoff that fails after its caller has left counts against the node", () =>
+  Effect.gen(function* () {
+    const [cluster, node] = [yield* TestCluster, yield* owner]
+    const onHandover = { command: "handover" as never }
+    yield* Effect.zipRight(GhostDB.get("key"), cluster.start(node))
+    yield* cluster.inject(node, { reply: "", status: 502 }, onHandover)
+    yield* cluster.inject(node, { latency: "60 millis" }, onHandover)
+    yield* Effect.replicateEffect(Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(1000)), 3)
+    expect(yield* dead).toEqual([node])
+  }).pipe(inCluster({ client: { revive: Schedule.stop } }))
 )
 
 it.effect("the circuit breaker opens while abandoned reads wait for the pings of dead nodes", () =>
@@ -166,10 +232,23 @@ describe("on a transport of the program's own,", () => {
     }).pipe(Effect.provide(layer))
   })
 
-  it.effect.each(Object.entries(calls))("a refusal counts when an isolated caller leaves its %s", ([, call]) =>
+  it.effect.each(Object.entries(calls))("refusals count once at a time when isolated callers leave a %s", ([, call]) =>
     Effect.gen(function* () {
-      expect(yield* within(10, call)).toBe(false)
+      for (let burst = 0; burst < 3; burst++) {
+        expect(yield* dead).toEqual([])
+        yield* Effect.zipRight(within(10, Effect.all([call, call, call], { concurrency: 3 })), TestClock.adjust(200))
+      }
       expect(yield* dead).toEqual(["a"])
     }).pipe(Effect.provide(scene(Effect.fail({ reason: "Refused", detail: "" }), { isolatesCallers: true }).layer))
+  )
+
+  it.effect("probes and kept reads that overlap leave the circuit breaker closed", () =>
+    Effect.gen(function* () {
+      // Each request is answered after the next one was abandoned.
+      for (let round = 0; round < 20; round++) {
+        expect(yield* within(10, prices.getOrElse("tea", Effect.succeed(1)))).toBe(false)
+        yield* Effect.all([TestClock.adjust(60), within(10, GhostDB.put("key", 1)), TestClock.adjust(60)])
+      }
+    }).pipe(Effect.provide(scene(Effect.delay(Effect.succeed(FakeTransport.reply("CACHE_MISS")), 115)).layer))
   )
 })

@@ -1,7 +1,7 @@
 /** Every call here has an `Effect.timeout` that is shorter than the client's own time limits. */
 import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Layer, Option, Schedule, Schema, Scope } from "effect"
+import { Effect, Exit, Fiber, Layer, Option, Schedule, Schema, Scope, TestClock } from "effect"
 import {
   FetchTransport,
   GhostDB,
@@ -73,8 +73,8 @@ const backEnds = {
 
 type Call = (keys: ReadonlyArray<string>, readTimeout: number) => Effect.Effect<unknown, unknown, GhostDB>
 
-const prices = (readTimeout: number) =>
-  GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"], readTimeout: `${readTimeout} millis` })
+const prices = (readTimeout: number, tags?: ReadonlyArray<string>) =>
+  GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags, readTimeout: `${readTimeout} millis` })
 
 const commands: Record<string, Call> = {
   get: ([key = ""]) => GhostDB.get(key),
@@ -84,8 +84,8 @@ const commands: Record<string, Call> = {
 }
 
 const reads: Record<string, Call> = {
-  "a tagged getOrElse": ([key = ""], readTimeout) => prices(readTimeout).getOrElse(key, Effect.succeed(1)),
-  "a tagged getOrElseMany": (keys, readTimeout) =>
+  "a tagged getOrElse": ([key = ""], readTimeout) => prices(readTimeout, ["prices"]).getOrElse(key, Effect.succeed(1)),
+  getOrElseMany: (keys, readTimeout) =>
     prices(readTimeout).getOrElseMany(keys, (missing) => Effect.succeed(new Map(missing.map((key) => [key, 1]))))
 }
 
@@ -169,5 +169,19 @@ it.scopedLive.skipIf(!isInstalled)("writes fail at once when Redis has refused t
       error,
       Option.exists(({ message }) => message.includes("NOREPLICAS"))
     )
+  }).pipe(Effect.provide(recorder().layer))
+)
+
+it.scoped.skipIf(!isInstalled)("two brief refusals of Redis do not count as a long one", () =>
+  Effect.gen(function* () {
+    const server = yield* Servers.start(yield* Servers.freePort, "--min-replicas-to-write", "1")
+    const db = yield* Redis.make({ url: Servers.urlOf(server), ...patient, attemptTimeout: "1 second" })
+    /** Starts a put, and waits for its refusal, which comes before the answer to a later command. */
+    const refusedPut = Effect.tap(Effect.fork(db.put("key", 1)), () => Effect.repeatN(db.get("key"), 1))
+    const abandonPut = Effect.zipRight(Effect.flatMap(refusedPut, Fiber.interrupt), TestClock.adjust(20))
+    yield* Effect.all([db.get("key"), abandonPut, TestClock.adjust("2 seconds"), abandonPut])
+    const waiting = yield* refusedPut
+    yield* Effect.zipRight(Servers.call(server, "config", "set", "min-replicas-to-write", 0), TestClock.adjust(20))
+    expect(yield* Fiber.join(waiting)).toBe("STORED")
   }).pipe(Effect.provide(recorder().layer))
 )

@@ -98,6 +98,9 @@ const classes: { readonly [R in FailureReason]: FaultClass } = {
 /** The class of a failure. All other code gets the class from this function. */
 export const classify = ({ reason, status }: Fault): FaultClass => (status === undefined ? classes[reason] : "refusal")
 
+/** Whether a fault is evidence against its node. */
+export const blamesNode = (fault: Fault): boolean => classify(fault) === "down" || classify(fault) === "suspect"
+
 /**
  * The HTTP statuses of temporary refusals: a request that came too slowly, on the wrong connection, too early, or as
  * one of too many. Any other refused request would be refused again.

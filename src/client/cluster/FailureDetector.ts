@@ -21,7 +21,7 @@ import type { StateRef } from "./StateRef.js"
  */
 export type FailureVerdict = "dead" | "suspect" | "local" | "retry" | "redirect"
 
-export interface Suspicion {
+export interface Suspicion extends Pick<Verdicts, "suspect"> {
   /**
    * The nodes on which a command has failed or timed out, and no command has succeeded since. The next success on such
    * a node must be reported with `succeeded`.
@@ -34,6 +34,8 @@ export interface Suspicion {
   readonly isSilent: (node: string) => boolean
   /** A command succeeded on the node. */
   readonly succeeded: (node: string) => Effect.Effect<void>
+  /** A probe succeeded, so the node is not silent. Its failures stand, since other commands may still fail. */
+  readonly probed: (node: string) => Effect.Effect<void>
   /**
    * An attempt on the node timed out. A ping is sent in parallel to the command's next attempt. If that also times out,
    * and no late reply arrives meanwhile, the node is dead, and all attempts in flight on it end. Does not wait for the
@@ -85,12 +87,14 @@ export const make = Effect.fnUntraced(function* (
   return {
     isSilent: checks.isSilent,
     suspects,
+    suspect,
     succeeded: (node) =>
       Effect.suspend(() => {
         suspects.delete(node)
         checks.answered(node)
         return ref.update((self) => ClusterState.succeeded(self, node))
       }),
+    probed: (node) => Effect.sync(() => checks.answered(node)),
     unanswered: checks.start,
     failed: makeFailed(ref, handshake, verdicts),
     failedSoFar: makeFailed(ref, handshake, { markDead, suspect: suspectIfLast }),

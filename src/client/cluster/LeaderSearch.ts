@@ -54,6 +54,7 @@ export const make = Effect.fnUntraced(function* (
   const clock = yield* Effect.clock
   const runtime = yield* Effect.runtime()
   const now = () => Fibers.now(clock)
+  const parts = { ref, handshake, timedOut, unanswered, connections, now }
   let refusals: ReadonlyMap<string, NodeFailure> = new Map()
   const lastLeader = makeLastLeader(ref, now)
   /** The raft address of the last leader, if it has told it. */
@@ -64,15 +65,7 @@ export const make = Effect.fnUntraced(function* (
   const search = Effect.fnUntraced(function* (endsAt: number) {
     const asked = yield* ref.get
     const refused = new Map<string, NodeFailure>()
-    const members: RaftMembers.RaftMembers = {
-      ref,
-      handshake,
-      timedOut,
-      unanswered,
-      connections,
-      now,
-      refusals: refused
-    }
+    const members: RaftMembers.RaftMembers = { ...parts, refusals: refused }
     const nodes = ClusterState.liveNodes(asked).filter(({ node }) => !isSilent(node))
     const voters = nodes.filter(({ dialect }) => dialect === undefined || dialect === "raft").map(({ node }) => node)
     const poll = yield* RaftMembers.poll(members, voters, endsAt)
@@ -107,15 +100,7 @@ export const make = Effect.fnUntraced(function* (
   })
 
   const isNamed = Effect.suspend(() => {
-    const members: RaftMembers.RaftMembers = {
-      ref,
-      handshake,
-      timedOut,
-      unanswered,
-      connections,
-      now,
-      refusals: new Map()
-    }
+    const members: RaftMembers.RaftMembers = { ...parts, refusals: new Map() }
     return isNamedLeader(members, isSilent, raftAddress, now() + attemptTimeout * headroom)
   })
 

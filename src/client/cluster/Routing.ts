@@ -39,11 +39,12 @@ export const route = (
 export const currentRing = (
   { counts, nodes, ring }: ClusterState.ClusterState,
   failover: Settings["failover"]
-): Ring.Ring => {
-  const keepsKeys = (state: ClusterState.NodeState | undefined) =>
-    failover === "standIn" ? state?.death === undefined : !ClusterState.isDown(state)
-  return counts.dead === 0 || failover === "none" ? ring : Ring.subset(ring, (node) => keepsKeys(nodes.get(node)))
-}
+): Ring.Ring =>
+  counts.dead === 0 || failover === "none" ? ring : Ring.subset(ring, (node) => !givesUpKeys(nodes.get(node), failover))
+
+/** Whether a node is dead in such a way that other nodes may serve its keys. */
+export const givesUpKeys = (state: ClusterState.NodeState | undefined, failover: Settings["failover"]): boolean =>
+  failover === "standIn" ? state?.death !== undefined : failover === "whenDown" && ClusterState.isDown(state)
 
 /** The node that owns the key when all nodes are live. */
 export const ownerOf = ({ nodes, ring }: ClusterState.ClusterState, key: string): string | undefined =>

@@ -1,17 +1,19 @@
 /**
  * Failure detection for commands whose callers have left, as after an `Effect.timeout`. An interruption says nothing
- * about a node, so the client lets the request run to its own time limit. If it fails, a probe makes the remaining
- * attempts in its place, and the node gets the verdict that a waiting caller would have reached.
+ * about a node, so the client lets the request run to its own time limit. If it fails, a probe retries in its place,
+ * and the node gets the verdict that a waiting caller would have reached.
  *
- * One request and one probe for each node are enough for that. All other abandoned requests are withdrawn.
+ * One request and one probe for each node are enough for that, so no more are kept here.
  */
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import type { Waiting } from "../../core/backend/CircuitBreaker.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
-import type { Reply } from "../../core/model/Wire.js"
+import { parse } from "../../core/model/JsonCodec.js"
+import { type Reply, withheld } from "../../core/model/Wire.js"
 import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Cluster } from "../cluster/Cluster.js"
 import * as ClusterState from "../cluster/ClusterState.js"
 import { faultOfStatus } from "../protocol/Decode.js"
@@ -47,16 +49,24 @@ export interface Options {
   /** Reads from a node until it answers or has its verdict. With a fault, it goes on after that failed attempt. */
   readonly probe: (node: string, fault?: Fault) => Effect.Effect<unknown>
   /**
-   * Whether a write may be kept, because the transport has either sent it or will ask for its body again. Another one
-   * may still be connecting, or may retry. There the write is withdrawn, and a probe takes its place.
+   * Whether a write may be kept, because the transport sends it as soon as it has asked for its body, and only once.
+   * Other transports may still be connecting, or may retry. There the write is withdrawn, and a probe takes its place.
    */
   readonly keepsWrites: boolean
 }
 
-/** The fault that an outcome holds against its node, if any. A late reply is judged by its status alone. */
+const notJson: Fault = { reason: "BadReply", detail: "the body is not JSON" }
+
+/**
+ * The fault that an outcome holds against its node, if any. A late reply need not answer its command, but must come
+ * from a node, whose bodies are JSON, or empty after a ping.
+ */
 const faultOf = (outcome: Reply | Fault): Fault | undefined => {
   if ("reason" in outcome) return outcome
-  return outcome.status >= 500 ? faultOfStatus(outcome.status) : undefined
+  const { body, status } = outcome
+  if (status === 200) return body === "" || parse(body) !== undefined ? undefined : notJson
+  const fault = faultOfStatus(status)
+  return status !== withheld.status && ClusterState.blamesNode(fault) ? fault : undefined
 }
 
 export const make = Effect.fnUntraced(function* ({
@@ -84,10 +94,16 @@ export const make = Effect.fnUntraced(function* ({
     return inquiry
   }
 
-  const closeIfDone = (node: string, { isProbing, watches, withdraw }: Inquiry) => {
+  const endWatches = (node: string) => {
+    const watches = inquiries.get(node)?.watches
+    for (const waiting of watches?.values() ?? []) waiting.end()
+    watches?.clear()
+  }
+
+  const closeIfDone = (node: string, { isProbing, withdraw }: Inquiry) => {
     if (isProbing || withdraw !== undefined) return
+    endWatches(node)
     inquiries.delete(node)
-    for (const waiting of watches.values()) waiting.end()
   }
 
   const startProbe = (node: string, fault?: Fault) => {
@@ -96,6 +112,7 @@ export const make = Effect.fnUntraced(function* ({
     inquiry.isProbing = true
     const end = Effect.sync(() => {
       inquiry.isProbing = false
+      endWatches(node)
       closeIfDone(node, inquiry)
     })
     fork(Effect.ensuring(probe(node, fault), end))
@@ -103,7 +120,10 @@ export const make = Effect.fnUntraced(function* ({
 
   const report: Abandoned["report"] = (node, outcome) => {
     const fault = faultOf(outcome)
-    if (fault !== undefined) startProbe(node, fault)
+    if (fault !== undefined) return startProbe(node, fault)
+    if (outcome.status !== 200) return
+    endWatches(node)
+    if (cluster.suspects.has(node)) runFork(cluster.succeeded(node))
   }
 
   const keep = (node: string, withdraw: () => void): OnOutcome | undefined => {
@@ -145,17 +165,28 @@ export const make = Effect.fnUntraced(function* ({
   }
 })
 
+/** Failures within this many milliseconds may have one passing cause, which the default retries would outlast. */
+const burstTime = 100
+
 /**
- * For a transport that isolates callers, where no work may outlive its caller. Nothing is kept or probed, so an attempt
- * that has already failed counts as it does when the deadline passes.
+ * For a transport that isolates callers, where no work may outlive its caller. Nothing is kept or probed. Later calls
+ * take the place of retries: each burst of failed attempts counts once towards `failureThreshold`.
  */
-export const isolated = (cluster: Cluster): Effect.Effect<Abandoned> =>
-  Effect.map(Effect.runtime(), (runtime) => ({
+export const isolated = Effect.fnUntraced(function* (cluster: Cluster): Effect.fn.Return<Abandoned> {
+  const clock = yield* Effect.clock
+  const runFork = Runtime.runFork(yield* Effect.runtime())
+  /** When the present burst of each node ends, by the monotonic clock. */
+  const bursts = new Map<string, number>()
+  return {
     keep: () => undefined,
     waitFor: (_, shared) => shared,
     report: (node, outcome) => {
-      const fault = faultOf(outcome)
-      if (fault !== undefined) Runtime.runFork(runtime)(cluster.timedOut(node, fault))
+      const [fault, now] = [faultOf(outcome), Fibers.now(clock)]
+      for (const [one, endsAt] of bursts) if (endsAt <= now) bursts.delete(one)
+      if (fault === undefined || !ClusterState.blamesNode(fault) || bursts.has(node)) return
+      bursts.set(node, now + burstTime)
+      runFork(cluster.suspect(node, fault))
     },
     endWatch: (_, __, waiting) => waiting.end()
-  }))
+  }
+})

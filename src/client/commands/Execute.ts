@@ -9,6 +9,7 @@ import * as CommandSpan from "../../core/telemetry/CommandSpan.js"
 import * as Telemetry from "../../core/telemetry/Telemetry.js"
 import type * as ClusterState from "../cluster/ClusterState.js"
 import * as Routing from "../cluster/Routing.js"
+import { protocolOf } from "../protocol/Dialects.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import type { EarlierRequest, Exchange } from "../transport/Transport.js"
 import {
@@ -239,15 +240,17 @@ export const runOn = <A>(
   })
 
 /**
- * Tests a node with an ordinary `get`, so that a failure can take the node out of the ring. With a fault, it makes only
- * the attempts that would have followed that fault.
+ * Tests a node with an ordinary `get`, so that a failure can take the node out of the ring. With a fault, it goes on as if
+ * its own first attempt had failed so.
  */
 export const runProbe = (env: Environment, node: string, fault?: Fault): Effect.Effect<void> =>
   Effect.suspend(() => {
     const startedAt = now(env)
     const probe: Command<unknown> = {
       recorder: Telemetry.recorder("get", undefined),
-      toRequest: (protocol) => protocol.get("\u0001probe"),
+      // It asks for a fence as commands do, since a node that awaits its handoff answers other requests anyway.
+      toRequest: ({ dialect }) =>
+        protocolOf(dialect, env.cluster.state.current.nodes.get(node)?.fences).get("\u0001probe"),
       only: node,
       isProbe: true,
       startedAt,

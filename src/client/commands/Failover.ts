@@ -82,13 +82,19 @@ export const runWithFailover = <A>(
           return run(FailoverState.afterDeferral(progress, node))
         case "Late":
           return Effect.zipRight(
-            attempted.counts === undefined ? Effect.void : cluster.timedOut(node, attempted.counts),
+            attempted.counts === undefined ? Effect.void : timedOut(attempted.counts),
             Effect.suspend(() => run(FailoverState.afterDeadline(progress, attempted.failure)))
           )
         case "Failed":
           return afterFailure(progress, attempted.failure, attempted.dialectUsed)
       }
     })
+
+  // A probe may have slept since its last attempt, and nobody waits for it. So it first looks whether the node is back.
+  const timedOut = (failure: NodeFailure): Effect.Effect<unknown> =>
+    command.isProbe === true && ClusterState.classify(failure) === "down"
+      ? Effect.catchAll(cluster.ping(failure.node, Infinity), (fault) => cluster.timedOut(failure.node, fault))
+      : cluster.timedOut(failure.node, failure)
 
   const afterFailure = (progress: FailoverState.Progress, failure: NodeFailure, dialectUsed: Dialect | undefined) => {
     const judged = (first?.report ?? cluster.failed)(failure.node, failure, dialectUsed, deadline)
@@ -214,7 +220,8 @@ const sendTo = <A>(
     if (!decoded.ok) return Effect.fail(decoded.fault)
     env.cluster.answered(node, command.startedAt)
     const answered = { _tag: "Answered", answer: decoded.answer } as const
-    return Effect.as(outgoing.isOversized ? outgoing.warnOversized : env.cluster.succeeded(node), answered)
+    const report = command.isProbe === true ? env.cluster.probed : env.cluster.succeeded
+    return Effect.as(outgoing.isOversized ? outgoing.warnOversized : report(node), answered)
   })
 }
 
@@ -259,7 +266,9 @@ const attemptOn = <A>(
 
   const afterFault = (fault: Fault | Protocol.Redirected): Effect.Effect<Attempted<A>> => {
     if (fault.reason === "Redirected") {
-      return Effect.matchEffect(cluster.follow(node, fault.redirect, deadline), {
+      const step = cluster.follow(node, fault.redirect, deadline)
+      // Of the steps of a handoff, only a node's return can fail.
+      return Effect.matchEffect(fault.redirect._tag === "Returning" ? env.abandoned.waitFor(node, step) : step, {
         onFailure: afterFault,
         onSuccess: () => Effect.succeed<Attempted<A>>({ _tag: "Deferred" })
       })
@@ -268,8 +277,7 @@ const attemptOn = <A>(
     attemptFailed(env, node, fault, addEvent)
     if (fault.reason === "QueueTimeout") return Effect.succeed(late(failure))
     if (isLate(fault, now(env) >= deadline)) return Effect.as(cluster.unanswered(node), late(failure))
-    const faultClass = ClusterState.classify(fault)
-    if (faultClass !== "down" && faultClass !== "suspect") return decide(fault, failure)
+    if (!ClusterState.blamesNode(fault)) return decide(fault, failure)
     counts = failure
     return Effect.zipRight(
       cluster.disconnected(node),

@@ -7,12 +7,15 @@ import type { Dialect } from "../../core/model/Dialect.js"
 import type { NodeFailure } from "../../core/model/GhostDBError.js"
 import * as Backoff from "../../core/runtime/Backoff.js"
 import * as ClusterState from "../cluster/ClusterState.js"
+import * as Routing from "../cluster/Routing.js"
 import { type Command, type Environment, now } from "./Command.js"
 
 /** The retries of one command on one node, from its first failure. Times are milliseconds of the monotonic clock. */
 export class Retries {
   readonly #backoff: Backoff.Backoff<NodeFailure>
   readonly #firstFailedAt: number
+  /** The reason of a failure for which the node was checked already. One check is enough, since it may take a ping. */
+  #checkedFor: NodeFailure["reason"] | undefined
 
   constructor(
     private readonly env: Environment,
@@ -27,11 +30,12 @@ export class Retries {
   /** Waits for the next attempt, but not beyond the deadline. It gives false if there shall be none. */
   next(failure: NodeFailure, dialectUsed: Dialect | undefined): Effect.Effect<boolean> {
     const { command, env } = this
-    const { node } = failure
+    const { node, reason } = failure
     return Effect.flatMap(this.#backoff.nextAt(failure), (time) => {
       if (time === undefined) return Effect.succeed(false)
       const isInTime = Math.max(time, now(env)) <= this.#latestStart(failure)
-      if (isInTime || !this.#hasNextNode(failure)) return this.#waitUntil(node, time)
+      if (isInTime || this.#checkedFor === reason || !this.#hasNextNode(failure)) return this.#waitUntil(node, time)
+      this.#checkedFor = reason
       return Effect.flatMap(env.cluster.failedSoFar(node, failure, dialectUsed, command.deadline), (verdict) =>
         verdict === "dead" ? Effect.succeed(false) : this.#waitUntil(node, verdict === "retry" ? now(env) : time)
       )
@@ -51,12 +55,15 @@ export class Retries {
     return last - Math.min(attemptTimeout, (last - this.#firstFailedAt) / 2)
   }
 
-  /** Whether the command would go on elsewhere if its node were dead. */
+  /** Whether the command, or those that a probe stands for, would go on elsewhere if its node were dead. */
   #hasNextNode(failure: NodeFailure): boolean {
     const { command, env } = this
     const state = ClusterState.died(env.cluster.state.current, failure.node, failure, 0)
+    if (command.isProbe === true) {
+      return state.counts.live > 0 && Routing.givesUpKeys(state.nodes.get(failure.node), env.settings.failover)
+    }
     const next = command.route(state)
-    return command.isProbe === true || (next !== "gone" && next !== "no node")
+    return next !== "gone" && next !== "no node"
   }
 
   #waitUntil(node: string, time: number): Effect.Effect<boolean> {
