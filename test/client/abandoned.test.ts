@@ -50,17 +50,20 @@ describe.each(Object.entries(calls))("one abandoned %s", (_, call) => {
     )
   }
 
-  it.effect.each([502, 302, 200])(
-    "is enough if a proxy's page with status %i comes after the caller has left",
-    (status) =>
-      Effect.gen(function* () {
-        const [cluster, node] = [yield* TestCluster, yield* owner]
-        yield* call
-        yield* cluster.inject(node, { reply: "<html>", status })
-        yield* cluster.inject(node, { latency: "100 millis" })
-        yield* Effect.zipRight(within(10, call), TestClock.adjust(500))
-        expect(yield* dead).toEqual([node])
-      }).pipe(inCluster())
+  it.effect.each([
+    [502, ""],
+    [302, ""],
+    [200, "<html>"],
+    [200, '{"status":"maintenance"}']
+  ] as const)("is enough if a proxy's reply %i %j comes after the caller has left", ([status, reply]) =>
+    Effect.gen(function* () {
+      const [cluster, node] = [yield* TestCluster, yield* owner]
+      yield* call
+      yield* cluster.inject(node, { reply, status })
+      yield* cluster.inject(node, { latency: "100 millis" })
+      yield* Effect.zipRight(within(10, call), TestClock.adjust(1000))
+      expect(yield* dead).toEqual([node])
+    }).pipe(inCluster())
   )
 
   it.effect.each(["refuse", "reset", "hang"] as const)("leaves a node live whose fault %s a retry overcomes", (fault) =>
@@ -106,6 +109,16 @@ it.effect("a probe that succeeds does not clear the failures of writers who have
   }).pipe(inCluster({ client: { revive: Schedule.stop } }))
 )
 
+it.effect("late empty replies are no successes", () =>
+  Effect.gen(function* () {
+    const [cluster, node] = [yield* TestCluster, yield* owner]
+    yield* cluster.inject(node, { reply: "" }, { command: "get" })
+    yield* cluster.inject(node, { latency: "60 millis" }, { command: "get" })
+    yield* Effect.replicateEffect(Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(1000)), 3)
+    expect(yield* dead).toEqual([node])
+  }).pipe(inCluster({ client: { revive: Schedule.stop } }))
+)
+
 describe("under a retry that never ends,", () => {
   const client = { retry: Schedule.exponential(10), revive: Schedule.stop }
   const abandonRefused = Effect.gen(function* () {
@@ -135,16 +148,18 @@ describe("under a retry that never ends,", () => {
   )
 })
 
-it.effect("a handoff that fails after its caller has left counts against the node", () =>
-  Effect.gen(function* () {
-    const [cluster, node] = [yield* TestCluster, yield* owner]
-    const onHandover = { command: "handover" as never }
-    yield* Effect.zipRight(GhostDB.get("key"), cluster.start(node))
-    yield* cluster.inject(node, { reply: "", status: 502 }, onHandover)
-    yield* cluster.inject(node, { latency: "60 millis" }, onHandover)
-    yield* Effect.replicateEffect(Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(1000)), 3)
-    expect(yield* dead).toEqual([node])
-  }).pipe(inCluster({ client: { revive: Schedule.stop } }))
+it.effect.each(["during it", "before its redirect"])(
+  "a handoff that fails counts although its caller has left %s",
+  (when) =>
+    Effect.gen(function* () {
+      const [cluster, node] = [yield* TestCluster, yield* owner]
+      const onHandover = { command: "handover" as never }
+      yield* Effect.zipRight(GhostDB.get("key"), cluster.start(node))
+      yield* cluster.inject(node, { reply: "", status: 502 }, onHandover)
+      yield* cluster.inject(node, { latency: "60 millis" }, when === "during it" ? onHandover : {})
+      yield* Effect.replicateEffect(Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(1000)), 3)
+      expect(yield* dead).toEqual([node])
+    }).pipe(inCluster({ client: { revive: Schedule.stop } }))
 )
 
 it.effect("the circuit breaker opens while abandoned reads wait for the pings of dead nodes", () =>

@@ -1,4 +1,7 @@
-/** Every call here has an `Effect.timeout` that is shorter than the client's own time limits. */
+/**
+ * From the start of a trouble until the client has noticed it, every call here has an `Effect.timeout` that is shorter
+ * than the client's own time limits. No reply has to arrive within that timeout, which a busy machine might not manage.
+ */
 import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Layer, Option, Schedule, Schema, Scope, TestClock } from "effect"
@@ -31,9 +34,12 @@ const linkTo = Effect.fnUntraced(function* (port: number) {
   return { ...(yield* Scope.extend(Link.make(port), scope)), kill: Scope.close(scope, Exit.void) }
 })
 
+/** With `isAlone`, the client knows only the server behind the link. */
+type Options = GhostDBOptions & { readonly isAlone?: true }
+
 /** Two nodes, of which the one behind the link has the keys. */
 const nodesOver = (transport: Layer.Layer<Transport.Transport>) =>
-  Effect.fnUntraced(function* (options: GhostDBOptions) {
+  Effect.fnUntraced(function* ({ isAlone, ...options }: Options) {
     const [owner, other] = yield* NodeServer.cluster({ nodes: 2, host: "127.0.0.1" })
     const link = yield* linkTo(Number(owner!.address.split(":")[1]))
     const ring = Ring.make([link.address, other!.address], { replicas: 100 })
@@ -44,7 +50,7 @@ const nodesOver = (transport: Layer.Layer<Transport.Transport>) =>
     return {
       link,
       keys: keys.slice(0, 3),
-      layer: clientOf([link, other!], { replicas: 100, retry, ...options }, transport)
+      layer: clientOf(isAlone ? [link] : [link, other!], { replicas: 100, retry, ...options }, transport)
     }
   })
 
@@ -91,16 +97,12 @@ const reads: Record<string, Call> = {
 
 const dead = Effect.map(topologyNow, ({ dead }) => dead.map(({ node }) => node))
 
-/** Repeats a call under the timeout until it succeeds. */
-const untilAnswered = (call: ReturnType<Call>) => poll(Effect.exit(Effect.timeout(call, timeout)), Exit.isSuccess)
+const untilSuccess = (call: ReturnType<Call>) => poll(Effect.exit(call), Exit.isSuccess)
 
 for (const [name, start] of Object.entries(backEnds)) {
-  /** The only Redis has no other server to fail over to, so a command's own error is an answer too. */
-  const orError = (call: ReturnType<Call>) => (name === "Redis" ? Effect.either(call) : call)
-
   const test = (
     title: string,
-    options: GhostDBOptions,
+    options: Options,
     body: (scene: Effect.Effect.Success<ReturnType<typeof redis>>) => ReturnType<Call>
   ) =>
     it.scopedLive(title, () =>
@@ -119,9 +121,11 @@ for (const [name, start] of Object.entries(backEnds)) {
           Effect.gen(function* () {
             // The circuit breaker's own probe must not be what finds the trouble.
             const one = call(keys, 3_600_000)
-            yield* untilAnswered(one)
-            yield* link[cause]
-            yield* poll(Effect.zipRight(untilAnswered(orError(one)), dead), (all) => all.join().includes(link.address))
+            yield* Effect.zipRight(untilSuccess(one), link[cause])
+            const deadAfterCall = Effect.zipRight(Effect.exit(Effect.timeout(one, timeout)), dead)
+            yield* poll(deadAfterCall, (all) => all.join().includes(link.address))
+            // The only Redis has no other server to fail over to, so its commands fail at once instead.
+            yield* untilSuccess(name === "Redis" ? Effect.timeout(Effect.either(one), timeout) : one)
           })
         )
       }
@@ -135,21 +139,21 @@ for (const [name, start] of Object.entries(backEnds)) {
           // The replies are held, so that these calls are interrupted on any machine.
           yield* link.freeze
           expect((yield* hurried).filter(Option.isSome)).toEqual([])
-          yield* Effect.zipRight(link.thaw, untilAnswered(one))
+          yield* Effect.zipRight(link.thaw, one)
           expect(yield* dead).toEqual([])
         })
       )
     }
 
-    const endless = { attemptTimeout: "1 hour", deadline: "1 hour" } as const
+    const endless = { attemptTimeout: "1 hour", deadline: "1 hour", isAlone: true } as const
     for (const [what, read] of Object.entries(reads)) {
       for (const when of ["before its first read", "later", "behind a consistent near cache"]) {
         test(`${what} bypasses a server that freezes ${when}`, endless, ({ keys, link }) =>
           Effect.gen(function* () {
             const one = read(keys, 3 * timeout)
-            if (when !== "before its first read") yield* Effect.replicateEffect(untilAnswered(one), 3)
+            if (when !== "before its first read") yield* Effect.replicateEffect(one, 3)
             yield* link.freeze
-            yield* untilAnswered(one)
+            yield* untilSuccess(Effect.timeout(one, timeout))
             expect(yield* dead).toEqual([])
           }).pipe(
             Effect.provide(when.includes("near") ? NearCache.layer({ capacity: 100, consistent: true }) : Layer.empty)
@@ -172,16 +176,25 @@ it.scopedLive.skipIf(!isInstalled)("writes fail at once when Redis has refused t
   }).pipe(Effect.provide(recorder().layer))
 )
 
-it.scoped.skipIf(!isInstalled)("two brief refusals of Redis do not count as a long one", () =>
-  Effect.gen(function* () {
-    const server = yield* Servers.start(yield* Servers.freePort, "--min-replicas-to-write", "1")
-    const db = yield* Redis.make({ url: Servers.urlOf(server), ...patient, attemptTimeout: "1 second" })
-    /** Starts a put, and waits for its refusal, which comes before the answer to a later command. */
-    const refusedPut = Effect.tap(Effect.fork(db.put("key", 1)), () => Effect.repeatN(db.get("key"), 1))
-    const abandonPut = Effect.zipRight(Effect.flatMap(refusedPut, Fiber.interrupt), TestClock.adjust(20))
-    yield* Effect.all([db.get("key"), abandonPut, TestClock.adjust("2 seconds"), abandonPut])
-    const waiting = yield* refusedPut
-    yield* Effect.zipRight(Servers.call(server, "config", "set", "min-replicas-to-write", 0), TestClock.adjust(20))
-    expect(yield* Fiber.join(waiting)).toBe("STORED")
-  }).pipe(Effect.provide(recorder().layer))
-)
+for (const between of ["a pause", "writes"])
+  it.scoped.skipIf(!isInstalled)(`brief refusals of Redis with ${between} between them do not add up`, () =>
+    Effect.gen(function* () {
+      const server = yield* Servers.start(yield* Servers.freePort, "--min-replicas-to-write", "1")
+      const db = yield* Redis.make({ url: Servers.urlOf(server), ...patient, attemptTimeout: "1 second" })
+      /** Starts a put, and waits for its refusal, which comes before the answer to a later command. */
+      const refusedPut = Effect.tap(Effect.fork(db.put("key", 1)), () => Effect.repeatN(db.get("key"), 1))
+      const abandonPut = Effect.zipRight(
+        Effect.flatMap(refusedPut, (fiber) => Fiber.interrupt(fiber)),
+        TestClock.adjust(20)
+      )
+      const needReplicas = (count: number) => Servers.call(server, "config", "set", "min-replicas-to-write", count)
+      const gap =
+        between === "a pause"
+          ? TestClock.adjust(2000)
+          : Effect.asVoid(Effect.all([needReplicas(0), db.put("key", 1), TestClock.adjust(700), needReplicas(1)]))
+      yield* Effect.all([db.get("key"), abandonPut, gap, abandonPut, gap, abandonPut])
+      const waiting = yield* refusedPut
+      yield* Effect.zipRight(needReplicas(0), TestClock.adjust(20))
+      expect(yield* Fiber.join(waiting)).toBe("STORED")
+    }).pipe(Effect.provide(recorder().layer))
+  )

@@ -16,7 +16,7 @@ import * as AsyncContext from "../../core/runtime/AsyncContext.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Cluster } from "../cluster/Cluster.js"
 import * as ClusterState from "../cluster/ClusterState.js"
-import { faultOfStatus } from "../protocol/Decode.js"
+import { answersKey, faultOfStatus } from "../protocol/Decode.js"
 
 /** Takes the outcome of an abandoned request, or nothing if it has ended without one. */
 export type OnOutcome = (outcome?: Reply | Fault) => void
@@ -55,18 +55,12 @@ export interface Options {
   readonly keepsWrites: boolean
 }
 
-const notJson: Fault = { reason: "BadReply", detail: "the body is not JSON" }
-
-/**
- * The fault that an outcome holds against its node, if any. A late reply need not answer its command, but must come
- * from a node, whose bodies are JSON, or empty after a ping.
- */
+/** The fault that an outcome holds against its node, if any, without a look at a reply's body. */
 const faultOf = (outcome: Reply | Fault): Fault | undefined => {
   if ("reason" in outcome) return outcome
-  const { body, status } = outcome
-  if (status === 200) return body === "" || parse(body) !== undefined ? undefined : notJson
-  const fault = faultOfStatus(status)
-  return status !== withheld.status && ClusterState.blamesNode(fault) ? fault : undefined
+  if (outcome.status === 200 || outcome.status === withheld.status) return undefined
+  const fault = faultOfStatus(outcome.status)
+  return ClusterState.blamesNode(fault) ? fault : undefined
 }
 
 export const make = Effect.fnUntraced(function* ({
@@ -121,9 +115,11 @@ export const make = Effect.fnUntraced(function* ({
   const report: Abandoned["report"] = (node, outcome) => {
     const fault = faultOf(outcome)
     if (fault !== undefined) return startProbe(node, fault)
-    if (outcome.status !== 200) return
+    if ("reason" in outcome || outcome.status !== 200) return
     endWatches(node)
-    if (cluster.suspects.has(node)) runFork(cluster.succeeded(node))
+    // Any other body may be a redirect or a proxy's page, which the probe then gets too.
+    if (!answersKey(parse(outcome.body))) startProbe(node)
+    else if (cluster.suspects.has(node)) runFork(cluster.succeeded(node))
   }
 
   const keep = (node: string, withdraw: () => void): OnOutcome | undefined => {

@@ -83,6 +83,14 @@ const flushed = outcome(["FLUSHED", "ERR_FLUSH"])
 export const flushOutcome = (message: string): Decoded<FlushResult> =>
   flushed(message === "FLUSH" ? "FLUSHED" : message)
 
+/** Whether a document answers some command on a key, in any dialect. */
+export const answersKey: (document: unknown) => boolean = Schema.is(
+  Schema.Union(
+    Schema.Struct({ Message: Schema.Literal("OK", "CACHE_MISS", "STORED", "NOT_STORED", "REMOVED", "NOT_FOUND") }),
+    Schema.Struct({ Key: Schema.String, Value: Schema.String })
+  )
+)
+
 /** The most rows of metrics in a reply. A server keeps some thousand. */
 const mostRows = 100_000
 
