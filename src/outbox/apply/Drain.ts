@@ -8,6 +8,7 @@ import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Health } from "../check/Health.js"
+import type { Batches } from "./Batches.js"
 import * as Cursor from "./Cursor.js"
 import type { Lane, Lanes, PendingLane } from "./Lanes.js"
 
@@ -30,6 +31,7 @@ const [sweepInterval, sweepRetry] = [60_000, 5000]
 
 export interface Settings {
   readonly lanes: Lanes
+  readonly batches: Batches
   readonly health: Health
   readonly pollInterval: number
 }
@@ -43,7 +45,7 @@ export interface Drain {
   readonly requestRetry: Effect.Effect<unknown>
 }
 
-export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<Drain> =>
+export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect.Effect<Drain> =>
   Effect.gen(function* () {
     const clock = yield* Effect.clock
     const [wake, isWaiting] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
@@ -73,10 +75,10 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
      */
     const work = (found: PendingLane) =>
       Effect.gen(function* () {
-        let worked = yield* lanes.processBatch(found)
+        let worked = yield* batches.ofLane(found)
         if (worked.isBlocked && !(worked.isFull && worked.hasProgressed)) {
           yield* afterEarlier(found.lane)
-          worked = yield* lanes.processBatch(found)
+          worked = yield* batches.ofLane(found)
         }
         if (worked.hasPostponed && !worked.hasProgressed) yield* Effect.sleep(retryDelay)
         return worked.hasProgressed && worked.isFull
@@ -101,7 +103,8 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
      * Takes and applies the notes of all lanes at once, when they are few. If a cache hangs meanwhile, the next poll
      * gives each lane a fiber, which takes these notes when their leases have ended.
      */
-    const takeAll = lanes.find({ since: 0, before: Cursor.maxXid, awaitsReplicas: true }).pipe(
+    const takeAll = lanes.take({ since: 0, before: Cursor.maxXid, awaitsReplicas: true }).pipe(
+      Effect.flatMap(({ taken }) => batches.ofPeek(taken)),
       Effect.catchAllCause((cause) => health.failed("a poll for changes has failed, and will be retried", cause)),
       Effect.map(() => {
         isTakingAll = false
@@ -109,7 +112,7 @@ export const make = ({ health, lanes, pollInterval }: Settings): Effect.Effect<D
     )
 
     const poll = Effect.fnUntraced(function* (isSweep: boolean) {
-      const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.find()
+      const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.poll
       if (isSweep) failedSweeps = 0
       if (found.length > 0 && !needsWork && !isTakingAll && busy.size === 0) {
         isTakingAll = true

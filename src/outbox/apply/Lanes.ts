@@ -1,11 +1,11 @@
 /**
- * A lane is a rule's queue of new or of postponed notes. This module keeps a layer's lanes, and how far this process
- * has got in each. Polls and waiting writers both work on them.
+ * A lane is a rule's queue of new or of postponed notes. This module finds a layer's lanes that have notes, and keeps
+ * how far this process has got in each. It applies nothing.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Health } from "../check/Health.js"
+import type { Installation } from "../check/Installation.js"
 import type { Watch } from "../check/Watch.js"
 import { hasCode } from "../connection/Pool.js"
 import type { Query, QueryError } from "../connection/Session.js"
@@ -13,20 +13,13 @@ import * as Names from "../declare/Names.js"
 import type { Target } from "./Apply.js"
 import * as CommitTimes from "./CommitTimes.js"
 import * as Cursor from "./Cursor.js"
-import { batchSize } from "./Leases.js"
 import type * as Notes from "./Notes.js"
-import type * as Replicas from "./Replicas.js"
 import * as Search from "./Search.js"
-import { type Settled, settle } from "./Settle.js"
-import type { StuckNotes } from "./StuckNotes.js"
 
 export interface Settings {
   readonly targets: ReadonlyArray<Target>
   readonly notes: () => Notes.Notes
-  readonly checkReplicas: Replicas.CheckReplicas
-  readonly health: Health
   readonly watch: Watch
-  readonly stuck: StuckNotes
 }
 
 export interface Lane extends Notes.Queue {
@@ -43,50 +36,45 @@ export interface PendingLane {
   readonly lane: Lane
   readonly position: number
   readonly age: number
+  /** Whether all of its notes are known to have been applied once. */
+  readonly isApplied: boolean
 }
 
 export interface SearchResult {
   /** The lanes that have notes, in the order of the rules. */
   readonly found: ReadonlyArray<PendingLane>
-  /** No transaction with this id or a higher id had ended when `find` ran its query. */
+  /** No transaction with this id or a higher id had ended when the query ran. */
   readonly next: number
   /** A text that changes when the outbox may have been moved or replaced, which gives its notes other positions. */
   readonly exactVersion: string
   /** COMPAT(0.2.0, data): False for that release's table, whose notes name no transactions. */
   readonly hasPositions: boolean
   /**
-   * The outcome for the notes that `find` has itself taken and applied for a writer. They are not counted in `found`.
-   */
-  readonly settled: Settled
-  /**
-   * Whether the caller must call `processBatch` to apply the notes in `found`. It is false if they are few and none is
-   * postponed, since a `find` with a window then takes them by itself, unless another process has leased them.
+   * Whether the notes in `found` must be taken lane by lane. It is false if they are few and none is postponed, since
+   * `take` then gets them, unless another process has leased them.
    */
   readonly needsWork: boolean
-  /** Whether the look has left out older notes, because no look from the start of the queues has succeeded yet. */
+}
+
+export interface PollResult extends SearchResult {
+  /** Whether the poll has left out older notes, because no look from the start of the queues has succeeded yet. */
   readonly isPartial: boolean
 }
 
-export interface BatchResult extends Settled {
-  /** Whether more notes are likely to wait. */
-  readonly isFull: boolean
-  /** Whether some notes wait for the notes of an earlier rule. */
-  readonly isBlocked: boolean
+export interface TakeResult extends Pick<Notes.PeekResult, "taken"> {
+  /** The window's other notes. They are unknown if the outbox or the server has turned out to be another. */
+  readonly rest: SearchResult | undefined
 }
 
 export interface Lanes {
-  /**
-   * Finds the lanes that have notes. A `window` names the transactions that a writer waits for. If their notes are few,
-   * the look also takes and applies them, and reports only the rest. `onKnown` is told what is left in the window as soon
-   * as that is known, since the look may still hang or fail afterwards.
-   */
-  readonly find: (window?: Search.Window, onKnown?: (left: Notes.Unapplied) => void) => Query<SearchResult>
+  /** Finds the lanes that have notes, from the cursors on. */
+  readonly poll: Query<PollResult>
+  /** A poll from the start of the queues, which finds notes behind the cursors. If it fails, the cursors stay. */
+  readonly sweep: Query<PollResult>
+  /** Takes the notes of a window's transactions if they are few, and finds the lanes of the rest. */
+  readonly take: (window: Search.Window) => Query<TakeResult>
   /** Looks for unapplied notes in each rule's range. It gives undefined if the outbox or the server may be another. */
   readonly unapplied: (ranges: ReadonlyMap<string, Notes.XidRange>) => Query<Notes.Unapplied | undefined>
-  /** Takes and applies one batch of a lane's notes. With `before`, it takes only those of lower transaction ids. */
-  readonly processBatch: (found: PendingLane, before?: number) => Query<BatchResult>
-  /** A `find` from the start of the queues, which finds notes behind the cursors. If it fails, the cursors stay. */
-  readonly sweep: Query<SearchResult>
   /** A lower bound for the ids of all transactions that begin after this call. */
   readonly horizon: () => number
   /** Whether a look at all transactions may have to step over many notes. */
@@ -102,8 +90,6 @@ const busyTime = 1000
 /** Matches the code of an error that PostgreSQL itself has given. */
 const sqlState = /^(?:\d\w|P0|XX)\w{3}$/
 
-const idle: Settled = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
-
 interface State {
   /**
    * Identifies the installation and the set of lanes for which the cursors are valid. Each reset makes a new object.
@@ -116,7 +102,19 @@ interface State {
 
 const startOf = (text: string): State => ({ cursorScope: { text }, cursors: Search.start, isPartial: false })
 
-export const make = ({ checkReplicas, health, notes, stuck, targets, watch }: Settings): Lanes => {
+/** One search, with what the layer knew when it began. */
+interface Look {
+  readonly installation: Installation
+  readonly lanes: ReadonlyArray<Lane>
+  readonly state: State
+  readonly horizon: number
+  readonly askedAt: number
+  readonly now: () => number
+}
+
+type Answer = Either.Either<Search.Result, QueryError>
+
+export const make = ({ notes, targets, watch }: Settings): Lanes => {
   const all = targets.flatMap((target, at) => {
     const earlier = targets.slice(0, at).map(({ rule }) => rule.name)
     return [false, true].map((isPostponed): Lane => ({ target, rule: target.rule.name, isPostponed, earlier }))
@@ -126,95 +124,101 @@ export const make = ({ checkReplicas, health, notes, stuck, targets, watch }: Se
   let history: CommitTimes.History = []
   let busyUntil = -Infinity
 
-  const settleTaken = (taken: Search.Result["taken"]) => {
-    const batches = targets
-      .map((target) => ({ target, taken: taken.filter(({ rule }) => rule === target.rule.name) }))
-      .filter(({ taken }) => taken.length > 0)
-    return batches.length === 0
-      ? Effect.succeed(idle)
-      : settle({ notes: notes(), checkReplicas, health, stuck }, batches, true)
-  }
-
-  const find = Effect.fnUntraced(function* (
-    window: Search.Window | undefined,
-    onKnown?: (left: Notes.Unapplied) => void,
-    isSweep = false
-  ): Effect.fn.Return<SearchResult, QueryError> {
-    yield* watch.used
-    const { broken, layout, coarseVersion, shared, exactVersion } = watch.current()
+  /** Begins a look, and resets the cursors if they are those of another installation. */
+  const begin = Effect.map(Effect.zipRight(watch.used, Effect.clock), (clock): Look => {
+    const installation = watch.current()
+    const { broken, exactVersion, shared } = installation
     // The queues to skip. If a declared table's triggers are broken and another table writes to the same queue, the
     // notes there belong to another program.
     const foreign = broken.filter((name) => shared.has(name) && Names.queue(name) !== name).map(Names.queue)
-    const lanes = all.filter(({ rule }) => !foreign.includes(rule))
     const cursorScope = [exactVersion, ...foreign].join()
     if (state.cursorScope.text !== cursorScope) state = startOf(cursorScope)
-    const [before, least] = [state, horizon]
-    const isPartial = before.isPartial && !isSweep && window === undefined
-    const from = isSweep || (before.isPartial && !isPartial) ? Search.start : before.cursors
-    const clock = yield* Effect.clock
-    const askedAt = Fibers.now(clock)
-    const search = layout.hasTransactions ? Search.search : Search.searchPerLane
-    // A window with `before` belongs to a writer's second look, or to a poll that takes all notes at once. Both lease
-    // the notes that they take.
-    const isLeased = askedAt < busyUntil || window?.before !== undefined
-    const result = yield* Effect.either(search({ notes: notes(), lanes, cursors: from, window, isLeased }))
+    const [lanes, now] = [all.filter(({ rule }) => !foreign.includes(rule)), () => Fibers.now(clock)]
+    return { installation, lanes, state, horizon, askedAt: now(), now }
+  })
 
+  const ask = ({ askedAt, installation, lanes }: Look, cursors: Search.Cursors, window: Search.Window | undefined) => {
+    const search = installation.layout.hasTransactions ? Search.search : Search.searchPerLane
+    const isLeased = askedAt < busyUntil || window?.before !== undefined
+    return Effect.either(search({ notes: notes(), lanes, cursors, window, isLeased }))
+  }
+
+  /** Whether an answer does not count, because the outbox or the server has changed. The next look knows of that. */
+  const isOutdated = Effect.fnUntraced(function* (look: Look, answer: Answer) {
+    const { coarseVersion, exactVersion } = look.installation
     // A changed catalog version or a refused query may mean that a migration has moved or replaced the outbox. After
     // any other failure, a further query would only make writers wait as long again.
-    if (Either.isRight(result) ? result.right.coarseVersion !== coarseVersion : hasCode(result.left, sqlState)) {
+    if (Either.isRight(answer) ? answer.right.coarseVersion !== coarseVersion : hasCode(answer.left, sqlState)) {
       yield* watch.checkIfChanged
-      if (watch.current().exactVersion !== exactVersion) {
-        // The taken notes are settled first, since the next look would otherwise wait for their leases.
-        if (Either.isRight(result)) yield* settleTaken(result.right.taken)
-        return yield* find(window, onKnown, isSweep)
-      }
+      if (watch.current().exactVersion !== exactVersion) return true
     }
-    if (Either.isLeft(result)) {
-      // A sweep may be too slow to end at all. Polls that have no cursors yet then find at least the new notes.
-      if (isSweep && state.cursors === Search.start)
-        state = { ...state, cursors: Search.startingAt(least), isPartial: true }
-      return yield* Effect.fail(result.left)
-    }
-    const { cursors, headsOf, isBusy, needsWork, snapshot, taken } = result.right
+    if (Either.isLeft(answer) || answer.right.snapshot.next >= look.horizon) return false
     // Transaction ids have gone backwards, as after a failover, so the cursors and the snapshots are reset.
-    if (snapshot.next < least) {
-      yield* watch.check
-      state = startOf(cursorScope)
-      horizon = snapshot.next
-      history = []
-      return yield* find(window, onKnown, isSweep)
-    }
+    yield* watch.check
+    state = startOf(look.state.cursorScope.text)
+    horizon = answer.right.snapshot.next
+    history = []
+    return true
+  })
 
-    if (isBusy && window !== undefined) busyUntil = askedAt + busyTime
-    horizon = Math.max(horizon, snapshot.next)
-    // The new cursors must undo neither a reset nor what a sweep has found meanwhile.
-    const isCurrent = isSweep ? state.cursorScope === before.cursorScope : state === before
-    if (isCurrent && cursors !== from) state = { ...state, cursors, isPartial }
+  /** Records a search's snapshot, and lists the lanes in which it has found notes. */
+  const conclude = (look: Look, { headsOf, needsWork, snapshot }: Search.Result): SearchResult => {
     const ageOf = ({ age, xid }: Notes.Head) =>
-      Math.min(age, (Fibers.now(clock) - CommitTimes.notBefore(history, snapshot, xid)) / 1000)
-    const found = lanes.flatMap((lane) => {
+      Math.min(age, (look.now() - CommitTimes.notBefore(history, snapshot, xid)) / 1000)
+    const found = look.lanes.flatMap((lane) => {
       const heads = headsOf(lane)
       if (heads.length === 0) return []
-      return [
-        { lane, position: Math.min(...heads.map(({ position }) => position)), age: Math.max(...heads.map(ageOf)) }
-      ]
+      return {
+        lane,
+        position: Math.min(...heads.map(({ position }) => position)),
+        age: Math.max(...heads.map(ageOf)),
+        isApplied: heads.every(({ isApplied }) => isApplied)
+      }
     })
-    history = CommitTimes.add(history, snapshot, askedAt)
-    const left = found.flatMap(({ lane }) => (headsOf(lane).every(({ isApplied }) => isApplied) ? [] : lane.rule))
-    onKnown?.({ rules: [...left, ...taken.map(({ rule }) => rule)], next: snapshot.next })
-    // The queries that can fail come after the taken notes were applied, or reported as stuck.
-    const settled = yield* Effect.either(settleTaken(taken))
-    onKnown?.({ rules: left, next: snapshot.next })
-    if (Either.isLeft(settled)) return yield* Effect.fail(settled.left)
-    return {
-      found,
-      next: snapshot.next,
-      exactVersion,
-      hasPositions: layout.hasTransactions,
-      settled: settled.right,
-      needsWork: needsWork || isPartial,
-      isPartial
+    horizon = Math.max(horizon, snapshot.next)
+    history = CommitTimes.add(history, snapshot, look.askedAt)
+    const { exactVersion, layout } = look.installation
+    return { found, next: snapshot.next, exactVersion, hasPositions: layout.hasTransactions, needsWork }
+  }
+
+  const poll: Query<PollResult> = Effect.gen(function* () {
+    const look = yield* begin
+    const { cursors: from, isPartial } = look.state
+    const answer = yield* ask(look, from, undefined)
+    if (yield* isOutdated(look, answer)) return yield* poll
+    if (Either.isLeft(answer)) return yield* Effect.fail(answer.left)
+    const { cursors, needsWork } = answer.right
+    // The new cursors must undo neither a reset nor what a sweep has found meanwhile.
+    if (state === look.state && cursors !== from) state = { ...state, cursors }
+    return { ...conclude(look, answer.right), needsWork: needsWork || isPartial, isPartial }
+  })
+
+  const sweep: Query<PollResult> = Effect.gen(function* () {
+    const look = yield* begin
+    const answer = yield* ask(look, Search.start, undefined)
+    if (yield* isOutdated(look, answer)) return yield* sweep
+    if (Either.isLeft(answer)) {
+      // A sweep may be too slow to end at all. Polls that have no cursors yet then find at least the new notes.
+      if (state.cursors === Search.start)
+        state = { ...state, cursors: Search.startingAt(look.horizon), isPartial: true }
+      return yield* Effect.fail(answer.left)
     }
+    const { cursors } = answer.right
+    if (state.cursorScope === look.state.cursorScope) state = { ...state, cursors, isPartial: false }
+    return { ...conclude(look, answer.right), isPartial: false }
+  })
+
+  const take = Effect.fnUntraced(function* (window: Search.Window): Effect.fn.Return<TakeResult, QueryError> {
+    const look = yield* begin
+    const from = look.state.isPartial ? Search.start : look.state.cursors
+    const answer = yield* ask(look, from, window)
+    const taken = Either.isRight(answer) ? answer.right.taken : []
+    if (yield* isOutdated(look, answer)) return { taken, rest: undefined }
+    if (Either.isLeft(answer)) return yield* Effect.fail(answer.left)
+    const { cursors, isBusy } = answer.right
+    if (isBusy) busyUntil = look.askedAt + busyTime
+    if (state === look.state && cursors !== from) state = { ...state, cursors, isPartial: false }
+    return { taken, rest: conclude(look, answer.right) }
   })
 
   const unapplied: Lanes["unapplied"] = (ranges) =>
@@ -229,32 +233,9 @@ export const make = ({ checkReplicas, health, notes, stuck, targets, watch }: Se
       })
       const { heads, snapshot, ...versions } = yield* notes().heads(parts, true)
       // A poll's look checks the installation, and resets the cursors.
-      if (versions.coarseVersion !== coarseVersion || snapshot.next < least)
-        return yield* Effect.as(find(undefined), undefined)
+      if (versions.coarseVersion !== coarseVersion || snapshot.next < least) return yield* Effect.as(poll, undefined)
       return { rules: parts.flatMap(({ rule }, at) => (heads[at]?.length === 0 ? [] : rule)), next: snapshot.next }
     })
 
-  return {
-    find,
-    unapplied,
-    processBatch: ({ lane, position }, before) =>
-      Effect.gen(function* () {
-        const table = notes()
-        const { isBlocked, taken } = yield* table.take(lane, position, before)
-        return {
-          ...(taken.length === 0
-            ? idle
-            : yield* settle(
-                { notes: table, checkReplicas, health, stuck },
-                [{ target: lane.target, taken }],
-                !lane.isPostponed
-              )),
-          isFull: taken.reduce((sum, { rows }) => sum + rows.length, 0) >= batchSize,
-          isBlocked: isBlocked || (lane.isPostponed && taken.some(({ isOutOfOrder }) => isOutOfOrder))
-        }
-      }),
-    sweep: find(undefined, undefined, true),
-    horizon: () => horizon,
-    isBehind: () => state.cursors.isBehind
-  }
+  return { poll, sweep, take, unapplied, horizon: () => horizon, isBehind: () => state.cursors.isBehind }
 }
