@@ -3,6 +3,7 @@
  * notes, one query takes them all, as for a waiting writer. Otherwise each lane that has notes gets a fiber of its
  * own, so that none holds up the others.
  */
+import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
@@ -51,11 +52,13 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
     const [wake, isWaiting] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
     const workers = new Map<Lane, Fiber.RuntimeFiber<unknown>>()
     const busy = new Set<Lane>()
-    let isTakingAll = false
+    let isApplyingAll = false
     let hasMore = false
     let nextSweep = -Infinity
     /** How many sweeps in a row have failed while the other polls have worked. */
     let failedSweeps = 0
+    const onFailure = (cause: Cause.Cause<unknown>) =>
+      health.failed("a poll for changes has failed, and will be retried", cause)
 
     /**
      * Waits until the workers of earlier rules have finished their batches, but at most `retryDelay`, in case one
@@ -83,15 +86,7 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
         if (worked.hasPostponed && !worked.hasProgressed) yield* Effect.sleep(retryDelay)
         return worked.hasProgressed && worked.isFull
       }).pipe(
-        Effect.catchAllCause((cause) =>
-          Effect.as(
-            Effect.zipRight(
-              health.failed("a poll for changes has failed, and will be retried", cause),
-              Effect.sleep(retryDelay)
-            ),
-            false
-          )
-        ),
+        Effect.catchAllCause((cause) => Effect.as(Effect.zipRight(onFailure(cause), Effect.sleep(retryDelay)), false)),
         Effect.flatMap((wasFull) => {
           busy.delete(found.lane)
           hasMore ||= wasFull
@@ -100,23 +95,28 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
       )
 
     /**
-     * Takes and applies the notes of all lanes at once, when they are few. If a cache hangs meanwhile, the next poll
-     * gives each lane a fiber, which takes these notes when their leases have ended.
+     * Takes the notes of all lanes at once, when they are few, and applies them in the background. If a cache hangs
+     * meanwhile, the next poll gives each lane a fiber, which takes these notes when their leases have ended. A slow
+     * database must not lead to those many queries, so the loop itself waits for this one.
      */
-    const takeAll = lanes.take({ since: 0, before: Cursor.maxXid, awaitsReplicas: true }).pipe(
-      Effect.flatMap(({ taken }) => batches.ofPeek(taken)),
-      Effect.catchAllCause((cause) => health.failed("a poll for changes has failed, and will be retried", cause)),
-      Effect.map(() => {
-        isTakingAll = false
-      })
-    )
+    const takeAll = Effect.gen(function* () {
+      const { taken } = yield* lanes.take({ since: 0, before: Cursor.maxXid, awaitsReplicas: true })
+      if (taken.length === 0) return
+      isApplyingAll = true
+      yield* batches.ofPeek(taken).pipe(
+        Effect.catchAllCause(onFailure),
+        Effect.map(() => {
+          isApplyingAll = false
+        }),
+        Fibers.forkScoped
+      )
+    })
 
     const poll = Effect.fnUntraced(function* (isSweep: boolean) {
       const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.poll
       if (isSweep) failedSweeps = 0
-      if (found.length > 0 && !needsWork && !isTakingAll && busy.size === 0) {
-        isTakingAll = true
-        yield* Fibers.forkScoped(takeAll)
+      if (found.length > 0 && !needsWork && !isApplyingAll && busy.size === 0) {
+        yield* Effect.catchAllCause(takeAll, onFailure)
       } else {
         for (const one of found.filter(({ lane }) => !busy.has(lane))) {
           busy.add(one.lane)
@@ -149,11 +149,7 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
           const wait = isSweep ? 2 * retryDelay + (now - began) * 2 ** failedSweeps : sweepRetry
           nextSweep = Math.min(nextSweep, now + wait)
           failedSweeps = isSweep ? Math.min(failedSweeps + 1, 16) : 0
-          return Effect.all([
-            health.failed("a poll for changes has failed, and will be retried", cause),
-            Effect.sleep(retryDelay),
-            isWaiting.open
-          ])
+          return Effect.all([onFailure(cause), Effect.sleep(retryDelay), isWaiting.open])
         })
         yield* Effect.timeoutOption(pause, pollInterval)
         const rest = began + Math.min(shortestPause, pollInterval) - Fibers.now(clock)

@@ -9,8 +9,9 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
-import { InFlight } from "./InFlight.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Connection, Failure, Pool } from "./Pool.js"
+import { QueryQueue, type Ticket } from "./QueryQueue.js"
 import * as RealTime from "./RealTime.js"
 import { timeLimits } from "./TimeLimits.js"
 import { inline } from "./Tokens.js"
@@ -24,7 +25,7 @@ export type Query<A> = Effect.Effect<A, QueryError>
 /** Runs a query. Parameters and results are texts, which no driver's type parsers change. */
 type Run = <Row>(text: string, ...parameters: ReadonlyArray<string>) => Query<ReadonlyArray<Row>>
 
-export interface Session extends Run {
+export interface Session extends Run, Pick<QueryQueue, "isFull" | "unanswered"> {
   /**
    * Runs a query in one round trip, without `begin` and the planner settings, and falls back to a transaction if that
    * does not work. The query must touch the notes only where {@link isNotSerializable} holds, and have
@@ -37,8 +38,6 @@ export interface Session extends Run {
    * changed since its snapshot.
    */
   readonly isRepeatableRead: () => boolean
-  /** Makes the test of whether a query from before this call is still pending, and none has been answered since. */
-  readonly unanswered: () => () => boolean
 }
 
 /**
@@ -123,13 +122,18 @@ const statements = /* @__PURE__ */ Effect.fnUntraced(function* <Row>(
   { atOnce, run }: Connection,
   configuration: Configuration | undefined,
   text: string,
-  parameters: ReadonlyArray<string>
+  parameters: ReadonlyArray<string>,
+  ticket: Ticket | undefined
 ) {
+  ticket?.onConnected()
   if (configuration === undefined) return yield* run<Row>(text, parameters)
   if (atOnce !== undefined) return yield* atOnce<Row>(`${configuration.statements} ${text}`, parameters)
   yield* run(`begin ${level}`)
+  ticket?.onStatementAnswered()
   yield* run(configuration.query)
+  ticket?.onStatementAnswered()
   const rows = yield* run<Row>(text, parameters)
+  ticket?.onStatementAnswered()
   yield* run("commit")
   return rows
 })
@@ -143,7 +147,8 @@ const transaction = <Row>(
   wanted: Configuration | undefined,
   text: string,
   parameters: ReadonlyArray<string>,
-  onConnected: (connection: Connection) => void
+  onConnected: (connection: Connection) => void,
+  ticket?: Ticket
 ) =>
   // The wait for the pool is uninterruptible, since an interrupted one would leak the connection.
   Effect.flatMap(pool, (connection) => {
@@ -152,7 +157,7 @@ const transaction = <Row>(
     // The outbox may not close a borrowed connection, so only the server's timeout can end a query there.
     const configuration = wanted ?? (connection.isBorrowed === true && atOnce !== undefined ? limited() : undefined)
     let isBroken = false
-    return Effect.interruptible(statements<Row>(connection, configuration, text, parameters)).pipe(
+    return Effect.interruptible(statements<Row>(connection, configuration, text, parameters, ticket)).pipe(
       Effect.onError(() =>
         // One text leaves nothing to roll back, so an empty query tells whether the connection works.
         Effect.map(Effect.exit(run(atOnce === undefined ? "rollback" : "select")), (exit) => {
@@ -167,6 +172,12 @@ const transaction = <Row>(
   }).pipe(Effect.scoped, Effect.uninterruptible)
 
 const unwrap = (failure: Failure | Broken) => (failure._tag === "Broken" ? failure.error : failure)
+
+/** Waits for a query's fiber until its deadline, which may move meanwhile. */
+const joinUntilDeadline = <A, E>(fiber: Fiber.RuntimeFiber<A, E>, ticket: Ticket): Effect.Effect<Option.Option<A>, E> =>
+  Effect.flatMap(RealTime.joinWithin(fiber, Math.max(Math.ceil(ticket.left), 0)), (rows) =>
+    Option.isNone(rows) && ticket.left > 0 ? joinUntilDeadline(fiber, ticket) : Effect.succeed(rows)
+  )
 
 /** A session without a timeout, for the start of the layer. It fails only with the driver's errors. */
 export const withoutTimeout =
@@ -194,8 +205,7 @@ export const make = (pool: Pool): Session => {
    * notes is locked.
    */
   let hasTimedOut = false
-  const pending = new InFlight()
-  let answers = 0
+  const queue = new QueryQueue()
 
   const send = Effect.fnUntraced(function* <Row>(
     mayAutocommit: boolean,
@@ -204,6 +214,10 @@ export const make = (pool: Pool): Session => {
   ) {
     let connection = undefined as Connection | undefined
     let isOverdue = false
+    const ticket = queue.enter()
+    const onConnected = (own: Connection) => {
+      connection = own
+    }
     const attempt = (configuration?: Configuration) =>
       Effect.suspend(() => {
         connection = undefined
@@ -212,9 +226,7 @@ export const make = (pool: Pool): Session => {
           configuration === undefined && setsLevel
             ? [`set transaction ${level}; ${inline(text, parameters)}`, []]
             : [text, parameters]
-        return transaction<Row>(pool, configuration, sent, values, (own) => {
-          connection = own
-        })
+        return transaction<Row>(pool, configuration, sent, values, onConnected, ticket)
       })
     const isAutocommit = mayAutocommit && !needsTransaction && !hasTimedOut
     const first = isAutocommit
@@ -227,8 +239,8 @@ export const make = (pool: Pool): Session => {
           return attempt(limited())
         })
       : attempt(limited())
-    const fiber = yield* Effect.forkDaemon(
-      first.pipe(
+    const fiber = yield* Fibers.forkNow(
+      Effect.zipRight(queue.turnOf(ticket), first).pipe(
         // The query is sent again, in a transaction, if its connection broke or if it was sent without one. In that
         // case the cause may be a timeout in the user's session settings, or a conflict under `REPEATABLE READ`.
         Effect.catchAll((failure) =>
@@ -237,29 +249,27 @@ export const make = (pool: Pool): Session => {
         Effect.mapError(unwrap)
       )
     )
-    const timeout = timeLimits.query
-    const end = pending.begin()
-    const rows = yield* Effect.ensuring(RealTime.joinWithin(fiber, timeout), Effect.sync(end))
-    if (Option.isSome(rows)) answers++
+    const rows = yield* Effect.onExit(joinUntilDeadline(fiber, ticket), (exit) =>
+      Effect.sync(() => queue.leave(ticket, Exit.isSuccess(exit) && Option.isSome(exit.value)))
+    )
     hasTimedOut = Option.isNone(rows) || (hasTimedOut && !mayAutocommit)
     if (Option.isSome(rows)) return rows.value
     isOverdue = true
     if (connection === undefined || connection.abandon() === "interrupt")
       yield* Effect.forkDaemon(Fiber.interrupt(fiber))
-    return yield* Effect.fail(new NoAnswer({ message: `the database has not answered in ${timeout / 1000} seconds` }))
+    return yield* Effect.fail(
+      new NoAnswer({ message: `the database has not answered in ${ticket.timeout / 1000} seconds` })
+    )
   })
 
   const runner =
     (mayAutocommit: boolean): Run =>
     (text, ...parameters) =>
       Effect.uninterruptible(send(mayAutocommit, text, parameters))
-  const unanswered = () => {
-    const [before, isPending] = [answers, pending.watchEarlier()]
-    return () => answers === before && isPending()
-  }
   return Object.assign(runner(false), {
     autocommit: runner(true),
     isRepeatableRead: () => isRepeatableRead,
-    unanswered
+    isFull: () => queue.isFull(),
+    unanswered: () => queue.unanswered()
   })
 }

@@ -4,7 +4,7 @@
  * limit is read where it applies.
  */
 export const timeLimits = {
-  /** How long a query may wait for its connection and its answer. */
+  /** How long a query may wait for its connection and its answer. `QueryQueue.ts` says which time counts. */
   query: 5000,
   /** The server's timeout for a query. It comes first, so that no backend is left waiting for a client that has gone. */
   statement: 4500,

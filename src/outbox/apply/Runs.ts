@@ -1,0 +1,121 @@
+/**
+ * Decides when the runs of waiting writers start. A few start at once. Further writers share the next run, so that the
+ * layer sends no more queries than the database answers, however many write. A writer never joins a run that has begun,
+ * whose query may not have seen its commit.
+ */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Runtime from "effect/Runtime"
+import type * as Scope from "effect/Scope"
+import type { Wait } from "../../cache/transactions/Outboxes.js"
+import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as RealTime from "../connection/RealTime.js"
+import { timeLimits } from "../connection/TimeLimits.js"
+import type { Run } from "./CatchUp.js"
+
+/**
+ * After how many milliseconds a run may be overtaken. It may have a large change to apply, or wait for a server of the
+ * cache that the next writer does not need.
+ */
+const headStart = 100
+
+/** How often the writers who had to queue are looked after, in milliseconds. */
+const checkInterval = 25
+
+export const queryFailed = "a query has failed, and the log says why"
+
+const layerEnded = "the outbox's layer has ended"
+
+export interface Settings {
+  /** How many runs start without waiting for another. */
+  readonly concurrency: number
+  /** Whether a further run may start beside slow ones. */
+  readonly mayOvertake: () => boolean
+  /** Does a run's work. It gives {@link queryFailed} if the database is the reason for giving up. */
+  readonly execute: (run: Run) => Wait
+}
+
+/** Waits for a run that covers the transactions from the id `since` on, and tells `onJoined` which run that is. */
+export type Join = (since: number, onJoined: (run: Run) => void) => Wait
+
+interface Writer {
+  readonly joinedAt: number
+  readonly resume: (result: Wait) => void
+}
+
+interface SharedRun extends Run {
+  readonly writers: Set<Writer>
+  fiber?: Fiber.RuntimeFiber<unknown>
+}
+
+const emptyRun = (): SharedRun => ({ since: Infinity, writers: new Set() })
+
+/** Ends the waits of those writers of a run who have joined it before a time. */
+const release = ({ writers }: SharedRun, reason: string | undefined, before = Infinity) => {
+  for (const writer of writers) {
+    if (writer.joinedAt >= before) return
+    writers.delete(writer)
+    writer.resume(Effect.succeed(reason))
+  }
+}
+
+/** The runs are fibers of the scope, so that no writer's interruption ends one. */
+export const make = ({ concurrency, execute, mayOvertake }: Settings): Effect.Effect<Join, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const runFork = Runtime.runFork(yield* Effect.withTracerEnabled(Effect.runtime<never>(), false))
+    const hasQueued = yield* Effect.makeLatch(false)
+    const running = new Set<SharedRun>()
+    let next = emptyRun()
+    let latest = { run: next, startedAt: 0 }
+    let [hasQueryFailed, isClosed] = [false, false]
+
+    const mayStart = () =>
+      running.size < concurrency ||
+      ((!running.has(latest.run) || RealTime.now() - latest.startedAt >= headStart) && mayOvertake())
+
+    const startNext = () => {
+      if (next.writers.size === 0 || isClosed || !mayStart()) return
+      const run = next
+      next = emptyRun()
+      running.add(run)
+      latest = { run, startedAt: RealTime.now() }
+      const work = Effect.map(execute(run), (reason) => {
+        running.delete(run)
+        hasQueryFailed = reason === queryFailed
+        startNext()
+        release(run, reason)
+      })
+      run.fiber = AsyncContext.outside(() => runFork(Effect.interruptible(work)))
+    }
+
+    const unanswered = () => [...running, next].filter(({ left, writers }) => left === undefined && writers.size > 0)
+
+    yield* Effect.gen(function* () {
+      yield* hasQueued.await
+      yield* RealTime.sleep(checkInterval)
+      startNext()
+      // On a database that hangs, a writer would otherwise wait for an earlier run's timeout, and then for its own.
+      if (hasQueryFailed) for (const run of unanswered()) release(run, queryFailed, RealTime.now() - timeLimits.query)
+      if (unanswered().length === 0) hasQueued.unsafeClose()
+    }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
+
+    yield* Effect.addFinalizer(() =>
+      Effect.gen(function* () {
+        isClosed = true
+        yield* Fiber.interruptAll([...running].flatMap(({ fiber }) => fiber ?? []))
+        for (const run of [...running, next]) release(run, layerEnded)
+      })
+    )
+
+    return (since, onJoined) =>
+      Fibers.async<string | undefined>((resume) => {
+        if (isClosed) return resume(Effect.succeed(layerEnded))
+        const run = next
+        run.since = Math.min(run.since, since)
+        run.writers.add({ joinedAt: RealTime.now(), resume })
+        onJoined(run)
+        startNext()
+        if (next === run) hasQueued.unsafeOpen()
+      })
+  })

@@ -1,0 +1,71 @@
+/** The effects by which writers wait for their notes. Each joins a run of `CatchUp.ts`. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type * as Outboxes from "../../cache/transactions/Outboxes.js"
+import * as ReadGroups from "../../core/backend/ReadGroups.js"
+import type { Health } from "../check/Health.js"
+import type { Watch } from "../check/Watch.js"
+import type { Session } from "../connection/Session.js"
+import * as WriteDetection from "../connection/WriteDetection.js"
+import * as CatchUp from "./CatchUp.js"
+import * as Runs from "./Runs.js"
+import type { StuckNotes } from "./StuckNotes.js"
+
+/** How many writers each get a run at once. Two can use the layer's connections while the third waits for the cache. */
+const concurrency = 3
+
+const message = "a writer has not waited for its invalidations, which are left to the next poll"
+
+export interface Settings extends CatchUp.Settings {
+  readonly query: Pick<Session, "isFull">
+  readonly health: Health
+  readonly watch: Watch
+  readonly stuck: StuckNotes
+}
+
+export interface Waits extends Omit<Outboxes.Outbox, "clients"> {
+  /** The wait for the transactions from this id on. */
+  readonly waitFrom: (xid: number) => Outboxes.WriteWait
+}
+
+export const make = (settings: Settings): Effect.Effect<Waits, never, Scope.Scope> =>
+  Effect.gen(function* () {
+    const { health, lanes, query, requestRetry, stuck, watch } = settings
+
+    const execute = (waitsForAll: boolean) => {
+      // Reads that follow `awaitApplied` hit again at once. A writer does not wait for that further query.
+      const onApplied = waitsForAll ? stuck.check : Effect.void
+      return (run: CatchUp.Run) =>
+        CatchUp.catchUp(settings, run, waitsForAll).pipe(
+          Effect.tap((reason) => (reason === undefined ? onApplied : health.warn(message, reason))),
+          Effect.catchAllCause((cause) => Effect.as(health.failed(message, cause), Runs.queryFailed)),
+          Effect.tap((reason) => (reason === undefined ? Effect.void : requestRetry))
+        )
+    }
+    const all = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })
+    const recent = yield* Runs.make({ concurrency, mayOvertake: () => !query.isFull(), execute: execute(false) })
+
+    const waitOf = (join: Runs.Join, since: number): Outboxes.WriteWait => {
+      let joined: CatchUp.Run | undefined
+      const withoutRestart = join(since, (run) => {
+        joined = run
+      })
+      return {
+        wait: Effect.map(withoutRestart, (reason) => {
+          ReadGroups.restartAll()
+          return reason
+        }),
+        onUnapplied: () => stuck.add({ since: joined?.since ?? since, before: joined?.left?.next }, joined?.left?.rules)
+      }
+    }
+    const waitFrom = (xid: number) => waitOf(recent, xid)
+    const forWrite = (hasBegun: boolean) => (hasBegun ? waitOf(all, 0) : waitFrom(lanes.horizon()))
+    const fromNow = () => forWrite(false).wait
+    const check = Effect.catchAllCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
+    const forStatements = (texts: ReadonlyArray<string>, wait?: Outboxes.Wait) => {
+      if (!texts.some((text) => WriteDetection.mayWrite(text, watch.current().functions))) return undefined
+      const forNotes = wait ?? fromNow()
+      return texts.some(WriteDetection.changesCatalog) ? Effect.zipRight(check, forNotes) : forNotes
+    }
+    return { all: forWrite(true).wait, fromNow, forWrite, forStatements, waitFrom, warn: health.warn }
+  })

@@ -1,0 +1,88 @@
+/**
+ * The queries of a layer that have not ended, with their deadlines. Only the oldest few may use the pool. The others
+ * wait here, where they take no connection from the application, and where the pool's own timeout cannot fail them.
+ *
+ * A deadline moves while the database answers, so that a slow database is not taken for one that hangs. It is never
+ * later than `timeLimits.query` after the last answer.
+ */
+import * as Effect from "effect/Effect"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as RealTime from "./RealTime.js"
+import { timeLimits } from "./TimeLimits.js"
+
+/** How many queries may have a connection, or wait for one. */
+export const maxRunning = 4
+
+/** One query in the queue. */
+export class Ticket {
+  readonly timeout = timeLimits.query
+  #deadline = RealTime.now() + this.timeout
+  /** When the query has sent its last statement. It is undefined until the query has a connection. */
+  #sentAt: number | undefined
+  /** Lets a query that waits for its turn go on. */
+  admit: (() => void) | undefined
+
+  /** The milliseconds until the deadline. */
+  get left(): number {
+    return this.#deadline - RealTime.now()
+  }
+
+  onConnected(): void {
+    this.#sentAt = RealTime.now()
+  }
+
+  /** The time of an answered statement does not count, since a transaction takes four of them. */
+  onStatementAnswered(): void {
+    const now = RealTime.now()
+    this.#deadline += now - (this.#sentAt ?? now)
+    this.#sentAt = now
+  }
+
+  /** Nor does the time count that a query has waited behind an answered one. */
+  onEarlierAnswered(): void {
+    if (this.#sentAt === undefined) this.#deadline = RealTime.now() + this.timeout
+  }
+}
+
+export class QueryQueue {
+  /** The oldest comes first. */
+  readonly #tickets: Array<Ticket> = []
+  #answers = 0
+
+  /** Whether a further query would have to wait for its turn. */
+  isFull(): boolean {
+    return this.#tickets.length >= maxRunning
+  }
+
+  enter(): Ticket {
+    const ticket = new Ticket()
+    this.#tickets.push(ticket)
+    return ticket
+  }
+
+  /** Waits until a query may use the pool. */
+  turnOf(ticket: Ticket): Effect.Effect<void> {
+    const isAdmitted = () => this.#tickets.indexOf(ticket) < maxRunning
+    if (isAdmitted()) return Effect.void
+    return Fibers.async<void>((resume) => {
+      ticket.admit = () => resume(Effect.void)
+      if (isAdmitted()) ticket.admit()
+    })
+  }
+
+  leave(ticket: Ticket, isAnswered: boolean): void {
+    const at = this.#tickets.indexOf(ticket)
+    this.#tickets.splice(at, 1)
+    if (isAnswered) {
+      this.#answers++
+      for (const later of this.#tickets.slice(at)) later.onEarlierAnswered()
+    }
+    if (at < maxRunning) this.#tickets[maxRunning - 1]?.admit?.()
+  }
+
+  /** Makes the test of whether a query from before this call is still pending, and none has been answered since. */
+  unanswered(): () => boolean {
+    const [answers, earlier] = [this.#answers, [...this.#tickets]]
+    return () => this.#answers === answers && earlier.some((ticket) => ticket === this.#tickets[0])
+  }
+}
