@@ -11,8 +11,7 @@ it.effect("a search of no lanes leaves a cursor from which a peek can start", ()
       notes: notes as Notes.Notes,
       lanes: [],
       cursors: Search.start,
-      window: undefined,
-      isLeased: false
+      window: undefined
     }
     expect((yield* Search.searchPerLane(settings)).cursors.ofAll).toEqual({ from: 700, open: [] })
   })

@@ -13,6 +13,7 @@ it("the time limits keep their values, on which programs and alarms rely", () =>
     progress: 5000,
     stall: 500,
     cache: 500,
+    localLease: 500,
     replica: 100,
     lag: 5000,
     check: 30_000,

@@ -103,7 +103,7 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
       const { taken } = yield* lanes.take({ since: 0, before: Cursor.maxXid, awaitsReplicas: true })
       if (taken.length === 0) return
       isApplyingAll = true
-      yield* batches.ofPeek(taken).pipe(
+      yield* batches.ofPeek(taken, false).pipe(
         Effect.catchAllCause(onFailure),
         Effect.map(() => {
           isApplyingAll = false

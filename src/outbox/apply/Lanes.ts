@@ -81,12 +81,6 @@ export interface Lanes {
   readonly isBehind: () => boolean
 }
 
-/**
- * For how many milliseconds writers lease their notes after a writer has met the notes of several transactions. A lone
- * writer saves the lease, but concurrent writers would apply each other's notes without it.
- */
-const busyTime = 1000
-
 /** Matches the code of an error that PostgreSQL itself has given. */
 const sqlState = /^(?:\d\w|P0|XX)\w{3}$/
 
@@ -122,7 +116,6 @@ export const make = ({ notes, targets, watch }: Settings): Lanes => {
   let state = startOf("")
   let { horizon } = watch.current()
   let history: CommitTimes.History = []
-  let busyUntil = -Infinity
 
   /** Begins a look, and resets the cursors if they are those of another installation. */
   const begin = Effect.map(Effect.zipRight(watch.used, Effect.clock), (clock): Look => {
@@ -137,10 +130,9 @@ export const make = ({ notes, targets, watch }: Settings): Lanes => {
     return { installation, lanes, state, horizon, askedAt: now(), now }
   })
 
-  const ask = ({ askedAt, installation, lanes }: Look, cursors: Search.Cursors, window: Search.Window | undefined) => {
+  const ask = ({ installation, lanes }: Look, cursors: Search.Cursors, window: Search.Window | undefined) => {
     const search = installation.layout.hasTransactions ? Search.search : Search.searchPerLane
-    const isLeased = askedAt < busyUntil || window?.before !== undefined
-    return Effect.either(search({ notes: notes(), lanes, cursors, window, isLeased }))
+    return Effect.either(search({ notes: notes(), lanes, cursors, window }))
   }
 
   /** Whether an answer does not count, because the outbox or the server has changed. The next look knows of that. */
@@ -215,8 +207,7 @@ export const make = ({ notes, targets, watch }: Settings): Lanes => {
     const taken = Either.isRight(answer) ? answer.right.taken : []
     if (yield* isOutdated(look, answer)) return { taken, rest: undefined }
     if (Either.isLeft(answer)) return yield* Effect.fail(answer.left)
-    const { cursors, isBusy } = answer.right
-    if (isBusy) busyUntil = look.askedAt + busyTime
+    const { cursors } = answer.right
     if (state === look.state && cursors !== from) state = { ...state, cursors, isPartial: false }
     return { taken, rest: conclude(look, answer.right) }
   })

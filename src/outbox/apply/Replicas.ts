@@ -10,7 +10,7 @@ import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Health } from "../check/Health.js"
 import * as RealTime from "../connection/RealTime.js"
 import { timeLimits } from "../connection/TimeLimits.js"
-import type { Notes, PrimaryKey } from "./Notes.js"
+import { type Notes, nameOf, type PrimaryKey } from "./Notes.js"
 
 /**
  * Asks the replicas which of these notes they have. The resulting function gives a note one digit for each replica: 1
@@ -20,8 +20,6 @@ export type CheckReplicas = (
   keys: ReadonlyArray<PrimaryKey>,
   isUrgent: boolean
 ) => Effect.Effect<(key: PrimaryKey) => string>
-
-const textOf = ({ id, noted }: PrimaryKey) => `${id} ${noted}`
 
 const nothing: ReadonlySet<string> = new Set()
 
@@ -40,7 +38,7 @@ const checkerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => 
       const answer = yield* replica()
         .present(keys)
         .pipe(
-          Effect.map((present) => new Set(present.map(textOf))),
+          Effect.map((present) => new Set(present.map(nameOf))),
           Effect.catchAllCause((cause) => Effect.as(health.failed("a replica cannot be read", cause), nothing)),
           Effect.tap((present) =>
             Effect.sync(() => {
@@ -62,6 +60,6 @@ export const make = (replicas: ReadonlyArray<() => Notes>, health: Health, scope
   return (keys, isUrgent) =>
     Effect.map(
       Effect.forEach(checkers, (ask) => ask(keys, isUrgent), { concurrency: "unbounded" }),
-      (answers) => (key) => answers.map((present) => (present.has(textOf(key)) ? "1" : "0")).join("")
+      (answers) => (key) => answers.map((present) => (present.has(nameOf(key)) ? "1" : "0")).join("")
     )
 }

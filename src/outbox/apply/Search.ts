@@ -50,8 +50,6 @@ export interface Settings {
   readonly cursors: Cursors
   /** The notes that a writer waits for. It is undefined if the search only finds the lanes with notes. */
   readonly window: Window | undefined
-  /** Whether the notes that a writer takes get a lease. */
-  readonly isLeased: boolean
 }
 
 export interface Result extends Notes.VersionedSnapshot, Pick<Notes.PeekResult, "taken"> {
@@ -62,8 +60,6 @@ export interface Result extends Notes.VersionedSnapshot, Pick<Notes.PeekResult, 
    * the query over all rules can then take those that nobody has leased.
    */
   readonly needsWork: boolean
-  /** Whether the search has met the notes of several transactions. A per-lane search always counts as busy. */
-  readonly isBusy: boolean
   /** The cursors for the next search. They stay as they were if this search has left a part of the notes out. */
   readonly cursors: Cursors
 }
@@ -98,7 +94,7 @@ export const searchPerLane = ({ cursors, lanes, notes, window }: Settings): Quer
   return Effect.map(notes.heads(parts), ({ heads, ...moment }) => {
     const found = new Map(lanes.map((lane, at) => [lane, heads[at] ?? []]))
     const headsOf = (lane: Notes.Queue) => found.get(lane) ?? []
-    const result = { ...moment, taken: [], headsOf, needsWork: true, isBusy: true, cursors }
+    const result = { ...moment, taken: [], headsOf, needsWork: true, cursors }
     if (!awaitsReplicas || since > 0 || before !== undefined) return result
 
     const advanced = (lane: Notes.Queue) =>
@@ -121,15 +117,18 @@ export const searchPerLane = ({ cursors, lanes, notes, window }: Settings): Quer
 export const search = /* @__PURE__ */ Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<Result, QueryError> {
-  const { cursors, isLeased, lanes, notes, window } = settings
+  const { cursors, lanes, notes, window } = settings
   if (window === undefined && cursors.isBehind) return yield* searchPerLane(settings)
   const idleSnapshot = window === undefined ? cursors.idleSnapshot : undefined
   if (idleSnapshot !== undefined && Cursor.equals(Cursor.fromSnapshot(yield* notes.snapshot(), []), cursors.ofAll)) {
-    return { ...idleSnapshot, taken: [], headsOf: () => [], needsWork: false, isBusy: false, cursors }
+    return { ...idleSnapshot, taken: [], headsOf: () => [], needsWork: false, cursors }
   }
   const { awaitsReplicas = true, before, since = 0 } = window ?? {}
   const rules = [...new Set(lanes.map(({ rule }) => rule))]
   const cursor = Cursor.since(cursors.ofAll, since)
+  // A window with `before` belongs to a writer's second look, or to a poll that takes all notes at once. A writer's
+  // first look takes no lease, for whose end the writers of other processes would have to wait.
+  const isLeased = before !== undefined
   const { seen, ...peeked } = yield* notes.peek(rules, cursor, window && { since, before, isLeased })
   const { snapshot, taken } = peeked
   if (seen === undefined) return { ...(yield* searchPerLane(settings)), taken }
@@ -148,7 +147,6 @@ export const search = /* @__PURE__ */ Effect.fnUntraced(function* (
     ...peeked,
     headsOf: headsAmong(awaited.filter((note) => !isTaken(note) && (awaitsReplicas || !note.replicas?.includes("0")))),
     needsWork: Notes.exceedBatch(awaited) || awaited.some(({ postponed }) => postponed !== null),
-    isBusy: new Set(awaited.map(({ xid }) => xid)).size > 1,
     cursors: since === 0 ? next : cursors
   }
 })

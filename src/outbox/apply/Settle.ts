@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { NoMoreServers } from "../../core/model/GhostDBError.js"
 import type { Health } from "../check/Health.js"
-import type { QueryError } from "../connection/Session.js"
+import type { Query, QueryError } from "../connection/Session.js"
 import { describe } from "../declare/Rule.js"
 import { inOrder, prepare, type Target } from "./Apply.js"
 import type { Note, Notes, NoteUpdate, Taken } from "./Notes.js"
@@ -35,6 +35,8 @@ export interface Settled {
 
 export interface Settings {
   readonly notes: Notes
+  /** Gets rid of the notes that are done, which may be none, and says whether any was contested. */
+  readonly remove: (done: ReadonlyArray<Taken>) => Query<boolean>
   readonly checkReplicas: Replicas.CheckReplicas
   readonly health: Health
   readonly stuck: StuckNotes.StuckNotes
@@ -47,11 +49,11 @@ export interface RuleBatch {
 }
 
 /**
- * Applies the taken notes in the rules' order, then deletes, postpones or sets aside each. One query deletes all that
- * are done. With `isUrgent`, it waits only briefly for the replicas to say which notes they have.
+ * Applies the taken notes in the rules' order, then removes, postpones or sets aside each. With `isUrgent`, it waits
+ * only briefly for the replicas to say which notes they have.
  */
 export const settle = /* @__PURE__ */ Effect.fnUntraced(function* (
-  { checkReplicas, health, notes, stuck }: Settings,
+  { checkReplicas, health, notes, remove, stuck }: Settings,
   batches: ReadonlyArray<RuleBatch>,
   isUrgent: boolean
 ): Effect.fn.Return<Settled, QueryError> {
@@ -114,8 +116,7 @@ export const settle = /* @__PURE__ */ Effect.fnUntraced(function* (
       return outage === undefined
     })
   })
-  const removed = done.length > 0 ? yield* notes.remove(done) : 0
-  const isContested = removed < done.length && done.some(({ isUnleased }) => isUnleased)
+  const isContested = yield* remove(done)
   if (kept.length > 0) yield* notes.keep(kept)
   yield* Effect.all(reports)
   return { hasProgressed, hasPostponed: unfinished.size > 0, isContested, outage: firstOutage }

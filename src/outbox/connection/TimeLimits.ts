@@ -18,6 +18,8 @@ export const timeLimits = {
   stall: 500,
   /** How long a server of the cache may send nothing while a writer waits, before it counts as unresponsive. */
   cache: 500,
+  /** How long a writer waits for a note that its own process is applying, before it applies the note too. */
+  localLease: 500,
   /** How long a new note waits for a replica's answer. Readers of the primary need the invalidation at once. */
   replica: 100,
   /** The longest lag of a healthy rule. */

@@ -1,0 +1,51 @@
+/**
+ * The notes of peeks that this process is applying. Writers take notes without a lease in the database, so this keeps
+ * two of one process from applying the same note. Like that lease it only saves work, and ends after a short time,
+ * since its holder may be waiting for a server of the cache that the note does not need.
+ */
+import * as Effect from "effect/Effect"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as RealTime from "../connection/RealTime.js"
+import { timeLimits } from "../connection/TimeLimits.js"
+import * as Notes from "./Notes.js"
+
+/** A lease is the set of those who wait for its end. */
+type Lease = Set<() => void>
+
+export class LocalLeases {
+  readonly #leases = new Map<string, Lease>()
+
+  /** Waits briefly until nobody else holds one of these notes, and holds them while `apply` runs or until it releases. */
+  hold<A, E>(
+    notes: ReadonlyArray<Notes.PrimaryKey>,
+    apply: (release: () => void) => Effect.Effect<A, E>
+  ): Effect.Effect<A, E> {
+    const [names, deadline] = [notes.map(Notes.nameOf), RealTime.now() + timeLimits.localLease]
+    const own: Lease = new Set()
+    const release = () => {
+      for (const name of names) if (this.#leases.get(name) === own) this.#leases.delete(name)
+      for (const wake of own) wake()
+    }
+    const attempt: Effect.Effect<A, E> = Effect.suspend(() => {
+      const held = names.find((name) => this.#leases.has(name))
+      if (held !== undefined && RealTime.now() < deadline) return Effect.zipRight(this.#endOf(held, deadline), attempt)
+      for (const name of names) this.#leases.set(name, own)
+      return apply(release)
+    })
+    return Effect.ensuring(attempt, Effect.sync(release))
+  }
+
+  #endOf(name: string, deadline: number): Effect.Effect<void> {
+    return Fibers.async<void>((resume) => {
+      const lease = this.#leases.get(name)
+      if (lease === undefined) return resume(Effect.void)
+      const wake = () => {
+        clearTimeout(timer)
+        lease.delete(wake)
+        resume(Effect.void)
+      }
+      const timer = setTimeout(wake, Math.max(Math.ceil(deadline - RealTime.now()), 0))
+      lease.add(wake)
+    })
+  }
+}
