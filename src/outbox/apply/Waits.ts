@@ -55,6 +55,7 @@ export const make = (settings: Settings): Effect.Effect<Waits, never, Scope.Scop
           ReadGroups.restartAll()
           return reason
         }),
+        withoutRestart,
         onUnapplied: () => stuck.add({ since: joined?.since ?? since, before: joined?.left?.next }, joined?.left?.rules)
       }
     }
