@@ -132,7 +132,11 @@ it.scoped("a batch that the cache refuses reports each transaction of each of it
     const notes = { keep: () => Effect.void } as Pick<Notes, "keep"> as Notes
     const health = yield* Health.make([], 200)
     yield* refuse("put")
-    yield* settle({ checkReplicas: () => Effect.succeed(() => ""), health, notes, stuck }, batches, false)
+    yield* settle(
+      { remove: () => Effect.succeed(false), checkReplicas: () => Effect.succeed(() => ""), health, notes, stuck },
+      batches,
+      false
+    )
     expect(yield* hiddenWith({ users: [10], teams: [20], posts: [20] })).toEqual(tables)
   }).pipe(Effect.provide([TestCluster.layer({ nodes: 1 }), recorder().layer]))
 )

@@ -1,9 +1,13 @@
 /** A request in `NearCache.together` reads its own SQL writes, even if another process has applied their notes. */
+import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
+import * as ReadGroups from "../../src/core/backend/ReadGroups.js"
+import * as Fibers from "../../src/core/runtime/Fibers.js"
 import { twoProcesses } from "../near/confirming.js"
+import * as Clocks from "../support/Clocks.js"
 import * as Postgres from "../support/postgres.js"
 import {
   drained,
@@ -43,5 +47,23 @@ describe.skipIf(!Postgres.isInstalled)("a request behind a consistent near cache
         }).pipe(isolated())
       )
     }
+
+    it.effect("a statement's write only if it is its own, and otherwise keeps its confirmation", () =>
+      Effect.gen(function* () {
+        yield* startIdle([ofUsers()])
+        const sql = yield* withSingleWrites(Effect.map(SqlClient.SqlClient, (sql) => sql))
+        const stopped = Clocks.make({ wall: Date.now, monotonic: () => 0n, sleep: () => Effect.never })
+        /** Whether a group begins afresh if a write ends during one of its reads. */
+        const restartsAfter = (write: Effect.Effect<unknown, unknown>) =>
+          Fibers.withCaller((fiber) => {
+            const since = ReadGroups.sinceOf(fiber)
+            return Effect.map(ReadGroups.reading(fiber, write), () => ReadGroups.sinceOf(fiber) !== since)
+          }).pipe(NearCache.together, Effect.withClock(stopped))
+        const apart = (write: Effect.Effect<unknown, unknown>) => Effect.promise(() => Effect.runPromise(write))
+        const statement = sql`update users set name = 'new'`
+        const writes = [statement, apart(statement), apart(Outbox.awaitApplied)]
+        assert.deepStrictEqual(yield* Effect.forEach(writes, restartsAfter), [true, false, true])
+      }).pipe(isolated())
+    )
   })
 })

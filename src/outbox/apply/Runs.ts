@@ -110,11 +110,11 @@ export const make = ({ concurrency, execute, mayOvertake }: Settings): Effect.Ef
 
     return (since, onJoined) =>
       Fibers.async<string | undefined>((resume) => {
-        if (isClosed) return resume(Effect.succeed(layerEnded))
         const run = next
         run.since = Math.min(run.since, since)
-        run.writers.add({ joinedAt: RealTime.now(), resume })
         onJoined(run)
+        if (isClosed) return resume(Effect.succeed(layerEnded))
+        run.writers.add({ joinedAt: RealTime.now(), resume })
         startNext()
         if (next === run) hasQueued.unsafeOpen()
       })

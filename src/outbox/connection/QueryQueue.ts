@@ -16,16 +16,11 @@ export const maxRunning = 4
 /** One query in the queue. */
 export class Ticket {
   readonly timeout = timeLimits.query
-  #deadline = RealTime.now() + this.timeout
+  deadline = RealTime.now() + this.timeout
   /** When the query has sent its last statement. It is undefined until the query has a connection. */
   #sentAt: number | undefined
   /** Lets a query that waits for its turn go on. */
   admit: (() => void) | undefined
-
-  /** The milliseconds until the deadline. */
-  get left(): number {
-    return this.#deadline - RealTime.now()
-  }
 
   onConnected(): void {
     this.#sentAt = RealTime.now()
@@ -34,13 +29,13 @@ export class Ticket {
   /** The time of an answered statement does not count, since a transaction takes four of them. */
   onStatementAnswered(): void {
     const now = RealTime.now()
-    this.#deadline += now - (this.#sentAt ?? now)
+    this.deadline += now - (this.#sentAt ?? now)
     this.#sentAt = now
   }
 
   /** Nor does the time count that a query has waited behind an answered one. */
   onEarlierAnswered(): void {
-    if (this.#sentAt === undefined) this.#deadline = RealTime.now() + this.timeout
+    if (this.#sentAt === undefined) this.deadline = RealTime.now() + this.timeout
   }
 }
 

@@ -175,8 +175,8 @@ const unwrap = (failure: Failure | Broken) => (failure._tag === "Broken" ? failu
 
 /** Waits for a query's fiber until its deadline, which may move meanwhile. */
 const joinUntilDeadline = <A, E>(fiber: Fiber.RuntimeFiber<A, E>, ticket: Ticket): Effect.Effect<Option.Option<A>, E> =>
-  Effect.flatMap(RealTime.joinWithin(fiber, Math.max(Math.ceil(ticket.left), 0)), (rows) =>
-    Option.isNone(rows) && ticket.left > 0 ? joinUntilDeadline(fiber, ticket) : Effect.succeed(rows)
+  Effect.flatMap(RealTime.joinWithin(fiber, Math.max(Math.ceil(ticket.deadline - RealTime.now()), 0)), (rows) =>
+    Option.isNone(rows) && ticket.deadline > RealTime.now() ? joinUntilDeadline(fiber, ticket) : Effect.succeed(rows)
   )
 
 /** A session without a timeout, for the start of the layer. It fails only with the driver's errors. */

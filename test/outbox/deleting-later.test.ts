@@ -1,0 +1,165 @@
+/** A writer returns when the cache has confirmed its notes, which are deleted behind it. */
+import { SqlClient } from "@effect/sql"
+import { describe, expect, layer } from "@effect/vitest"
+import { Effect, Fiber } from "effect"
+import { Transactions } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as Postgres from "../support/postgres.js"
+import { until } from "../support/until.js"
+import { pgPool, promised } from "./drivers/support.js"
+import {
+  cached,
+  count,
+  drained,
+  fill,
+  inTransaction,
+  intercepted,
+  isolated,
+  ofUsers,
+  run,
+  Server,
+  serverLayer,
+  session,
+  startIdle,
+  track,
+  users,
+  value,
+  withSingleWrites
+} from "./support.js"
+import { setLimits } from "./timeLimits.js"
+
+/**
+ * Starts an idle layer on a pool of its own. Its deletes wait for `mayDelete`, and its first removal from the cache for
+ * `firstRemoval`. `steps` has the names of its answered queries, and "cache" for each removal that has begun.
+ */
+const startLayer = (firstRemoval: Effect.Effect<unknown> = Effect.void) =>
+  Effect.gen(function* () {
+    const { sql } = yield* session(undefined, { maxConnections: 2 })
+    const [mayDelete, steps] = [yield* Effect.makeLatch(), [] as Array<string>]
+    const reserve = Effect.map(sql.reserve, (connection) => ({
+      executeUnprepared: (text: string, parameters: ReadonlyArray<unknown>) => {
+        const name = /'(\w+)'::text\) as answer/.exec(text)?.[1] ?? text
+        return (name === "remove" ? mayDelete.await : Effect.void).pipe(
+          Effect.zipRight(connection.executeUnprepared(text, parameters, undefined)),
+          Effect.tap(() => Effect.sync(() => steps.push(name)))
+        )
+      }
+    }))
+    const times = (name: string) => steps.filter((step) => step === name).length
+    const onRemoval = Effect.suspend(() => {
+      steps.push("cache")
+      return times("cache") === 1 ? firstRemoval : Effect.void
+    })
+    const client = { ...sql, reserve, withoutTransforms: () => sql } as never
+    yield* Effect.provideService(
+      startIdle([ofUsers("users", yield* intercepted(onRemoval))]),
+      SqlClient.SqlClient,
+      client
+    )
+    yield* Effect.addFinalizer(() => mayDelete.open)
+    steps.length = 0
+    return {
+      mayDelete,
+      steps,
+      times,
+      has: (name: string, least: number) => until(Effect.sync(() => times(name) >= least))
+    }
+  })
+
+const insert = (id: number) => `insert into users values (${id})`
+
+const single = (id: number) => withSingleWrites(run(insert(id)))
+
+const tracked = (id: number) => Effect.zipRight(track, inTransaction(run(insert(id))))
+
+const onDriver = (id: number) =>
+  Effect.gen(function* () {
+    const pool = yield* pgPool((yield* Server).url.replace(/postgres$/, yield* value("current_database()")))
+    yield* promised(() => Outbox.driver(pool).query(insert(id)))
+  })
+
+/** The ways to wait, each with the round trips that follow its commit. */
+const ways = {
+  singleWrites: [single, ["wait", "cache"]],
+  "a wrapped driver": [onDriver, ["wait", "cache"]],
+  "a library's transaction": [(id: number) => Transactions.around(run(insert(id))), ["wait", "cache"]],
+  "a tracked transaction": [tracked, ["cache"]],
+  "a tracked transaction with singleWrites": [
+    (id: number) => withSingleWrites(inTransaction(run(insert(id)))),
+    ["cache"]
+  ]
+} as const
+
+/** Gives the fiber of a writer whose peek has met its note while another applies it. It ends with its cached keys. */
+const meeting = Effect.gen(function* () {
+  const mayAnswer = yield* Effect.makeLatch()
+  const outbox = yield* startLayer(mayAnswer.await)
+  yield* Effect.addFinalizer(() => mayAnswer.open)
+  yield* fill(users, [1])
+  const hasWritten = yield* Effect.makeLatch()
+  const write = Transactions.around(Effect.all([run(insert(1)), hasWritten.open, outbox.has("cache", 1)]))
+  const writer = yield* Effect.fork(Effect.zipRight(write, cached(users, [1])))
+  yield* Effect.all([hasWritten.await, Effect.fork(Transactions.around(Effect.void)), outbox.has("wait", 2)])
+  return { ...outbox, mayAnswer, writer }
+})
+
+describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
+  layer(serverLayer, { excludeTestServices: true })("a writer", (it) => {
+    for (const [way, [write, trips]] of Object.entries(ways)) {
+      it.effect(`by ${way} waits for ${trips.length} of the layer's round trips, and for no delete`, () =>
+        Effect.gen(function* () {
+          const { mayDelete, steps } = yield* startLayer()
+          const ids = [1, 2, 3]
+          yield* fill(users, ids)
+          for (const id of ids) {
+            yield* write(id)
+            expect([steps.splice(0), yield* cached(users, [id]), yield* count()]).toEqual([trips, [], id])
+          }
+          yield* Effect.zipRight(mayDelete.open, drained)
+          expect(steps.length).toBeLessThan(ids.length)
+        }).pipe(isolated())
+      )
+    }
+
+    it.effect("by awaitApplied also waits for the delete", () =>
+      Effect.gen(function* () {
+        const { mayDelete, steps } = yield* startLayer()
+        yield* Effect.all([mayDelete.open, run(insert(1)), Outbox.awaitApplied])
+        expect(steps).toEqual(["wait", "cache", "remove"])
+      }).pipe(isolated())
+    )
+
+    it.effect("does not apply the undeleted notes of its process again", () =>
+      Effect.gen(function* () {
+        const { steps } = yield* startLayer()
+        const [hasBegun, mayEnd] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+        const long = yield* Effect.fork(Transactions.around(Effect.zipRight(hasBegun.open, mayEnd.await)))
+        yield* Effect.all([hasBegun.await, tracked(1), single(2), mayEnd.open, Fiber.join(long)])
+        expect(steps).toEqual(["cache", "wait", "cache", "wait"])
+      }).pipe(isolated())
+    )
+
+    it.effect("whose note another is applying waits for the cache's answer", () =>
+      Effect.gen(function* () {
+        const { mayAnswer, times, writer } = yield* meeting
+        // A later writer needs neither of them, and gives the first the time to return too early.
+        yield* Effect.all([single(2), mayAnswer.open])
+        expect([yield* Fiber.join(writer), times("cache")]).toEqual([[], 2])
+      }).pipe(isolated())
+    )
+
+    it.effect("applies that note itself if the other hangs", () =>
+      Effect.gen(function* () {
+        yield* setLimits({ localLease: 20 })
+        expect(yield* Fiber.join((yield* meeting).writer)).toEqual([])
+      }).pipe(isolated())
+    )
+
+    it.effect("leaves no note when its layer closes", () =>
+      Effect.gen(function* () {
+        yield* Effect.scoped(Effect.all([startLayer(), single(1), single(2), tracked(3)]))
+        expect(yield* count()).toBe(0)
+      }).pipe(isolated())
+    )
+  })
+)
