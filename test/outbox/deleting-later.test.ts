@@ -20,6 +20,7 @@ import {
   Server,
   serverLayer,
   session,
+  start,
   startIdle,
   track,
   users,
@@ -120,6 +121,31 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }).pipe(isolated())
       )
     }
+
+    it.effect("needs one more peek for hundreds of notes, and does not go through the lanes", () =>
+      Effect.gen(function* () {
+        const { steps } = yield* startLayer()
+        yield* fill(users, [1, 500])
+        yield* Transactions.around(run("do 'begin for n in 1..500 loop insert into users values (n); end loop; end'"))
+        expect([steps, yield* cached(users, [1, 500])]).toEqual([
+          ["wait", expect.any(String), ...Array(500).fill("cache")],
+          []
+        ])
+      }).pipe(isolated())
+    )
+
+    it.effect("is not held up by the poll of a slow database, which leases only large notes", () =>
+      Effect.gen(function* () {
+        yield* setLimits({ leasingPoll: 0 })
+        const [other, leases] = [yield* session(), new Set<number>()]
+        const countLeases = Effect.map(Effect.orDie(other(count("due > '-infinity'"))), (notes) => leases.add(notes))
+        yield* Effect.all([start([ofUsers("users", yield* intercepted(countLeases))]), Outbox.awaitApplied])
+        // The layer's first poll goes through the lanes.
+        yield* Effect.all([run(insert(0)), drained, Effect.sync(() => leases.clear()), run(insert(1)), drained])
+        yield* Effect.all([run("insert into users select generate_series(2, 102)"), drained])
+        expect([...leases]).toEqual([0, 1])
+      }).pipe(isolated())
+    )
 
     it.effect("by awaitApplied also waits for the delete", () =>
       Effect.gen(function* () {

@@ -32,9 +32,6 @@ import {
 } from "./support.js"
 import { withLimits } from "./timeLimits.js"
 
-/** The layers' clock stands still, unless a test moves it. */
-let seconds = 0n
-
 const kill = "select pg_terminate_backend(pg_backend_pid())"
 
 const having = (sent: ReadonlyArray<string>, part: string) => sent.filter((text) => text.includes(part))
@@ -65,7 +62,7 @@ const observed = (rules: ReadonlyArray<Outbox.Rule>, isKilled: (at: number) => b
     const idle = yield* withoutPeriods()
     const clock = Clocks.make({
       wall: Date.now,
-      monotonic: () => seconds * 1_000_000_000n,
+      monotonic: () => 0n,
       sleep: (time) => idle.sleep(time)
     })
     yield* Layer.build(Outbox.layer(rules, noPolls)).pipe(
@@ -110,7 +107,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("leases its notes only for a second after it has met those of several transactions", () =>
+    it.effect("takes its notes without a lease, also those of several transactions", () =>
       Effect.gen(function* () {
         const other = yield* session()
         let [leases, id] = [0, 0]
@@ -126,9 +123,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             assert.deepStrictEqual([sent.splice(0).length, yield* count()], [2, 0])
             return leases
           })
-        assert.deepStrictEqual(yield* Effect.forEach([1, 1, 2, 2, 1], leasesAfter), [0, 0, 0, 2, 1])
-        seconds += 1n
-        assert.strictEqual(yield* leasesAfter(1), 0)
+        assert.deepStrictEqual(yield* Effect.forEach([1, 1, 2, 2, 1], leasesAfter), [0, 0, 0, 0, 0])
       }).pipe(isolated())
     )
 
@@ -184,7 +179,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           `update ${notes} set postponed = 1 where rule = 'first'`
         )
         const wanted = { since: 0, before: undefined, isLeased: true }
-        const glancing = yield* Effect.fork(peek(["first", "second"], Cursor.start, wanted))
+        const glancing = yield* Effect.fork(peek(["first", "second"], Cursor.start, wanted, 200))
         yield* Effect.zipRight(hasSessions("wait_event = 'advisory'"), commit)
         const { seen, taken } = yield* Fiber.join(glancing)
         assert.deepStrictEqual([seen?.map(({ postponed }) => postponed), taken], [[null, null], []])

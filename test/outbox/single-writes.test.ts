@@ -12,6 +12,7 @@ import { recorder } from "../support/recorder.js"
 import {
   cached,
   count,
+  drained,
   fill,
   isolated,
   messagesOf,
@@ -176,10 +177,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(withSingleWrites, isolated())
     )
 
-    it.effect("takes three round trips, or two without a rule, and a read takes one", () =>
+    it.effect("takes three round trips with its later delete, or two without a rule, and a read takes one", () =>
       Effect.gen(function* () {
         const { server, tripsOf } = yield* CountingProxy.before(yield* Server)
-        const on = yield* session(server)
+        const [on, direct] = [yield* session(server), yield* session()]
         const trips = yield* Effect.gen(function* () {
           yield* run("create table others (id int)")
           yield* startIdle([ofUsers("first"), ofUsers("second")])
@@ -189,7 +190,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             "select count(*) from users",
             "with all_of as (table users) select * from all_of"
           ]
-          const single = yield* Effect.forEach(statements, (statement) => tripsOf(run(statement)))
+          const single = yield* Effect.forEach(statements, (statement) =>
+            tripsOf(Effect.zipRight(run(statement), direct(drained)))
+          )
           const sql = yield* SqlClient.SqlClient
           return [...single, yield* sql.withTransaction(tripsOf(run("delete from users")))]
         }).pipe(withSingleWrites, (effect) => on(effect))

@@ -316,10 +316,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             const before = yield* Effect.scoped(Effect.zipRight(startIdle([leaving]), Effect.all(readers)))
             yield* write
             const after = yield* Effect.all(readers)
-            return [Object.keys(readers).filter((name) => after[name] !== before[name]), yield* count()]
+            yield* drained
+            return Object.keys(readers).filter((name) => after[name] !== before[name])
           }).pipe(Effect.scoped)
-        assert.deepStrictEqual(yield* missedWith(old, next), [["byOrg", "byId"], 0])
-        assert.deepStrictEqual(yield* missedWith(next, old), [["byOrg", "byId"], 0])
+        assert.deepStrictEqual(yield* missedWith(old, next), ["byOrg", "byId"])
+        assert.deepStrictEqual(yield* missedWith(next, old), ["byOrg", "byId"])
 
         assert.include(yield* logOf(startIdle([next])), `Outbox.removal("${old.name}")`)
         const left = { other: readers.other! }
@@ -336,7 +337,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           startIdle([orgs])
         ])
         const before = yield* count()
-        yield* run("insert into orgs values (9)")
+        yield* Effect.zipRight(run("insert into orgs values (9)"), Outbox.awaitApplied)
         assert.strictEqual(yield* count(), before + 1)
       }).pipe(withSingleWrites, isolated())
     )

@@ -14,6 +14,7 @@ it("the time limits keep their values, on which programs and alarms rely", () =>
     stall: 500,
     cache: 500,
     localLease: 500,
+    leasingPoll: 50,
     replica: 100,
     lag: 5000,
     check: 30_000,

@@ -1,5 +1,6 @@
 /** Settles the notes that polls and waiting writers take: those of a peek, or a batch of one lane. */
 import * as Effect from "effect/Effect"
+import * as RealTime from "../connection/RealTime.js"
 import type { Query } from "../connection/Session.js"
 import type { AppliedNotes } from "./AppliedNotes.js"
 import type { Target } from "./Apply.js"
@@ -25,8 +26,10 @@ export interface BatchResult extends Settle.Settled {
 export interface Batches {
   /** Settles the notes that a peek has taken. With `deletesLater`, it returns when the cache has confirmed them. */
   readonly ofPeek: (taken: Notes.PeekResult["taken"], deletesLater: boolean) => Query<Settle.Settled>
-  /** Takes and settles one batch of a lane's notes. With `before`, it takes only those of lower transaction ids. */
+  /** Takes and settles one batch of a lane's notes. A writer takes only those of transaction ids below `before`. */
   readonly ofLane: (found: PendingLane, before?: number) => Query<BatchResult>
+  /** Whether some notes have been waiting for the cache for so many milliseconds. */
+  readonly hasWaited: (millis: number) => boolean
 }
 
 const idle: Settle.Settled = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
@@ -39,13 +42,17 @@ const deleteNow = (table: Notes.Notes, done: ReadonlyArray<Notes.Taken>): Query<
 
 export const make = ({ applied, notes, targets, ...settings }: Settings): Batches => {
   const leases = new LocalLeases()
+  /** The batches that the cache has not answered yet, the oldest first. */
+  const unanswered = new Set<{ readonly since: number }>()
+  /** The polls take one lane at a time, so that a writer's queries do not queue behind those of all lanes. */
+  const polls = Effect.unsafeMakeSemaphore(1)
 
-  /** Settles the notes that this process has not applied before. `remove` gets the others as `known`. */
+  /** Settles the notes that this process has not applied before. The others are only removed, since their delete may have failed. */
   const settleOnce = (
     table: Notes.Notes,
     all: ReadonlyArray<Settle.RuleBatch>,
     isUrgent: boolean,
-    remove: (done: ReadonlyArray<Notes.Taken>, known: ReadonlyArray<Notes.Taken>) => Query<boolean>
+    remove: Settle.Settings["remove"]
   ): Query<Settle.Settled> => {
     const known = new Set(
       all.flatMap(({ taken, target }) => taken.filter((note) => applied.has(note, target.rule.name)))
@@ -53,10 +60,17 @@ export const make = ({ applied, notes, targets, ...settings }: Settings): Batche
     const batches = all
       .map(({ taken, target }) => ({ target, taken: taken.filter((note) => !known.has(note)) }))
       .filter(({ taken }) => taken.length > 0)
-    const removeAll = (done: ReadonlyArray<Notes.Taken>) => remove(done, [...known])
-    return batches.length === 0
-      ? Effect.map(removeAll([]), (isContested) => ({ ...idle, isContested }))
-      : Settle.settle({ ...settings, notes: table, remove: removeAll }, batches, isUrgent)
+    if (batches.length === 0) return Effect.map(remove([...known]), (isContested) => ({ ...idle, isContested }))
+    const own = { since: RealTime.now() }
+    unanswered.add(own)
+    const removeAll = (done: ReadonlyArray<Notes.Taken>) => {
+      unanswered.delete(own)
+      return remove([...done, ...known])
+    }
+    return Effect.ensuring(
+      Settle.settle({ ...settings, notes: table, remove: removeAll }, batches, isUrgent),
+      Effect.sync(() => unanswered.delete(own))
+    )
   }
 
   const ofPeek: Batches["ofPeek"] = (taken, deletesLater) => {
@@ -64,21 +78,20 @@ export const make = ({ applied, notes, targets, ...settings }: Settings): Batche
     const table = notes()
     const batches = targets.map((target) => ({ target, taken: taken.filter(({ rule }) => rule === target.rule.name) }))
     return leases.hold(taken, (release) =>
-      settleOnce(table, batches, true, (done, known) => {
+      settleOnce(table, batches, true, (done) => {
         applied.remember(done)
         release()
-        if (!deletesLater) return deleteNow(table, [...done, ...known])
-        // A known note's own delete skips it if this peek has just locked it for its lease.
-        return Effect.as(applied.deleteLater([...done, ...known.filter(({ isUnleased }) => !isUnleased)]), false)
+        return deletesLater ? Effect.as(applied.deleteLater(done), false) : deleteNow(table, done)
       })
     )
   }
 
   const ofLane = Effect.fnUntraced(function* ({ lane, position }: PendingLane, before?: number) {
     const table = notes()
-    const { isBlocked, taken } = yield* table.take(lane, position, before)
-    const settled = yield* settleOnce(table, [{ target: lane.target, taken }], !lane.isPostponed, (done, known) =>
-      deleteNow(table, [...done, ...known])
+    const take = table.take(lane, position, before)
+    const { isBlocked, taken } = yield* before === undefined ? polls.withPermits(1)(take) : take
+    const settled = yield* settleOnce(table, [{ target: lane.target, taken }], !lane.isPostponed, (done) =>
+      deleteNow(table, done)
     )
     return {
       ...settled,
@@ -87,5 +100,9 @@ export const make = ({ applied, notes, targets, ...settings }: Settings): Batche
     }
   })
 
-  return { ofPeek, ofLane }
+  const hasWaited = (millis: number) => {
+    const [oldest] = unanswered
+    return oldest !== undefined && RealTime.now() - oldest.since >= millis
+  }
+  return { ofPeek, ofLane, hasWaited }
 }

@@ -34,6 +34,8 @@ export const since = ({ from, open }: Cursor, position: number): Cursor => ({
   open: open.filter((other) => other >= position)
 })
 
+export const covers = ({ from, open }: Cursor, position: number): boolean => position >= from || open.includes(position)
+
 export const equals = (one: Cursor, other: Cursor): boolean =>
   one.from === other.from && one.open.join() === other.open.join()
 

@@ -9,6 +9,8 @@ import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Health } from "../check/Health.js"
+import * as RealTime from "../connection/RealTime.js"
+import { timeLimits } from "../connection/TimeLimits.js"
 import type { Batches } from "./Batches.js"
 import * as Cursor from "./Cursor.js"
 import type { Lane, Lanes, PendingLane } from "./Lanes.js"
@@ -29,6 +31,12 @@ const shortestPause = 20
  * dump. These are the pause after a sweep, and the longest one after another poll has failed, in milliseconds.
  */
 const [sweepInterval, sweepRetry] = [60_000, 5000]
+
+/**
+ * Once notes have waited so many milliseconds for the cache, even a few are taken lane by lane. The cache of only one
+ * rule may hang, and the fibers of the others then take their notes when the leases have ended.
+ */
+const slowCache = 100
 
 export interface Settings {
   readonly lanes: Lanes
@@ -52,7 +60,8 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
     const [wake, isWaiting] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
     const workers = new Map<Lane, Fiber.RuntimeFiber<unknown>>()
     const busy = new Set<Lane>()
-    let isApplyingAll = false
+    /** The position of each lane's first note that the last take without a lease has left. */
+    let leftBefore = new Map<Lane, number>()
     let hasMore = false
     let nextSweep = -Infinity
     /** How many sweeps in a row have failed while the other polls have worked. */
@@ -95,28 +104,32 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
       )
 
     /**
-     * Takes the notes of all lanes at once, when they are few, and applies them in the background. If a cache hangs
-     * meanwhile, the next poll gives each lane a fiber, which takes these notes when their leases have ended. A slow
-     * database must not lead to those many queries, so the loop itself waits for this one.
+     * Takes the notes of all lanes at once, when they are few, and applies them in the background. It gives the lanes
+     * that still have notes. The loop waits for the query, so that it sends no more of them than the database answers.
      */
-    const takeAll = Effect.gen(function* () {
-      const { taken } = yield* lanes.take({ since: 0, before: Cursor.maxXid, awaitsReplicas: true })
-      if (taken.length === 0) return
-      isApplyingAll = true
-      yield* batches.ofPeek(taken, false).pipe(
-        Effect.catchAllCause(onFailure),
-        Effect.map(() => {
-          isApplyingAll = false
-        }),
-        Fibers.forkScoped
-      )
+    const take = Effect.fnUntraced(function* (before: number | undefined) {
+      const { rest, taken } = yield* lanes.take({ since: 0, before, awaitsReplicas: true })
+      if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchAllCause(batches.ofPeek(taken, true), onFailure))
+      return rest?.found ?? []
+    })
+
+    /**
+     * A lease keeps the polls of other processes from applying a note too, but its writer then waits for the delete. On
+     * a slow database that would happen to most writers, so it leases only when a note was left twice, as a large one is.
+     */
+    const takeAll = Effect.fnUntraced(function* (isSlow: boolean) {
+      if (!isSlow) return yield* Effect.asVoid(take(Cursor.maxXid))
+      const left = yield* take(undefined)
+      if (left.some(({ lane, position }) => leftBefore.get(lane) === position)) yield* take(Cursor.maxXid)
+      leftBefore = new Map(left.map(({ lane, position }) => [lane, position]))
     })
 
     const poll = Effect.fnUntraced(function* (isSweep: boolean) {
+      const askedAt = RealTime.now()
       const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.poll
       if (isSweep) failedSweeps = 0
-      if (found.length > 0 && !needsWork && !isApplyingAll && busy.size === 0) {
-        yield* Effect.catchAllCause(takeAll, onFailure)
+      if (found.length > 0 && !needsWork && !batches.hasWaited(slowCache)) {
+        yield* Effect.catchAllCause(takeAll(RealTime.now() - askedAt >= timeLimits.leasingPoll), onFailure)
       } else {
         for (const one of found.filter(({ lane }) => !busy.has(lane))) {
           busy.add(one.lane)

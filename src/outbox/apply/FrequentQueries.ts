@@ -8,12 +8,10 @@ import { batchSize, leased } from "./Leases.js"
 import * as Peek from "./Peek.js"
 
 /** What a query's text depends on. */
-export interface QueryVariant {
+export interface QueryVariant extends Peek.Extent {
   readonly schema: string
   /** The expression of `CatalogVersions.coarseWithStartTime`. */
   readonly coarseVersion: string
-  /** Whether a peek's cursor may have single transactions. */
-  readonly hasOpen: boolean
   readonly isRepeatableRead: boolean
 }
 
@@ -48,7 +46,7 @@ const peekSelect = ({ coarseVersion }: QueryVariant, columns: string) =>
 const reading = (variant: QueryVariant, fields: string) =>
   peekSelect(
     variant,
-    `array_to_json(array(${Peek.query(notesOf(variant), variant.hasOpen, fields, isNotSerializable)}))::text as seen`
+    `array_to_json(array(${Peek.query(notesOf(variant), variant, fields, isNotSerializable)}))::text as seen`
   )
 
 /** Reads the notes of all rules, with their ages. */
@@ -73,11 +71,11 @@ const lease = (variant: QueryVariant): string => {
   return `with seen as materialized (
       select *, case when is_wanted and is_new then
         (select ctid from ${notes} where ${lockable(variant, "ctid = address and due <= now()")} for update skip locked) end as locked
-      from (${Peek.query(notes, variant.hasOpen, columns, `(select ${isNotSerializableWithSettings})`)}) as glance
+      from (${Peek.query(notes, variant, columns, `(select ${isNotSerializableWithSettings})`)}) as glance
     ), taken as (
       update ${notes} set ${leased} from seen where ${isNotSerializable} and ctid = locked and weight = weight + 0
         and writer <> all (array(select writer from seen where is_wanted and locked is distinct from address))
-        and (select count(*) <= ${Peek.maxNotes} and sum(weight) filter (where is_wanted) <= ${batchSize} from seen)
+        and (select count(*) <= ${variant.limit} and sum(weight) filter (where is_wanted) <= ${batchSize} from seen)
       returning ${Peek.json({ content: Peek.content })} as fields
     ) ${peekSelect(variant, "array_to_json(array(select fields from seen))::text as seen, array_to_json(array(select fields from taken))::text as taken")}`
 }

@@ -197,7 +197,11 @@ export const make = ({ notes, targets, watch }: Settings): Lanes => {
     }
     const { cursors } = answer.right
     if (state.cursorScope === look.state.cursorScope) state = { ...state, cursors, isPartial: false }
-    return { ...conclude(look, answer.right), isPartial: false }
+    const result = conclude(look, answer.right)
+    // The notes that the cursors have expected are left to a peek, which takes those of all lanes at once.
+    const { isBehind, ofAll } = look.state.cursors
+    const areExpected = result.hasPositions && result.found.every(({ position }) => Cursor.covers(ofAll, position))
+    return { ...result, needsWork: isBehind || cursors.isBehind || !areExpected, isPartial: false }
   })
 
   const take = Effect.fnUntraced(function* (window: Search.Window): Effect.fn.Return<TakeResult, QueryError> {

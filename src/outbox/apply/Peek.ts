@@ -7,9 +7,16 @@ import * as Names from "../declare/Names.js"
 import type * as Cursor from "./Cursor.js"
 
 /**
- * The most notes that one peek reports. If it finds more, the caller discards the list and searches queue by queue.
+ * The most notes that a usual peek reports. If it finds more, the caller discards the list and searches queue by queue.
  */
 export const maxNotes = 200
+
+export interface Extent {
+  /** Whether the peek's cursor may have single transactions. */
+  readonly hasOpen: boolean
+  /** The most notes that it reports. */
+  readonly limit: number
+}
 
 /** A note that a peek has seen. `NotesTable.ts` explains the columns. */
 export interface PeekedNote {
@@ -75,11 +82,11 @@ export const parseNotes = (list: string | null | undefined): ReadonlyArray<Peeke
 
 /**
  * A query for some `columns` of the notes that a cursor covers. It returns one extra row if there are more than
- * {@link maxNotes}. A transaction that is still open costs no lookup. Notes of other programs' rules are left out,
+ * `limit`. A transaction that is still open costs no lookup. Notes of other programs' rules are left out,
  * unless their ids come from the table's sequence. No cursor moves past such ids, so those notes count towards the
  * limit; otherwise each peek would scan them all.
  */
-export const query = (notes: string, hasOpen: boolean, columns: string, condition: string): string => {
+export const query = (notes: string, { hasOpen, limit }: Extent, columns: string, condition: string): string => {
   const first = Names.firstId("place")
   // A writer's cursor often has no single transactions in `open`. Without them the query is simpler, which matters
   // because planning is most of the cost of a text.
@@ -91,7 +98,7 @@ export const query = (notes: string, hasOpen: boolean, columns: string, conditio
       ]
     : ["low", "high", "true"]
   return `select found.* from jsonb_to_recordset($1::text::jsonb) as ranges (low bigint, high bigint, place bigint), lateral (
-      select ${columns} ${byId(notes, low, high, `error is null and (low = 0 or ${isOwn})`)} limit ${maxNotes + 1}
+      select ${columns} ${byId(notes, low, high, `error is null and (low = 0 or ${isOwn})`)} limit ${limit + 1}
     ) as found
-    where ${condition} and ${hasEnded} limit ${maxNotes + 1}`
+    where ${condition} and ${hasEnded} limit ${limit + 1}`
 }

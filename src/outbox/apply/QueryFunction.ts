@@ -11,6 +11,7 @@ import { levelColumn, type Query, type Session } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
 import { dollarQuoted, literal, qualified } from "../declare/Quote.js"
 import * as FrequentQueries from "./FrequentQueries.js"
+import * as Peek from "./Peek.js"
 
 /** The function takes the parameters of a query, and then its name. */
 const signature = "(text, text, text, text, text)"
@@ -20,7 +21,12 @@ const signature = "(text, text, text, text, text)"
  * settings keep a plan that was made for an empty table from scanning a backlog.
  */
 const definitionIn = (schema: string) => {
-  const form = { schema, coarseVersion: CatalogVersions.coarseWithStartTime(schema, true), hasOpen: true }
+  const form = {
+    schema,
+    coarseVersion: CatalogVersions.coarseWithStartTime(schema, true),
+    hasOpen: true,
+    limit: Peek.maxNotes
+  }
   const branches = Object.entries(FrequentQueries.texts).map(([name, textOf]) => {
     const [usual, repeatable] = [false, true].map((isRepeatableRead) => textOf({ ...form, isRepeatableRead }))
     const isSpecial = `$5 = '${name}' and current_setting('transaction_isolation') = 'repeatable read'`

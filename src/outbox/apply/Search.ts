@@ -6,13 +6,16 @@
 import * as Effect from "effect/Effect"
 import type { Query, QueryError } from "../connection/Session.js"
 import * as Cursor from "./Cursor.js"
+import { batchSize } from "./Leases.js"
 import * as Notes from "./Notes.js"
-import type { PeekedNote } from "./Peek.js"
+import { maxNotes, type PeekedNote } from "./Peek.js"
 
 /** The notes that a writer waits for. */
 export interface Window extends Notes.XidRange {
   /** Whether the writer also waits for notes that have been applied, but stay until a replica has them. */
   readonly awaitsReplicas: boolean
+  /** Whether it also waits for the notes of earlier transactions, as long as a peek sees them all. */
+  readonly includesEarlier?: boolean
 }
 
 /** The cursors that tell a search at which transaction ids there may still be notes. */
@@ -111,30 +114,28 @@ export const searchPerLane = ({ cursors, lanes, notes, window }: Settings): Quer
 }
 
 /**
- * Finds the notes with one query over all rules, or lane by lane with `searchPerLane` if they are too many for that
- * query.
+ * Sees the notes of the transactions from the id `since` on with one query, and takes those of the window. If they are
+ * more than `limit`, it gives the result of `otherwise`.
  */
-export const search = /* @__PURE__ */ Effect.fnUntraced(function* (
-  settings: Settings
+const peek = /* @__PURE__ */ Effect.fnUntraced(function* (
+  settings: Settings,
+  since: number,
+  limit: number,
+  otherwise: (settings: Settings) => Query<Result>
 ): Effect.fn.Return<Result, QueryError> {
   const { cursors, lanes, notes, window } = settings
-  if (window === undefined && cursors.isBehind) return yield* searchPerLane(settings)
-  const idleSnapshot = window === undefined ? cursors.idleSnapshot : undefined
-  if (idleSnapshot !== undefined && Cursor.equals(Cursor.fromSnapshot(yield* notes.snapshot(), []), cursors.ofAll)) {
-    return { ...idleSnapshot, taken: [], headsOf: () => [], needsWork: false, cursors }
-  }
-  const { awaitsReplicas = true, before, since = 0 } = window ?? {}
+  const { awaitsReplicas = true, before } = window ?? {}
   const rules = [...new Set(lanes.map(({ rule }) => rule))]
-  const cursor = Cursor.since(cursors.ofAll, since)
-  // A window with `before` belongs to a writer's second look, or to a poll that takes all notes at once. A writer's
+  // A window with `before` belongs to a writer's second look, or to the poll of a quick database. A writer's
   // first look takes no lease, for whose end the writers of other processes would have to wait.
-  const isLeased = before !== undefined
-  const { seen, ...peeked } = yield* notes.peek(rules, cursor, window && { since, before, isLeased })
+  const wanted = window && { since, before, isLeased: before !== undefined }
+  const { seen, ...peeked } = yield* notes.peek(rules, Cursor.since(cursors.ofAll, since), wanted, limit)
   const { snapshot, taken } = peeked
-  if (seen === undefined) return { ...(yield* searchPerLane(settings)), taken }
+  if (seen === undefined)
+    return taken.length === 0 ? yield* otherwise(settings) : { ...(yield* searchPerLane(settings)), taken }
 
   const awaited = seen.filter((note) => Notes.isIn({ since, before }, note))
-  const isTaken = ({ xid }: PeekedNote) => taken.some((note) => Number(note.xid) === xid)
+  const takenXids = new Set(taken.map(({ xid }) => Number(xid)))
   const writers = seen.map(({ xid }) => xid)
   const ofAll = Cursor.fromSnapshot(snapshot, writers)
   const next: Cursors = {
@@ -145,8 +146,34 @@ export const search = /* @__PURE__ */ Effect.fnUntraced(function* (
   }
   return {
     ...peeked,
-    headsOf: headsAmong(awaited.filter((note) => !isTaken(note) && (awaitsReplicas || !note.replicas?.includes("0")))),
+    headsOf: headsAmong(
+      awaited.filter((note) => !takenXids.has(note.xid) && (awaitsReplicas || !note.replicas?.includes("0")))
+    ),
     needsWork: Notes.exceedBatch(awaited) || awaited.some(({ postponed }) => postponed !== null),
     cursors: since === 0 ? next : cursors
   }
 })
+
+/** Finds the lanes with notes for a poll. */
+const searchForPoll = (settings: Settings): Query<Result> => {
+  const { cursors, notes } = settings
+  const { idleSnapshot, isBehind, ofAll } = cursors
+  if (isBehind) return searchPerLane(settings)
+  if (idleSnapshot === undefined) return peek(settings, 0, maxNotes, searchPerLane)
+  return Effect.flatMap(notes.snapshot(), (snapshot) =>
+    Cursor.equals(Cursor.fromSnapshot(snapshot, []), ofAll)
+      ? Effect.succeed<Result>({ ...idleSnapshot, taken: [], headsOf: () => [], needsWork: false, cursors })
+      : peek(settings, 0, maxNotes, searchPerLane)
+  )
+}
+
+/**
+ * Finds the notes with a peek, or lane by lane if they are too many. A writer first tries a longer peek at its own
+ * window. A slow database lets many notes gather there, and going through the lanes would take five trips for each.
+ */
+export const search = (settings: Settings): Query<Result> => {
+  if (settings.window === undefined) return searchForPoll(settings)
+  const { includesEarlier, since } = settings.window
+  const peekFurther = () => peek(settings, since, batchSize, searchPerLane)
+  return peek(settings, includesEarlier ? 0 : since, maxNotes, since === 0 ? searchPerLane : peekFurther)
+}

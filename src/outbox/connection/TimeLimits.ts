@@ -20,6 +20,8 @@ export const timeLimits = {
   cache: 500,
   /** How long a writer waits for a note that its own process is applying, before it applies the note too. */
   localLease: 500,
+  /** How long a poll may take and still lease the notes that it has found. */
+  leasingPoll: 50,
   /** How long a new note waits for a replica's answer. Readers of the primary need the invalidation at once. */
   replica: 100,
   /** The longest lag of a healthy rule. */
