@@ -80,7 +80,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         })
         const client = Redis.layer({ url: cache.server.url, ...patient })
         const trips = yield* Effect.provide(Effect.scoped(on(withSingleWrites(measured))), client)
-        assert.deepStrictEqual(trips, { firstMiss: [1, 3], hit: [0, 1], write: [3, 2], miss: [1, 3] })
+        assert.deepStrictEqual(trips, { firstMiss: [1, 3], hit: [0, 1], write: [3, 1], miss: [1, 3] })
       }).pipe(isolated())
     )
   })

@@ -53,7 +53,7 @@ const start = ({ above, lacks, rewrite, rules = [a, b, c] }: Options = {}) =>
       yield* until(Effect.sync(() => commands.includes("echo end")))
       return commands
         .splice(0)
-        .flatMap((command) => /^set .*:(\w)$/.exec(command)?.[1] ?? [])
+        .flatMap((command) => /^set .*:(\w)$/i.exec(command)?.[1] ?? [])
         .join("")
     })
     const proxy = yield* CountingProxy.before({ port, url: `redis://127.0.0.1:${port}` }, rewrite)
@@ -81,15 +81,16 @@ const wrapper = Layer.effect(
 const rule = Outbox.rule({ name: "between", table: "a", tags: () => ["rule:r"] })
 
 const cases: Readonly<Record<string, readonly [Options, trips: number, order: string]>> = {
-  "on one server": [{}, 2, "abc"],
-  "in another order": [{ rules: [b, c, a] }, 2, "bca"],
-  "behind a near cache": [{ above: NearCache.layer({ capacity: 10, ttl: "1 minute" }) }, 2, "abc"],
-  "with a rule between them": [{ rules: [a, b, rule, c] }, 6, "abrc"],
+  "on one server": [{}, 1, "abc"],
+  "for a user without scripts": [{ lacks: "-evalsha" }, 2, "abc"],
+  "in another order": [{ rules: [b, c, a] }, 1, "bca"],
+  "behind a near cache": [{ above: NearCache.layer({ capacity: 10, ttl: "1 minute" }) }, 1, "abc"],
+  "with a rule between them": [{ rules: [a, b, rule, c] }, 3, "abrc"],
   "behind a wrapper, which may choose a server for each key": [{ above: wrapper }, 6, "abc"],
-  "on a server that does not say what it is": [{ lacks: "-info" }, 6, "abc"],
+  "on a server that does not say what it is": [{ lacks: "-info" }, 3, "abc"],
   "behind a proxy that may have shards": [
     { rewrite: (text) => text.replace("configured_hz", "something_new") },
-    6,
+    3,
     "abc"
   ]
 }
@@ -97,7 +98,7 @@ const cases: Readonly<Record<string, readonly [Options, trips: number, order: st
 describe.skipIf(!Postgres.isInstalled || !RedisPrograms.isInstalled)("with PostgreSQL and Redis", () =>
   layer(serverLayer, { excludeTestServices: true })("three declared tables of one commit", (it) => {
     for (const [title, [options, trips, order]] of Object.entries(cases)) {
-      it.effect(`take ${trips} round trips ${title}`, () =>
+      it.effect(`take ${trips} round trip${trips === 1 ? "" : "s"} ${title}`, () =>
         Effect.gen(function* () {
           const measure = yield* start(options)
           assert.deepStrictEqual(yield* measure(statement), { trips, order })
@@ -108,11 +109,12 @@ describe.skipIf(!Postgres.isInstalled || !RedisPrograms.isInstalled)("with Postg
 
     it.effect("are invalidated again, one by one, if the first one's write is repeated after the others", () =>
       Effect.gen(function* () {
+        const version = /^\$\d+\r\n\{"at":.*/
         let refuses = false
         const rewrite = (replies: string) => {
-          if (!refuses || !replies.startsWith("+OK")) return replies
+          if (!refuses || !version.test(replies)) return replies
           refuses = false
-          return replies.replace("+OK", "-LOADING Redis is loading the dataset in memory")
+          return replies.replace(version, "-LOADING Redis is loading the dataset in memory")
         }
         const measure = yield* start({ rewrite })
         const { order } = yield* measure(

@@ -79,7 +79,8 @@ for (const [name, { client, start }] of Object.entries(servers)) {
           const port = yield* start
           const proxy = yield* losingReply(port)
           const [writer, other] = [yield* Layer.build(client(proxy.port)), yield* Layer.build(client(port))]
-          yield* Effect.provide(read(1), other)
+          // The first expiry teaches Redis the script, so that the lost reply is that of a write.
+          yield* Effect.provide(Effect.zipRight(expire, read(1)), other)
           const expiring = yield* Effect.fork(Effect.provide(expire, writer))
           yield* proxy.isLost
           assert.strictEqual(yield* Effect.provide(read(2), other), 2)

@@ -99,6 +99,11 @@ export interface Backend extends Commands {
    */
   readonly takesClaims?: (() => boolean) | undefined
   /**
+   * Whether a `put` of so many tag versions should currently have the option `inheritsUntil`, which saves reading the
+   * old versions first. The back end of a user's wrapper lacks this, since the wrapper may replace values.
+   */
+  readonly derivesVersions?: ((count: number) => boolean) | undefined
+  /**
    * Whether one server currently carries out the entries of a `put` in their order, as a single Redis does. If trouble
    * changes that order, the write's `onReordered` is called.
    */
@@ -228,6 +233,12 @@ export interface WriteOptions extends Options {
   readonly onReordered?: (() => void) | undefined
   /** Gives the value to send in the place of an entry's own, once an earlier attempt may have stored that. */
   readonly valueForRetry?: ((value: unknown) => unknown) | undefined
+  /**
+   * Tells a back end that `derivesVersions` that the values of a `put` are the tag versions of an expiry. The server
+   * makes each later than the one that it replaces, and lets it inherit that one's lifetime up to this time, in
+   * milliseconds since 1970. If the server cannot do so, it stores nothing, and the answer is `REFUSED`.
+   */
+  readonly inheritsUntil?: number | undefined
 }
 
 /**

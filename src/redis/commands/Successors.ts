@@ -1,0 +1,76 @@
+/**
+ * Replaces a tag's version in one round trip. A new version must be later than the old one and live as long, so a
+ * script reads the old one on the server. `successor` in `cache/tags/TagVersions.ts` has the same rules for a client
+ * that reads first.
+ */
+import type { Entry, WriteOptions } from "../../core/backend/Backend.js"
+import type { Written } from "../../core/model/Answer.js"
+import { Ttl } from "../../core/model/Ttl.js"
+import { Script } from "../connection/ClaimScripts.js"
+import { isTransient } from "../connection/Faults.js"
+import { checksumOf } from "../servers/LastWrites.js"
+import type { RedisRequest } from "./Call.js"
+
+/**
+ * Takes a version's JSON, its TTL in seconds, and the latest `until` that it may inherit, and replies with the text
+ * that it has stored. It reads by `MGET`, for which a claim is a miss. It formats the times itself, since `cjson`
+ * rounds them to 14 digits.
+ */
+const script = new Script(`
+local new = cjson.decode(ARGV[1])
+local at, ends = new.at, new['until']
+local isJson, old = pcall(cjson.decode, redis.call('MGET', KEYS[1])[1] or 'null')
+if isJson and type(old) == 'table' and type(old.at) == 'number' and type(old.id) == 'string' and old.id ~= '' then
+  local needed = type(old['until']) == 'number' and old['until'] or math.huge
+  at = math.max(at, old.at + 1)
+  ends = math.max(ends, math.min(needed, tonumber(ARGV[3])))
+end
+local text = string.format('{"at":%.17g,"id":%s,"until":%.17g}', at, cjson.encode(new.id), ends)
+redis.call('SET', KEYS[1], text, 'EX', string.format('%d', ARGV[2] + math.ceil((ends - new['until']) / 1000)))
+return text`)
+
+/** The most versions of one write that go by script. For more, the scripts take longer than the trip that they save. */
+const maxVersions = 32
+
+/** After a refusal, the script is not tried for this many milliseconds, since each refusal costs a round trip. */
+const pause = 30_000
+
+/** The requests by which one client replaces versions. `now` is the monotonic clock. */
+export class Successors {
+  private pausedUntil = -Infinity
+
+  constructor(private readonly now: () => number) {}
+
+  /** Whether the script is currently the quicker way to replace so many versions. */
+  suits(count: number): boolean {
+    return count <= maxVersions && this.now() >= this.pausedUntil
+  }
+
+  /**
+   * The request for one version. It answers `REFUSED` after any error that a retry would not mend, as from a full
+   * server or for a user without scripts, because plain commands may still work there.
+   */
+  request(entry: Entry, inheritsUntil: number, valueForRetry: WriteOptions["valueForRetry"]): RedisRequest<Written> {
+    const text = JSON.stringify(entry.value)
+    const args = [text, `${Ttl.toSeconds(entry.ttl)}`, `${inheritsUntil}`]
+    let stored = text
+    return {
+      // A repair would remove a version that differs from the checksum, so that is taken of what the script has stored.
+      get checksum() {
+        return checksumOf(stored)
+      },
+      isConditional: true,
+      send: (route, key, onReply) =>
+        script.run(route, key, args, (fault, reply) => {
+          if (typeof reply === "string") stored = reply
+          if (fault?.reason !== "BadReply" || isTransient(fault)) return onReply(fault, reply)
+          this.pausedUntil = this.now() + pause
+          onReply(undefined, null)
+        }),
+      forRetry:
+        valueForRetry &&
+        (() => this.request({ ...entry, value: valueForRetry(entry.value) }, inheritsUntil, valueForRetry)),
+      read: (reply) => (reply === null ? "REFUSED" : "STORED")
+    }
+  }
+}
