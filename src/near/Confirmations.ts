@@ -159,11 +159,20 @@ export const make = Effect.fnUntraced(function* (
     })
   }
 
+  /**
+   * Sends the round that a caller is about to wait for at once, if the caller has just written. A request that writes
+   * is among the slowest already, so it waits for no other caller.
+   */
+  const hurryWriter = (caller: AnyFiber, since: number, readTimeout: number | undefined) => {
+    if (since >= asked && ReadGroups.takeUrgency(caller) && !breakerFor(readTimeout).isSilent(confirm)) rounds.hurry()
+  }
+
   return {
     covers: (caller) => ((caller && ReadGroups.sinceOf(caller)) ?? Infinity) < confirmed,
     confirm: (caller, readTimeout) => {
       const ofGroup = ReadGroups.sinceOf(caller)
       if (ofGroup === undefined) return confirmSince(ReadGroups.tick(), readTimeout)
+      hurryWriter(caller, ofGroup, readTimeout)
       return ReadGroups.reading(caller, confirmSince(ofGroup, readTimeout))
     },
     beside: (caller, readTimeout, read) => {
@@ -175,6 +184,7 @@ export const make = Effect.fnUntraced(function* (
     ahead: (caller, readTimeout) => {
       if (breakerFor(readTimeout).isSilent(confirm)) return undefined
       const since = ReadGroups.sinceOf(caller) ?? ReadGroups.tick()
+      hurryWriter(caller, since, readTimeout)
       ask(since, readTimeout)
       return () => confirmSince(since, readTimeout)
     },

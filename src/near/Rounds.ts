@@ -1,7 +1,7 @@
 /**
  * Decides when a consistent near cache sends its next round, which asks every server for a confirmation. A lone
- * caller's round leaves at once, unless the last one was shared. Concurrent callers wait a little to share one. A round
- * gets its ticket when it leaves, so nothing here can make a read old.
+ * caller's round leaves at once, unless the last one was shared. Concurrent callers wait a little to share one, unless one
+ * of them has just written. A round gets its ticket when it leaves, so nothing here can make a read old.
  */
 import * as ReadGroups from "../core/backend/ReadGroups.js"
 import * as AsyncContext from "../core/runtime/AsyncContext.js"
@@ -41,6 +41,8 @@ export class Rounds {
   /** The round in flight that is being timed, and how long the last such round took. */
   #timed: { readonly sentAt: number; readonly ticket: number } | undefined
   #roundTime = 0
+  /** The number of rounds that were hurried, by which a gathering notices that its round has left. */
+  #hurried = 0
 
   constructor(private readonly sender: Sender) {}
 
@@ -55,6 +57,16 @@ export class Rounds {
     this.#isShared = isBehind
     if (isBehind && this.#roundTime * roundsPerTimeout <= timeout) this.#next = "held"
     else this.#schedule()
+  }
+
+  /** Sends the next round in a microtask, with the reads that it has by then, even if another is in flight. */
+  hurry(): void {
+    if (this.#next === "due") return
+    // A round that waits for nobody cannot show that callers have stopped meeting.
+    this.#isShared = this.#next !== "none" || this.#wasShared
+    this.#next = "due"
+    this.#hurried++
+    AsyncContext.outside(() => EventLoop.inMicrotask(this.#send))
   }
 
   /** Says that the round with this ticket is confirmed. */
@@ -86,9 +98,10 @@ export class Rounds {
 
   /** Sends after this turn's input, or some turns later while the process is busy. */
   #gather(): void {
-    const beganAt = this.sender.now()
+    const [beganAt, hurried] = [this.sender.now(), this.#hurried]
     const awaitTurn = (turn: number, since: number): void =>
       EventLoop.afterInput(() => {
+        if (this.#hurried !== hurried) return
         const now = this.sender.now()
         if (turn < maxTurns && now - since > busyTurn && now - beganAt < maxGathering) awaitTurn(turn + 1, now)
         else this.#send()

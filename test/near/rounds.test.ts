@@ -31,6 +31,28 @@ describe("a round in flight", () => {
     })
   )
 
+  it.scoped("does not hold back the first confirmation that a request waits for after its write", () =>
+    Effect.gen(function* () {
+      const { network, raise, reader } = yield* withPrice()
+      const first = yield* network.heldUp(lateReply, reader(price))
+      const request = NearCache.together(Effect.zipRight(GhostDB.put("other", 1), price))
+      yield* raise
+      expect([yield* within(0, reader(request)), yield* first.finish]).toEqual([2, 2])
+    })
+  )
+
+  it.scoped("holds a writer's further confirmations back", () =>
+    Effect.gen(function* () {
+      const { network, reader } = yield* withPrice()
+      const gate = yield* Effect.makeLatch()
+      const request = yield* start(
+        reader(NearCache.together(Effect.all([GhostDB.put("other", 1), price, gate.await, price])))
+      )
+      yield* network.heldUp(lateReply, reader(price))
+      expect(yield* within(0, Effect.zipRight(gate.open, Fiber.join(request)))).toBe("waits")
+    })
+  )
+
   it.scoped("does not cover a read that began after it was sent", () =>
     Effect.gen(function* () {
       const { network, raise, reader } = yield* withPrice()
@@ -144,6 +166,15 @@ describe("the next round", () => {
   ])("gathers callers through turns of %d ms for %i of them, but holds no lone caller up", async (turnTime, turns) => {
     const { alone, behindAnother, turnsOf } = setUp({ turnTime })
     expect([await turnsOf(alone), await turnsOf(behindAnother)]).toEqual([0, turns])
+  })
+
+  it("leaves at once and only once for a writer, and later rounds still gather", async () => {
+    const { alone, behindAnother, rounds, turnsOf } = setUp({ turnTime: 1 })
+    const writer = () => rounds.hurry()
+    const turns: Array<number> = []
+    behindAnother()
+    for (const read of [writer, () => {}, writer, alone]) turns.push(await turnsOf(read))
+    expect(turns).toEqual([0, 10, 0, 4])
   })
 
   it("waits for no turn after a refusal", async () => {

@@ -51,6 +51,8 @@ class Group {
   forks: ReadonlyArray<object> | undefined
   /** The time of the monotonic clock at which the group last began. */
   beganAt = 0
+  /** True from a write of the group until {@link takeUrgency} is asked. */
+  isUrgent = false
   readonly clock: Clock.Clock
   /** Middleware also surrounds a streamed response and a WebSocket, whose reads answer later events. */
   readonly hasResponded: (() => boolean) | undefined
@@ -135,9 +137,20 @@ export const writing = <A, E, R>(fiber: AnyFiber, write: Effect.Effect<A, E, R>)
   const innermost = innermostOf(fiber)
   if (innermost === undefined) return write
   return Effect.onExit(write, () => {
-    for (let group: Group | undefined = innermost; group !== undefined; group = group.outer) group.restart()
+    for (let group: Group | undefined = innermost; group !== undefined; group = group.outer) {
+      group.restart()
+      group.isUrgent = true
+    }
     return Effect.void
   })
+}
+
+/** Whether a fiber's group has written since the last call, so that each write hurries one confirmation at most. */
+export const takeUrgency = (fiber: AnyFiber): boolean => {
+  const group = groupOf(fiber)
+  if (group?.isUrgent !== true) return false
+  group.isUrgent = false
+  return true
 }
 
 /**
