@@ -7,6 +7,7 @@ import { type AroundWrite, aroundWrites, withMiddleware } from "../core/backend/
 import * as ReservedKeys from "../core/backend/ReservedKeys.js"
 import { logWarnings } from "../core/model/misuse.js"
 import type { Ttl } from "../core/model/Ttl.js"
+import * as Fibers from "../core/runtime/Fibers.js"
 import * as NearReads from "./NearReads.js"
 import type { Tier as ForReads } from "./Tier.js"
 
@@ -21,7 +22,7 @@ type Commands = EveryCommand & NearReads.Reads
 
 export const make = (backend: Backend, tier: Tier): Commands =>
   backend.wrapper === undefined
-    ? commands(backend, NearReads.make(backend, tier), dropping(tier))
+    ? commands(confirmingBesideFills(backend, tier), NearReads.make(backend, tier), dropping(tier))
     : onWrapper(backend, tier)
 
 const commands = (backend: Backend, { get, getMany, peek }: NearReads.Reads, around: AroundWrite): Commands => ({
@@ -34,6 +35,24 @@ const commands = (backend: Backend, { get, getMany, peek }: NearReads.Reads, aro
   release: backend.release,
   count: backend.count
 })
+
+/**
+ * Lets the confirmation for a read group's next read travel beside the `put` of a loaded value. The load and the
+ * encoding have ended by then, so it covers whatever the user's code has waited for. An inner load gets none, since the
+ * outer one goes on.
+ */
+const confirmingBesideFills = (backend: Backend, { confirmations }: Tier): Backend => {
+  if (confirmations === undefined) return backend
+  const put: Backend["put"] = (entries, options) => {
+    const write = backend.put(entries, options)
+    if (options?.fill !== "load" || entries.length === 0) return write
+    return Fibers.withCaller((caller) =>
+      NearReads.isInLoad(caller) ? write : confirmations.beside(caller, options.readTimeout, write)
+    )
+  }
+  const { add, count, fences, get, getMany, holds, release } = backend
+  return withMiddleware(backend, { put, add, delete: backend.delete, count, fences, get, getMany, holds, release })
+}
 
 /** Runs a write, and drops its keys afterwards, because a read in flight may have been answered before it. */
 const dropping =

@@ -3,7 +3,7 @@ import { createServer, get, type IncomingMessage } from "node:http"
 import { HttpLayerRouter, HttpServer, HttpServerRequest, HttpServerResponse } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber, Layer, Option, Queue, Stream, TestClock } from "effect"
+import { Deferred, Effect, Fiber, Layer, Option, Queue, Schema, Stream, TestClock } from "effect"
 import { GhostDB, type GhostDBService, GhostDBTest, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
 import { start, within } from "../cache/tables/scenes.js"
 import { table } from "../cache/tables/table.js"
@@ -224,6 +224,52 @@ describe("round trips", () => {
       )
       const request = yield* network.inFlight(reader(together(Effect.zipRight(GhostDB.get("newer"), rest))), "newer")
       expect(yield* Effect.zipRight(settle, request.finish)).toEqual([1, 1, 1, 1, 1])
+    })
+  )
+})
+
+describe("the confirmation beside a fill", () => {
+  const miss = (load: Call<unknown>, key = "new") => prices.getOrElse(key, Effect.as(load, 0))
+
+  it.scoped("spares the request's next read its round trip", () =>
+    Effect.gen(function* () {
+      const { network, reader } = yield* withPrice()
+      const next = network.during(
+        onConfirmations(() => Effect.never),
+        price
+      )
+      const request = yield* network.heldUp(
+        (wait) => (send, command) => (command === "put" ? Effect.zipLeft(send, wait) : send),
+        reader(together(Effect.zipRight(miss(Effect.void), next)))
+      )
+      expect(yield* within(0, request.finish)).toBe(1)
+    })
+  )
+
+  it.scoped.each(["load", "encoding"])("covers a write that the %s has waited for", (step) =>
+    Effect.gen(function* () {
+      const { raise, reader } = yield* withPrice()
+      const [isWaiting, gate] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+      const waitIn = (name: string) =>
+        Effect.as(name === step ? Effect.zipRight(isWaiting.open, gate.await) : Effect.void, 0)
+      const slow = Schema.transformOrFail(Schema.Number, Schema.Number, {
+        decode: (n) => Effect.succeed(n),
+        encode: () => waitIn("encoding")
+      })
+      const first = GhostDB.store("slow", slow, { ttl: "1 hour" }).getOrElse("new", waitIn("load"))
+      const request = yield* start(reader(together(Effect.zipRight(first, price))))
+      yield* Effect.all([isWaiting.await, settle, raise, gate.open])
+      expect(yield* Fiber.join(request)).toBe(2)
+    })
+  )
+
+  it.scoped.each([
+    ["outside a request", miss(settle), 0],
+    ["for an inner load", together(miss(Effect.zipRight(miss(settle, "inner"), settle))), 2],
+    ["for a load that stores nothing", together(Effect.exit(miss(Effect.zipRight(settle, Effect.die("no"))))), 1]
+  ] as const)("is not sent %s", ([, effect, confirmations]) =>
+    Effect.gen(function* () {
+      expect(yield* (yield* withPrice()).requestsOf(effect)).toMatchObject({ confirmations })
     })
   )
 })
