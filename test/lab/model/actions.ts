@@ -1,6 +1,7 @@
 /** Carries out the actions of a step, and records what they ask for and get. */
 import { Cause, Effect, Exit, Fiber, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
+import * as Fibers from "../../../src/core/runtime/Fibers.js"
 import * as Audits from "./audits.js"
 import * as H from "./History.js"
 import * as Operator from "./operator.js"
@@ -122,6 +123,9 @@ const produce = (
     }
   ]
 }
+
+/** When each fiber has last waited in a load that it has run itself. */
+const loadEnds = new WeakMap<object, number>()
 
 /** Records that a call begins to change these keys or tags. Gives the function to call with its result. */
 const begin = (
@@ -259,7 +263,8 @@ const read = (scene: Scene, action: Read): Act => {
       return Effect.all([
         declare,
         run({ ...scene, loading: values, isNested: scene.isNested || !isInTransaction }, inner),
-        wait
+        wait,
+        Fibers.withCaller((fiber) => Effect.sync(() => action.takes !== 0 && loadEnds.set(fiber, moment())))
       ]).pipe(
         Effect.onExit((exit) => Effect.sync(() => end(Exit.isSuccess(exit)))),
         Effect.flatMap(() =>
@@ -599,7 +604,12 @@ const run = (scene: Scene, actions: ReadonlyArray<Action>): Act =>
     if (action === undefined) return Effect.void
     // R1: in `together`, a read counts as begun when its fiber has last waited for anything but the near cache.
     const hasWaited = action.do === "pause" && action.takes > 0 && scene.togetherSince !== undefined
-    const next = () => run(hasWaited ? { ...scene, togetherSince: scene.moment() } : scene, rest)
+    const next = () =>
+      Fibers.withCaller((fiber) => {
+        if (scene.togetherSince === undefined) return run(scene, rest)
+        const since = hasWaited ? scene.moment() : Math.max(scene.togetherSince, loadEnds.get(fiber) ?? 0)
+        return run({ ...scene, togetherSince: since }, rest)
+      })
     if (action.do !== "fork") return Effect.flatMap(act(scene, action), next)
     const forked = Effect.fork(runFiber({ ...scene, changes: [...scene.changes] }, action))
     return Effect.flatMap(forked, (fiber) => Effect.zipRight(run(scene, rest), Fiber.join(fiber)))

@@ -261,8 +261,14 @@ export const races = (random: Draw, setting: Setting): Omit<Program, "seed"> => 
     // The request keeps its confirmation only if it waits for its near cache, as for a slow read of the other key.
     const isSlowRead = chance(0.5)
     if (isSlowRead) troubles.push({ at: at + 199, is: "lag", client: a, lasts: 60, delay: 45 })
-    const wait: Action = isSlowRead ? { do: "get", store: 0, key: 1 } : { do: "pause", takes: 100 }
-    add(at + 200, a, [readAgain(), wait, ...rest.flat()], { isTogether: true })
+    // Its next confirmation leaves beside the fill after a load, and at once after a write.
+    const pause: Action = { do: "pause", takes: 100 }
+    const removal: Action = { do: "delete", store: 2, key: 1 }
+    const load: Action = { do: "getOrElse", store: 2, key: 1, takes: 100 }
+    const wait: ReadonlyArray<Action> = isSlowRead
+      ? [{ do: "get", store: 0, key: 1 }]
+      : pick([[pause], [removal, load, readAgain()], [pause, removal, readAgain()]])
+    add(at + 200, a, [readAgain(), ...wait, ...rest.flat()], { isTogether: true })
     if (chance(0.85)) troubles.push(stallOf(random, setting, at + 249, a))
     intrude(at + 250, pick([a, b, b, b, b]))
     for (const after of [between(298, 306), 320])
