@@ -13,8 +13,8 @@
  *                 service, `lists` and `large` take several, and the rest uses the first
  *   --effect 3    measures the tables on Effect 3, in place of Effect 4
  *   --compiler    compares hits with and without Effect 4's schema compiler, in place of the tables
- *   --mix W,D,C,P mixes of the service: percent of writes, delay, callers and processes, as in `5/10,0,16,1`. Can be
- *                 given several times
+ *   --mix W,D,C,P mixes of the service: percent of writes, delay, callers and processes, as in `5/10,0,16,1`. A rate,
+ *                 such as `400rps`, may stand for the callers. Can be given several times
  *   --contender A,B   the service's contenders, which are compared with the first. Can be given several times
  *   --warm-up N   requests to each of the service's processes before its first mix, default 2,000
  *   --profile DIR writes a CPU profile of each of the service's contenders in each mix

@@ -5,7 +5,7 @@ import { ratioOf, wrongOf } from "./service/figures.js"
 import { type Body, type Exchange, Judge } from "./service/judge.js"
 import { stopwatch } from "./service/ownTime.js"
 import * as Plan from "./service/plan.js"
-import { type Request, rows, sequence } from "./service/requests.js"
+import { type Request, rows, seeded, sequence } from "./service/requests.js"
 import * as Schedule from "./service/schedule.js"
 import { Log } from "./service/wire.js"
 
@@ -55,6 +55,34 @@ describe("the callers", () => {
     const { overtaken } = await simulate(sequence()(400, 50, 3), Schedule.racing)
     expect(overtaken.some(([one, earlier]) => !one.change && earlier.change)).toBe(true)
     expect(overtaken.filter(([one, earlier]) => one.change && one.change.row === earlier.change?.row)).toEqual([])
+  })
+})
+
+describe("an open loop", () => {
+  it("has the same uneven arrivals for each contender, at its rate", () => {
+    const times = Schedule.arrivals(400, 200, seeded())
+    expect(times).toEqual(Schedule.arrivals(400, 200, seeded()))
+    expect(times.at(-1)).toBeCloseTo(2000, -2)
+    const gaps = times.slice(1).map((time, at) => time - times[at]!)
+    // Of exponential gaps, 1 / e are longer than their mean.
+    expect(gaps.filter((gap) => gap > 5).length / gaps.length).toBeCloseTo(1 / Math.E, 1)
+  })
+
+  it("sends all that the order allows while nothing is answered, and the rest afterwards", async () => {
+    const requests = sequence()(400, 5, 16)
+    const sent: Array<number> = []
+    let sentUnanswered: ReadonlyArray<number> = []
+    const answered = new Promise(setImmediate).then(() => {
+      sentUnanswered = [...sent]
+    })
+    const send = (at: number) => {
+      sent.push(at)
+      return answered
+    }
+    await Schedule.runOpen(requests, () => undefined, Schedule.repeatable, send)
+    const isFree = (at: number) => !requests.slice(0, at).some((other) => Schedule.repeatable(requests[at]!, other))
+    expect(sentUnanswered).toEqual([...requests.keys()].filter(isFree))
+    expect(sent.toSorted((a, b) => a - b)).toEqual([...requests.keys()])
   })
 })
 
@@ -182,8 +210,13 @@ describe("the plan", () => {
     })
   })
 
+  it("takes a rate in place of callers", () => {
+    expect(plan("near", "5,0,400rps/1,2")).toMatchObject({ mixes: [{ rate: 400, processes: 2 }, { callers: 1 }] })
+  })
+
   it("refuses what it does not know", () => {
     for (const name of ["far", "near@c", "map@a"]) expect(plan(name)).toContain(`no contender ${name};`)
-    for (const mix of ["5,0", "5,2,1", "5,0,0", "5,0,1,3"]) expect(plan("near", mix)).toContain(`no mix ${mix};`)
+    for (const mix of ["5,0", "5,2,1", "5,0,0", "5,0,1,3", "5,0,0rps", "5rps,0,1"])
+      expect(plan("near", mix)).toContain(`no mix ${mix};`)
   })
 })

@@ -4,13 +4,17 @@
  */
 import { createHash } from "node:crypto"
 import { Agent, request as send } from "node:http"
+import { setTimeout as sleep } from "node:timers/promises"
 import { host } from "../calls/Place.js"
 import { countingProxy } from "../calls/roundTrips.js"
 import { answerWith } from "./answering.js"
 import type { Block } from "./figures.js"
 import { type Exchange, Judge } from "./judge.js"
-import type { Request } from "./requests.js"
+import type { Mix } from "./plan.js"
+import { type Request, seeded } from "./requests.js"
 import * as Schedule from "./schedule.js"
+
+export type Load = Pick<Mix, "callers" | "rate">
 
 /** Sends the requests to the processes of the contender with this `id`. If it has several, reads race writes. */
 interface Call {
@@ -18,7 +22,7 @@ interface Call {
   readonly id: number
   readonly ports: ReadonlyArray<number>
   readonly requests: ReadonlyArray<Request>
-  readonly callers: number
+  readonly load: Load
 }
 
 export type Message =
@@ -42,8 +46,14 @@ const call = (port: number, { body, method, path, token }: Request) =>
       .end(body)
   })
 
-/** Sends a block. Its time ends at `idleAt`, when the first caller finds no more work. */
-const exchange = async ({ callers, ports, requests }: Call) => {
+/** The random numbers of each contender. They are seeded alike, so all get a block's requests at the same times. */
+const draws: Array<ReturnType<typeof seeded>> = []
+
+/**
+ * Sends a block. Its time ends at `idleAt`, when the first caller finds no more work, or with an open loop's last
+ * response.
+ */
+const exchange = async ({ id, load: { callers, rate }, ports, requests }: Call) => {
   const exchanges = Array<Exchange & Awaited<ReturnType<typeof call>>>(requests.length)
   const isRace = ports.length > 1
   const sendOne = async (at: number) => {
@@ -53,8 +63,19 @@ const exchange = async ({ callers, ports, requests }: Call) => {
     exchanges[at] = { request, sentAt, answeredAt: performance.now(), chunks, status }
   }
   const startedAt = performance.now()
+  const order = isRace ? Schedule.racing : Schedule.repeatable
+  if (rate !== undefined) {
+    draws[id] ??= seeded()
+    const arrivals = Schedule.arrivals(requests.length, rate, draws[id])
+    const untilArrival = (at: number) => {
+      const left = startedAt + arrivals[at]! - performance.now()
+      return left > 0 ? sleep(left) : undefined
+    }
+    await Schedule.runOpen(requests, untilArrival, order, sendOne)
+    return { exchanges, idleAt: performance.now(), isRace, startedAt }
+  }
   let idleAt = Infinity
-  await Schedule.run(requests, callers, isRace ? Schedule.racing : Schedule.repeatable, sendOne, () => {
+  await Schedule.run(requests, callers, order, sendOne, () => {
     idleAt = Math.min(idleAt, performance.now())
   })
   return { exchanges, idleAt, isRace, startedAt }

@@ -57,6 +57,9 @@ export const ratioOf = (one: ReadonlyArray<number>, other: ReadonlyArray<number>
   return `${ratio.toFixed(2)} ± ${(error * (quantiles[freedom - 1] ?? 1.96 + 2.7 / freedom)).toFixed(2)}`
 }
 
+const p99Of = (latencies: ReadonlyArray<number>) =>
+  latencies.toSorted((a, b) => a - b)[Math.ceil(0.99 * latencies.length) - 1] ?? Number.NaN
+
 /** Times are in milliseconds, and costs are those of one request. */
 export const figuresOf = (blocks: ReadonlyArray<Metered>) => {
   const requests = sum(blocks.map(({ responses }) => responses.length))
@@ -67,7 +70,8 @@ export const figuresOf = (blocks: ReadonlyArray<Metered>) => {
   return {
     median: median(latencies),
     mean: mean(latencies),
-    p99: latencies.toSorted((a, b) => a - b)[Math.ceil(0.99 * latencies.length) - 1] ?? Number.NaN,
+    p99: p99Of(latencies),
+    p99OfBlock: median(blocks.map(({ reads, writes }) => p99Of([...reads, ...writes]))),
     write: median(blocks.flatMap(({ writes }) => writes)),
     process: each("process") / 1000,
     mainThread: each("mainThread") / 1000,

@@ -8,7 +8,7 @@ import { started } from "./asking.js"
 import type * as Caller from "./caller.js"
 import { deploy } from "./deployment.js"
 import { type Block, type Figures, figuresOf, type Metered, wrongOf } from "./figures.js"
-import { type Contender, type Mix, ownBuild } from "./plan.js"
+import { type Contender, loadOf, type Mix, ownBuild } from "./plan.js"
 import { firstWrites, type Request, sequence, tour } from "./requests.js"
 import type { Held } from "./server.js"
 
@@ -43,7 +43,7 @@ const sizeOf = ({ callers, delay }: Mix) =>
   callers > 1 ? 100 * Math.max(4, Math.ceil(callers / 4)) : delay > 0 ? 100 : 200
 
 /** A warm-up has many writes, because the code of writes and misses runs least, and so is optimized last. */
-const ofWarmUp = { writes: 10, size: 500, callers: 8 }
+const ofWarmUp = { writes: 10, size: 500, load: { callers: 8 } }
 
 /** Whatever is not measured uses all cores. */
 const onAllCores = { concurrency: availableParallelism() }
@@ -72,8 +72,12 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
   const reference = services.find(({ contender }) => contender.cache === "none") ?? services[0]!
   const next = sequence()
 
-  const take = Effect.fnUntraced(function* ({ id, turn }: Service, requests: ReadonlyArray<Request>, callers: number) {
-    const costs = yield* turn((ports) => askCaller({ type: "call", id, ports, requests, callers }))
+  const take = Effect.fnUntraced(function* (
+    { id, turn }: Service,
+    requests: ReadonlyArray<Request>,
+    load: Caller.Load
+  ) {
+    const costs = yield* turn((ports) => askCaller({ type: "call", id, ports, requests, load }))
     return { ...costs, ...(yield* askCaller<Block>({ type: "report", id })) } satisfies Metered
   })
 
@@ -83,9 +87,9 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
     for (const { id, wrong } of services) wrong.push(...wrongOf(requests, responses[id]!, expected))
   }
 
-  const unmeasured = Effect.fnUntraced(function* (mix: Mix, all: ReadonlyArray<Request>, callers: number) {
+  const unmeasured = Effect.fnUntraced(function* (mix: Mix, all: ReadonlyArray<Request>, load: Caller.Load) {
     for (const requests of Arr.chunksOf(all, ofWarmUp.size)) {
-      const blocks = yield* Effect.forEach(services, (service) => take(service, requests, callers), onAllCores)
+      const blocks = yield* Effect.forEach(services, (service) => take(service, requests, load), onAllCores)
       check(
         mix,
         requests,
@@ -99,7 +103,7 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
     const once = Arr.makeBy(processes, (process) => tour(clubs).map((request) => ({ ...request, process }))).flat()
     const caching = services.filter(({ contender }) => contender.cache !== "none")
     for (const requests of Arr.chunksOf(once, ofWarmUp.size)) {
-      const blocks = yield* Effect.forEach(caching, (service) => take(service, requests, ofWarmUp.callers), onAllCores)
+      const blocks = yield* Effect.forEach(caching, (service) => take(service, requests, ofWarmUp.load), onAllCores)
       caching.forEach(({ wrong }, at) => wrong.push(...wrongOf(requests, blocks[at]!.responses)))
     }
   })
@@ -114,26 +118,26 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
     const clubs = Math.max(...mixes.filter((other) => isSameSetUp(mix, other)).map(clubsOf))
     yield* fill(clubs, processes)
     // The first reload of an entry renews the new versions of its tags, which later ones need not do.
-    if (before === undefined && mix.writes > 0) yield* unmeasured(mix, firstWrites(clubs), ofWarmUp.callers)
+    if (before === undefined && mix.writes > 0) yield* unmeasured(mix, firstWrites(clubs), ofWarmUp.load)
     yield* fill(clubs, processes)
     // Most of the code is still optimized when a process connects anew.
     const count = processes * (processes === before?.processes ? Math.ceil(warmUp / 4) : warmUp)
-    yield* unmeasured(mix, next(count, mix.writes === 0 ? 0 : ofWarmUp.writes, clubs), ofWarmUp.callers)
+    yield* unmeasured(mix, next(count, mix.writes === 0 ? 0 : ofWarmUp.writes, clubs), ofWarmUp.load)
   })
 
   const run = Effect.fnUntraced(function* (mix: Mix, before: Mix | undefined) {
-    const { callers, delay, processes, writes } = mix
-    const name = [writes, delay, callers, processes]
+    const { delay, processes, writes } = mix
+    const name = [writes, delay, loadOf(mix), processes]
     if (!isSameSetUp(mix, before)) yield* setUp(mix, before)
     else if (warmUp > 0 && writes === 0 && before?.writes !== 0) yield* Effect.repeatN(fill(clubsOf(mix), processes), 1)
     yield* progress(`mix ${name.join(",")}`)
     const block = () => next(warmUp === 0 ? 100 : sizeOf(mix), writes, clubsOf(mix))
     // This opens the callers' connections, and loads what the writes of the mix before have invalidated.
-    if (warmUp > 0) yield* unmeasured(mix, block(), callers)
+    if (warmUp > 0) yield* unmeasured(mix, block(), mix)
     const blocks = Arr.makeBy(rounds, block)
     const turns = services.map((service) => ({ service, done: Arr.empty<Metered>() }))
     const takeNext = ({ done, service }: (typeof turns)[number]) =>
-      Effect.map(take(service, blocks[done.length]!, callers), (one) => done.push(one))
+      Effect.map(take(service, blocks[done.length]!, mix), (one) => done.push(one))
     if (profile === undefined) yield* Effect.forEach(turnsOf(turns, rounds), takeNext)
     else {
       // A contender takes all its turns at once, so that its profile has no time of waiting for the others.

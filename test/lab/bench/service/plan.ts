@@ -66,23 +66,38 @@ export interface Mix {
   /** The milliseconds that are added to each round trip to any server. */
   readonly delay: number
   readonly callers: number
+  /**
+   * The requests a second of an open loop, in which no request waits for a free caller. `callers` then only decides the
+   * clubs and the size of a block.
+   */
+  readonly rate?: number
   /** The processes of each contender. With two, reads race writes. */
   readonly processes: number
 }
 
-/** `5/10,0,16` names two mixes. A text that is no mix gives none. */
+/** The callers of a mix, or its rate, as `--mix` has them. */
+export const loadOf = ({ callers, rate }: Mix): string => (rate === undefined ? String(callers) : `${rate}rps`)
+
+const parseLoad = (text: string) =>
+  text.endsWith("rps") ? { callers: 16, rate: Number.parseInt(text, 10) } : { callers: Number(text) }
+
+/** `5/10,0,16` names two mixes, and so does `5,0,16/400rps`. A text that is no mix gives none. */
 const mixesOf = (text: string): ReadonlyArray<Mix> => {
-  if (!/^\d+(\/\d+)*(,\d+(\/\d+)*){2,3}$/.test(text)) return []
-  const [writes = [], delays = [], callers = [], processes = [1]] = text
-    .split(",")
-    .map((part) => part.split("/").map(Number))
-  const mixes = writes.flatMap((writes) =>
-    delays.flatMap((delay) =>
-      callers.flatMap((callers) => processes.map((processes) => ({ writes, delay, callers, processes })))
+  if (!/^(\d+(\/\d+)*,){2}\d+(rps)?(\/\d+(rps)?)*(,\d+(\/\d+)*)?$/.test(text)) return []
+  const [writes = [], delays = [], loads = [], processes = ["1"]] = text.split(",").map((part) => part.split("/"))
+  const mixes = writes
+    .map(Number)
+    .flatMap((writes) =>
+      delays
+        .map(Number)
+        .flatMap((delay) =>
+          loads.flatMap((load) =>
+            processes.map(Number).map((processes) => ({ writes, delay, ...parseLoad(load), processes }))
+          )
+        )
     )
-  )
-  const isValid = ({ callers, delay, processes, writes }: Mix) =>
-    writes <= 50 && delay <= 1 && callers >= 1 && callers <= 64 && [1, 2].includes(processes)
+  const isValid = ({ callers, delay, processes, rate = Infinity, writes }: Mix) =>
+    writes <= 50 && delay <= 1 && callers >= 1 && callers <= 64 && rate >= 10 && [1, 2].includes(processes)
   return mixes.every(isValid) ? mixes : []
 }
 
@@ -115,7 +130,7 @@ export const of = ({ contender, mix }: Args, others: ReadonlyArray<string>) => {
   const mixes = mix.length > 0 ? mix : usual.mixes
   const invalid = mixes.find((text) => mixesOf(text).length === 0)
   if (invalid !== undefined) {
-    return `no mix ${invalid}; give writes (0 to 50), delay (0 or 1), callers (1 to 64), and optionally processes (1 or 2)`
+    return `no mix ${invalid}; give writes (0 to 50), delay (0 or 1), callers (1 to 64) or a rate (from 10rps), and optionally processes (1 or 2)`
   }
   return {
     contenders: names.flatMap((name) => contendersOf(name, others)),

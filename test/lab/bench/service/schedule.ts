@@ -1,4 +1,4 @@
-/** Hands a block's requests to its callers. All take from one queue, so none is left with more work than the others. */
+/** Decides when each request of a block is sent: when a caller is free, or when it arrives in an open loop. */
 import type { Request } from "./requests.js"
 
 /** Whether a request has to wait for the response to an earlier one. */
@@ -12,8 +12,8 @@ export const repeatable: Order = (request, earlier) =>
 export const racing: Order = ({ change }, earlier) => change !== undefined && change.row === earlier.change?.row
 
 /**
- * Sends all requests, by their positions. `onIdle` is called whenever a caller finds nothing that it may send, which
- * first happens shortly before the end.
+ * Sends all requests, by their positions. The callers take from one queue, so none is left with more work than the
+ * others. `onIdle` is called whenever a caller finds nothing that it may send, which first happens shortly before the end.
  */
 export const run = async (
   requests: ReadonlyArray<Request>,
@@ -44,4 +44,30 @@ export const run = async (
     }
     dispatch()
   })
+}
+
+/**
+ * The milliseconds at which so many independent requests arrive, at `rate` a second. `below` draws a whole number below
+ * its argument.
+ */
+export const arrivals = (count: number, rate: number, below: (limit: number) => number): Array<number> =>
+  Array.from({ length: count }, () => (below(1e6) / 1e6) * ((1000 * count) / rate)).sort((a, b) => a - b)
+
+/** Sends each request when it has arrived, however many are unanswered. One that has to wait delays no other arrival. */
+export const runOpen = async (
+  requests: ReadonlyArray<Request>,
+  untilArrival: (at: number) => Promise<void> | undefined,
+  waitsFor: Order,
+  send: (at: number) => Promise<void>
+): Promise<void> => {
+  const open = new Map<Request, Promise<unknown>>()
+  for (const [at, request] of requests.entries()) {
+    await untilArrival(at)
+    const ahead = [...open].flatMap(([earlier, answered]) => (waitsFor(request, earlier) ? [answered] : []))
+    const answered = Promise.all(ahead)
+      .then(() => send(at))
+      .then(() => open.delete(request))
+    open.set(request, answered)
+  }
+  await Promise.all(open.values())
 }

@@ -6,7 +6,7 @@ import { table } from "../report.js"
 import { seed } from "./data.js"
 import { type Figures, ratioOf } from "./figures.js"
 import { measure, type Options, type Result } from "./measure.js"
-import { type Mix, mayBeOld } from "./plan.js"
+import { loadOf, type Mix, mayBeOld } from "./plan.js"
 
 interface Measured {
   readonly mix: Mix
@@ -18,10 +18,10 @@ type Column = readonly [heading: string, cell: (result: Result, all: ReadonlyArr
 
 type Figure = Exclude<keyof Figures, "byName">
 
-const labelOf = ({ callers, delay, processes, writes }: Mix) =>
-  `${writes} %, ${delay} ms, ${callers}${processes > 1 ? ` on ${processes} processes` : ""}`
+const labelOf = (mix: Mix) =>
+  `${mix.writes} %, ${mix.delay} ms, ${loadOf(mix)}${mix.processes > 1 ? ` on ${mix.processes} processes` : ""}`
 
-const roundsOf = ({ blocks }: Result, figure: "pace" | "mainThread") => blocks.map((block) => block[figure])
+const roundsOf = ({ blocks }: Result, figure: "pace" | "mainThread" | "loads") => blocks.map((block) => block[figure])
 
 const rateOver = (result: Result, other: Result | undefined) =>
   other === undefined || other === result ? "" : ratioOf(roundsOf(other, "pace"), roundsOf(result, "pace"))
@@ -45,6 +45,7 @@ const times: ReadonlyArray<Column> = [
   relative("median", "median"),
   relative("mean", "mean"),
   relative("p99", "p99"),
+  relative("a block's p99", "p99OfBlock"),
   relative("a write", "write"),
   relative("process CPU", "process"),
   relative("PostgreSQL CPU", "postgres"),
@@ -111,6 +112,31 @@ const tableOf = (title: string, columns: ReadonlyArray<Column>, mixes: ReadonlyA
     )
   ])
 
+/** The figures that are compared between checkouts without a confidence interval, by their headings. */
+const ofCheckouts = { p99: "p99", "a block's p99": "p99OfBlock", "a write": "write", statements: "statements" } as const
+
+/** The table that divides this checkout's figures by those of the same contender in each other one, if there is any. */
+const besideCheckouts = (mixes: ReadonlyArray<Measured>): ReadonlyArray<string> => {
+  const lines = mixes.flatMap(({ mix, results }) =>
+    results.flatMap((other) => {
+      const { build, label, name } = other.contender
+      const own = results.find(({ contender }) => `${contender.name}@${build}` === name)
+      if (own === undefined) return []
+      const cells = [
+        rateOver(own, other),
+        ratioOf(roundsOf(own, "mainThread"), roundsOf(other, "mainThread")),
+        other.figures.misses > 0 ? ratioOf(roundsOf(own, "loads"), roundsOf(other, "loads")) : "",
+        ...Object.values(ofCheckouts).map((figure) =>
+          other.figures[figure] > 0 ? (own.figures[figure] / other.figures[figure]).toFixed(2) : ""
+        )
+      ]
+      return [[label, labelOf(mix), ...cells]]
+    })
+  )
+  const headings = ["writes, delay, callers", "requests a second", "main thread", "misses", ...Object.keys(ofCheckouts)]
+  return lines.length === 0 ? [] : [table([["this checkout ÷", ...headings], ...lines])]
+}
+
 const faultsOf = ({ mix, results }: Measured) =>
   results.flatMap(({ contender, wrong: [first] }) =>
     first === undefined || mayBeOld(contender)
@@ -123,7 +149,11 @@ export const make = Effect.fnUntraced(function* ({ placesWith }: Database, optio
   const measured = yield* measure(yield* placesWith("clubs", seed), options)
   return {
     ofPage: tableOf("a whole service", times, measured),
-    more: [tableOf("for each request", counts, measured), tableOf("side by side", comparisons, measured)],
+    more: [
+      tableOf("for each request", counts, measured),
+      tableOf("side by side", comparisons, measured),
+      ...besideCheckouts(measured)
+    ],
     faults: measured.flatMap(faultsOf)
   }
 })

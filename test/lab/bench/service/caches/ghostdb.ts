@@ -36,7 +36,7 @@ const on = <E>(place: Place, client: Layer.Layer<GhostDB, E>): Cache => {
   return {
     // The migration invalidates its tables, which has to be over before the first request.
     layer: Layer.effectDiscard(Outbox.awaitApplied).pipe(
-      Layer.provideMerge(Outbox.layer(all)),
+      Layer.provideMerge(Outbox.layer(all).pipe(Layer.provide(database(place, 2)))),
       Layer.provide(Layer.effectDiscard(migration)),
       Layer.provideMerge(database(place).pipe(Transactions.track(SqlClient.SqlClient, { singleWrites: true }))),
       Layer.provideMerge(client)

@@ -5,8 +5,8 @@ import { type Place, urlOfDatabase } from "../../calls/Place.js"
 import { type Cache, ignored } from "../app/Cache.js"
 
 /** Its connections stay open during the other contenders' turns, as those of a busy service would. */
-export const database = (place: Place) =>
-  PgClient.layer({ url: Redacted.make(urlOfDatabase(place)), idleTimeout: "1 hour" })
+export const database = (place: Place, maxConnections = 10) =>
+  PgClient.layer({ url: Redacted.make(urlOfDatabase(place)), maxConnections, idleTimeout: "1 hour" })
 
 export const make = (place: Place): Cache => ({
   layer: database(place),
