@@ -110,6 +110,18 @@ describe.runIf(isInstalled && isLinux)("the benchmark", () => {
     })
   })
 
+  it.runIf(Postgres.isInstalled)("counts the parts of a transaction on Drizzle", { timeout: 900_000 }, async () => {
+    const { code, stderr, stdout } = await bench("--only budget")
+    expect(code, stdout + stderr).toBe(0)
+    expect(stdout).not.toMatch(/NaN|Infinity/)
+    const label = "transaction, undeclared table"
+    const ofCached = stdout.slice(stdout.lastIndexOf("| the parts"))
+    expect(figureOf(stdout, label, "statements")).toBe(5)
+    for (const count of ["fibers", "scopes", "timers", "statements"]) {
+      expect(figureOf(ofCached, label, count), count).toBeGreaterThan(figureOf(stdout, label, count))
+    }
+  })
+
   it("measures lists that overrun a near cache, and a large value", { timeout: 900_000 }, async () => {
     const { code, stderr, stdout } = await bench("--only lists --only large")
     expect(code, stdout + stderr).toBe(0)

@@ -24,7 +24,7 @@ export const effect4 = join(root, "node_modules", "effect4")
 const bench = "test/lab/bench"
 
 /** The measured code of the tables is always this project's, so that two checkouts are measured alike. */
-const ownFolders = [`${bench}/calls`, `${bench}/limits`, `${bench}/service`]
+const ownFolders = [`${bench}/budget`, `${bench}/calls`, `${bench}/limits`, `${bench}/service`]
 
 /** The folder of a checkout's modules that are written for Effect 4. */
 const ownModulesOf = (checkout: string): string => join(checkout, "src/effect4")
@@ -114,6 +114,8 @@ export const compiled = (checkout: string, effect: 3 | 4 = 3): Effect.Effect<str
         join(directory, "package.json"),
         JSON.stringify({ name: "effect-ghostdb", type: "module", exports: Object.fromEntries(exports) })
       )
+      // Bun would otherwise follow the `paths` of this project's tsconfig.json, which lead to its sources.
+      await writeFile(join(directory, "tsconfig.json"), "{}")
       if (effect === 4) {
         await mkdir(join(directory, "node_modules"))
         await symlink(effect4, join(directory, "node_modules", "effect"), "junction")

@@ -4,19 +4,21 @@
  *
  *   --all         all scenarios, which compare the client with other clients
  *   --quick       one short round, to see that it runs
- *   --only NAME   one table: `service`, `reads`, `writes`, `mix`, `drivers`, `request`, `consistent`, `lists`, `large`,
- *                 `calls`, `records`, `startup`. Or else one scenario. Can be given several times
+ *   --only NAME   one table: `service`, `reads`, `writes`, `mix`, `drivers`, `budget`, `request`, `consistent`, `lists`,
+ *                 `large`, `calls`, `records`, `startup`. Or else one scenario. Can be given several times
  *   --rounds N    rounds of each generation of processes, default 5, 9 for the tables, and 8 for the service
  *   --millis N    length of a round, default 300, and 80 for the table
  *   --generations N   how often the processes are started anew, default as the scenario says
  *   --against DIR compares this package's rows with those of another checkout of it. `NAME=DIR` names it. The
- *                 service, `lists` and `large` take several, and the rest uses the first
+ *                 service, `budget`, `lists` and `large` take several, and the rest uses the first
  *   --effect 3    measures the tables on Effect 3, in place of Effect 4
+ *   --bun PROGRAM runs the processes of `--only budget` on this Bun
  *   --compiler    compares hits with and without Effect 4's schema compiler, in place of the tables
  *   --mix W,D,C,P mixes of the service: percent of writes, delay, callers and processes, as in `5/10,0,16,1`. A rate,
  *                 such as `400rps`, may stand for the callers. Can be given several times
  *   --contender A,B   the service's contenders, which are compared with the first. Can be given several times
- *   --warm-up N   requests to each of the service's processes before its first mix, default 2,000
+ *   --warm-up N   requests to each of the service's processes before its first mix, or calls of each row of `budget`,
+ *                 default 2,000
  *   --profile DIR writes a CPU profile of each of the service's contenders in each mix
  *
  * Every contender has its own process, so that garbage collection in one does not pause another. They take turns in
@@ -30,6 +32,7 @@ import { parseArgs } from "node:util"
 import { NodeRuntime } from "@effect/platform-node"
 import { Console, Effect, Option, Record } from "effect"
 import * as Postgres from "../../support/postgres.js"
+import * as Budget from "./budget/tables.js"
 import * as Clients from "./clients.js"
 import { buildPackage, compiled, installPackages, root } from "./compile.js"
 import * as Calls from "./guide/calls.js"
@@ -59,6 +62,7 @@ const { values: args } = parseArgs({
     generations: { type: "string" },
     against: { type: "string", multiple: true, default: [] },
     effect: { type: "string", default: "4" },
+    bun: { type: "string" },
     compiler: { type: "boolean", default: false },
     mix: { type: "string", multiple: true, default: [] },
     contender: { type: "string", multiple: true, default: [] },
@@ -73,7 +77,7 @@ const others = args.against.map((text) => {
 })
 const against = others[0]?.folder
 /** The tables that `--only` can name, by whether they need PostgreSQL. */
-const ofPostgres = ["service", "reads", "writes", "mix", "drivers", "request"]
+const ofPostgres = ["service", "reads", "writes", "mix", "drivers", "budget", "request"]
 const ofCache = ["consistent", "lists", "large", "calls", "records", "startup"]
 const tables = [...ofPostgres, ...ofCache]
 const isTable = !args.all && args.only.every((name) => tables.includes(name))
@@ -95,6 +99,12 @@ const runTable = Effect.gen(function* () {
   if (args.compiler && (args.effect === "3" || against !== undefined)) {
     return yield* fail("--compiler needs Effect 4, and does not take --against")
   }
+  if (args.bun !== undefined && args.only.join() !== "budget") return yield* fail("--bun needs --only budget")
+  const runtime =
+    args.bun === undefined
+      ? Option.some(`Node.js ${process.version}`)
+      : Option.map(yield* version(args.bun, "--version"), (found) => `Bun ${found}`)
+  if (Option.isNone(runtime)) return yield* fail(`there is no program ${args.bun}`)
   const numbers = ["rounds", "warm-up"] as const
   const invalid = numbers.find((name) => !(name === "warm-up" ? /^\d+$/ : /^[1-9]\d*$/).test(args[name] ?? "1"))
   if (invalid !== undefined) return yield* fail(`--${invalid} cannot be ${args[invalid]}`)
@@ -134,17 +144,17 @@ const runTable = Effect.gen(function* () {
     found.value.replace(/^(\w+) server v=(\S+).*/i, "$1 $2"),
     ...(postgres === undefined ? [] : [`PostgreSQL ${postgres.version}`])
   ]
-  const machine = `The servers ran on the same machine: ${cpu}, ${type()}, ${servers.join(", ")}, Node.js ${process.version}, Effect ${effect}.`
+  const machine = `The servers ran on the same machine: ${cpu}, ${type()}, ${servers.join(", ")}, ${runtime.value}, Effect ${effect}.`
   if (args.compiler) return yield* Console.log(`${yield* Calls.ofCompiler(options)}\n\n${machine}`)
 
   const show = Effect.fnUntraced(function* ({ more, ofPage }: Tables) {
     for (const table of [ofPage, ...more]) yield* Console.log(`${table}\n`)
   })
+  const warmUp = Number(args["warm-up"] ?? (args.quick ? 0 : 2000))
   if (postgres !== undefined && isWanted("service")) {
     const { profile, quick } = args
     if (profile !== undefined) yield* Effect.promise(() => mkdir(profile, { recursive: true }))
     const rounds = Number(args.rounds ?? (quick ? 1 : 8))
-    const warmUp = Number(args["warm-up"] ?? (quick ? 0 : 2000))
     const { faults, ...tables } = yield* Service.make(postgres, { ...plan, builds, profile, rounds, warmUp })
     yield* show(tables)
     yield* Effect.forEach(faults, fail)
@@ -153,6 +163,9 @@ const runTable = Effect.gen(function* () {
   if (postgres !== undefined && isWanted("writes")) yield* show(yield* Writes.make(postgres, options))
   if (postgres !== undefined && isWanted("mix")) yield* show(yield* Mix.make(postgres, options))
   if (postgres !== undefined && isWanted("drivers")) yield* show(yield* DriverReads.make(postgres, options))
+  if (postgres !== undefined && isWanted("budget")) {
+    yield* show(yield* Budget.make(postgres, { builds, rounds, warmUp, bun: args.bun }))
+  }
   if (postgres !== undefined && isWanted("request")) yield* show(yield* NearCaches.ofRequest(postgres, options))
   if (isWanted("consistent")) yield* show(yield* NearCaches.ofConsistent(options))
   const ofLimits = { builds, rounds, isQuick: args.quick }

@@ -45,14 +45,15 @@ export interface Script {
   readonly ask: (message: number | object | string) => Effect.Effect<unknown, ProcessError>
 }
 
-/** Starts a script. */
+/** Starts a script, on this Node.js unless `runtime` names another program. */
 export const script = (
   path: string,
   args: ReadonlyArray<string>,
-  nodeArgs: ReadonlyArray<string> = []
+  nodeArgs: ReadonlyArray<string> = [],
+  runtime = process.execPath
 ): Effect.Effect<Script, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const child = yield* started(process.execPath, [...nodeArgs, path, ...args], { ipc: true })
+    const child = yield* started(runtime, [...nodeArgs, path, ...args], { ipc: true })
     const messages = yield* Queue.unbounded<unknown>()
     child.on("message", (message) => messages.unsafeOffer(message))
     const name = [path, ...args].join(" ")
