@@ -15,22 +15,25 @@ export const run = <Tx, A, E, R>(
 ): Effect.Effect<A, E | Cause.UnknownException, R> => {
   const transaction = (onSuccess: () => void) =>
     Effect.uninterruptibleMask((restore) =>
-      Effect.gen(function* () {
+      Effect.flatMap(Effect.runtime<R>(), (runtime) => {
         // The body runs with this fiber's services, through which its stores learn of the transaction.
-        const runPromiseExit = Runtime.runPromiseExit(yield* Effect.runtime<R>())
+        const runPromiseExit = Runtime.runPromiseExit(runtime)
         const interruption = new AbortController()
         const { signal } = interruption
         let ofBody: Promise<Exit.Exit<A, E>> | undefined
+        let rollBack: Error | undefined
         const callback = async (tx: Tx) => {
           signal.throwIfAborted()
           const effect = Effect.suspend(() => misuse.effect("a transaction's body returns an effect", body(tx)))
           ofBody = runPromiseExit(restore(effect), { signal })
           const exit = await ofBody
-          if (Exit.isFailure(exit)) throw rollBack
+          if (Exit.isFailure(exit)) {
+            rollBack ??= new Error("the transaction's effect has failed")
+            throw rollBack
+          }
           onSuccess()
           return exit.value
         }
-        const rollBack = new Error("the transaction's effect has failed")
         const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownException>> => {
           try {
             return Exit.succeed(await begin(callback))
@@ -39,7 +42,7 @@ export const run = <Tx, A, E, R>(
             interruption.abort()
             const exit = await ofBody
             const hasFailed = exit !== undefined && Exit.isFailure(exit) && !Cause.isInterruptedOnly(exit.cause)
-            return exit !== undefined && (hasFailed || error === rollBack)
+            return exit !== undefined && (hasFailed || (rollBack !== undefined && error === rollBack))
               ? exit
               : Exit.fail(new Cause.UnknownException(error))
           }
@@ -52,7 +55,7 @@ export const run = <Tx, A, E, R>(
           Effect.sync(() => interruption.abort()),
           end
         )
-        return yield* Effect.flatten(Effect.onInterrupt(restore(end), () => Effect.asVoid(stop)))
+        return Effect.flatten(Effect.onInterrupt(restore(end), () => Effect.asVoid(stop)))
       })
     )
   // A nested call may be a savepoint or a separate transaction, and nothing tells which. So each call passes a new

@@ -9,7 +9,6 @@
  * answers only reads.
  */
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import type { GivingWay, Wait } from "../../cache/transactions/Outboxes.js"
@@ -92,16 +91,21 @@ export const make = (
       if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its invalidations", reason)
     }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
-    const untilBlockingOthers = (reasonAfter: (waited: number) => string | undefined, start: number): Wait =>
-      Effect.gen(function* () {
-        for (let waited = start; ; waited += checkInterval) {
-          const reason = reasonAfter(waited)
-          unlogged = reason ?? unlogged
-          if (waited >= pause || reason !== undefined) yield* Effect.zipRight(isAwaited.open, stalls.watch)
-          if (reason !== undefined) return reason
-          yield* RealTime.sleep(checkInterval)
-        }
-      })
+    /** Joins a wait, unless there is a reason to give way first. The wait then goes on without its writer. */
+    const joinOrGiveWay = Effect.fnUntraced(function* (
+      wait: Wait,
+      reasonAfter: (waited: number) => string | undefined
+    ) {
+      const waiting = yield* Fibers.forkNow(wait)
+      for (let waited = 0; ; waited += checkInterval) {
+        const reason = reasonAfter(waited)
+        unlogged = reason ?? unlogged
+        if (waited >= pause || reason !== undefined) yield* Effect.zipRight(isAwaited.open, stalls.watch)
+        if (reason !== undefined) return reason
+        const result = yield* RealTime.joinWithin(waiting, checkInterval)
+        if (Option.isSome(result)) return result.value
+      }
+    })
 
     /** Whether a writer has waited in vain during this stall. Until then, only one slow query may be stalled. */
     let hasStalledWriter = false
@@ -113,14 +117,6 @@ export const make = (
         if (isUnresponsive && hasTransaction?.() === true) return reasons.transaction
         return hasStalledWriter && hasQueue() ? reasons.stall : undefined
       }
-      return Effect.flatMap(Fibers.forkNow(wait), (waiting) => {
-        const raceFrom = (waited: number) =>
-          Effect.raceFirst(Fiber.join(waiting), untilBlockingOthers(reasonAfter, waited))
-        if (reasonAfter(0) !== undefined) return raceFrom(0)
-        // Most waits end before the next check, and so do without the two fibers of a race.
-        return Effect.flatMap(RealTime.joinWithin(waiting, checkInterval), (result) =>
-          Option.isSome(result) ? Effect.succeed(result.value) : raceFrom(checkInterval)
-        )
-      })
+      return joinOrGiveWay(wait, reasonAfter)
     }
   })

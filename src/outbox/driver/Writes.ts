@@ -78,6 +78,7 @@ export class Writes {
       return Outboxes.afterWrite({ wait, onUnapplied }, !hasFailed)
     })
     if (waits.length === 0) return undefined
-    return Effect.runPromiseExit(Effect.all(waits, { concurrency: "unbounded" })).then(() => {})
+    // Each wait is a fiber of its own, since a concurrent `Effect.all` forks further ones even for a single outbox.
+    return Promise.all(waits.map((wait) => Effect.runPromiseExit(wait))).then(() => {})
   }
 }
