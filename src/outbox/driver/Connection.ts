@@ -81,6 +81,10 @@ export class Connection implements Sender, Lendable {
     this.#checkout = checkout
   }
 
+  get transaction(): Writes | undefined {
+    return this.#transaction
+  }
+
   get isInTransaction(): boolean {
     return this.#transaction !== undefined
   }
@@ -261,5 +265,6 @@ export const inCallback = <A>(
     for (const step of stepsOf(writer, statement) ?? []) if (step.control === undefined) writes.observe(step.text)
     return undefined
   })
-  return withCompletionHook(begin(sender), (hasFailed) => writes.applied(hasFailed, blockedCallers))
+  const ended = begin({ ...sender, transaction: writes })
+  return withCompletionHook(ended, (hasFailed) => writes.applied(hasFailed, blockedCallers))
 }

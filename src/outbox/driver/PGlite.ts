@@ -1,5 +1,6 @@
 /** The hook for PGlite, which has one connection. */
 
+import * as WrappedClients from "../../cache/transactions/WrappedClients.js"
 import { Connection, inCallback } from "./Connection.js"
 import * as Facade from "./Facade.js"
 import type { Hooked } from "./Hooked.js"
@@ -57,6 +58,8 @@ export const ofPGlite = (pglite: PGlite): Hooked => {
   const connection = new Connection(writer, { lender, lease: () => leaseOf(pglite) }).hold()
   lender.offer(connection)
   const transaction: PGlite["transaction"] = (body) =>
-    inCallback(writer, (sender) => whenFree(connection, () => pglite.transaction((tx) => body(hook(tx, sender)))))
+    inCallback(writer, (sender) =>
+      whenFree(connection, () => pglite.transaction((tx) => body(WrappedClients.add(hook(tx, sender), sender))))
+    )
   return { proxy: hook(pglite, connection, { transaction }), lender, writer }
 }

@@ -1,5 +1,6 @@
 /** The hook for a `Pool` or a `Client` of node-postgres. */
 import type { Writer } from "../../cache/transactions/Outboxes.js"
+import * as WrappedClients from "../../cache/transactions/WrappedClients.js"
 import { InFlight } from "../connection/InFlight.js"
 import * as Callers from "./Callers.js"
 import { Connection, ofPool, type PoolActivity } from "./Connection.js"
@@ -96,6 +97,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
     // It must not overtake the statements that are queued during a loan.
     end: (...parts: Array<unknown>) => whenFree(connection, () => Object(client).end(...parts))
   })
+  WrappedClients.add(proxy, connection)
   // The errors of a shared client are the application's, which may rely on them to end the process.
   void usage.wrapped.then(() => client.off("error", ignore))
   return {
@@ -140,6 +142,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     const lease = async () => Leases.ofBorrowed(client, () => discard())
     const connection = new Connection(writer, { lender, lease, activity, onWait: listeningTo(client) })
     const { begin, end, isOn } = PoolClients.install(client, connection)
+    WrappedClients.add(client, connection)
     let [release, own]: [PoolClient["release"], unknown] = [client.release, undefined]
     const onCheckout = () => {
       // The pool gives a client a new `release` each time, which throws if it is called twice. A subclass may replace

@@ -1,6 +1,7 @@
 /** The hook for postgres.js, whose client is a function for tagged templates. */
 import * as Predicate from "effect/Predicate"
 import type { Writer } from "../../cache/transactions/Outboxes.js"
+import * as WrappedClients from "../../cache/transactions/WrappedClients.js"
 import { Connection, inCallback, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.js"
@@ -102,7 +103,8 @@ const withHookedBody = (parts: Array<unknown>, sender: Sender): Array<unknown> =
       (name: string) =>
       (...inner: Array<unknown>) =>
         Reflect.apply(Reflect.get(tx, name), tx, withHookedBody(inner, sender))
-    return hook(tx, { sender }, { savepoint: nested("savepoint"), begin: nested("begin") })
+    const members = { savepoint: nested("savepoint"), begin: nested("begin") }
+    return WrappedClients.add(hook(tx, { sender }, members), sender)
   }
   return parts.map((part) => (Predicate.isFunction(part) ? (tx: Sql) => part(transaction(tx)) : part))
 }

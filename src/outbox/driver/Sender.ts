@@ -1,4 +1,5 @@
 /** What the hook of each driver tells of its statements, and the way to send one that gives a promise. */
+import type * as WrappedClients from "../../cache/transactions/WrappedClients.js"
 
 export interface Statement {
   /** The statement's text; undefined if the driver does not show it. */
@@ -16,7 +17,7 @@ export interface Statement {
  */
 export type CompletionHook = (hasFailed: boolean) => Promise<void> | undefined
 
-export interface Sender {
+export interface Sender extends WrappedClients.Hook {
   /**
    * Records a statement that goes to the driver right now. It gives undefined for most, such as reads, and the hook
    * then leaves them to the driver alone. The hook drops the completion hook of a cursor or a `COPY`, whose end it

@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Outboxes from "../../cache/transactions/Outboxes.js"
+import type { HookedTransaction } from "../../cache/transactions/WrappedClients.js"
 import * as WriteDetection from "../connection/WriteDetection.js"
 
 const noFunctions: ReadonlySet<string> = /* @__PURE__ */ new Set()
@@ -25,7 +26,7 @@ export interface BlockedCallers {
   readonly hasTransaction?: (() => boolean) | undefined
 }
 
-export class Writes {
+export class Writes implements HookedTransaction {
   readonly #writer: Outboxes.Writer
   /** For each outbox that was running when the transaction began, the wait for the transaction's notes. */
   readonly #waits: ReadonlyMap<Outboxes.Outbox, Outboxes.WriteWait>
@@ -36,6 +37,8 @@ export class Writes {
   #sample: string | undefined
   /** Whether a statement writes by itself. A function that may write is also called on replicas. */
   #isCertain = false
+  /** The outboxes that have applied the notes of the last commit. */
+  #appliedBy: ReadonlyArray<Outboxes.Outbox> = []
 
   private constructor(writer: Outboxes.Writer, outboxes: ReadonlyArray<Outboxes.Outbox>, sample?: string) {
     this.#writer = writer
@@ -57,6 +60,10 @@ export class Writes {
     return this.#sample !== undefined
   }
 
+  isAppliedBy(outbox: Outboxes.Outbox): boolean {
+    return this.#appliedBy.includes(outbox)
+  }
+
   observe(text: string): void {
     if (this.hasWritten ? WriteDetection.changesCatalog(text) : mayWrite(this.#writer, text)) this.#sample = text
     this.#isCertain ||= this.hasWritten && WriteDetection.mayWrite(text, noFunctions)
@@ -69,13 +76,17 @@ export class Writes {
   applied(hasFailed: boolean, blockedCallers?: BlockedCallers): Promise<void> | undefined {
     const sample = this.#sample
     if (sample === undefined) return undefined
+    const appliedBy: Array<Outboxes.Outbox> = []
+    this.#appliedBy = appliedBy
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
       if (this.#isCertain) outbox.onWrite?.(this.#writer)
       const { onUnapplied, wait: forNotes } = this.#waits.get(outbox) ?? Outboxes.waitOf(outbox, true)
       const whole = outbox.forStatements?.([sample], forNotes) ?? forNotes
       const wait =
         (blockedCallers && outbox.givingWay?.(whole, blockedCallers.hasQueue, blockedCallers.hasTransaction)) ?? whole
-      return Outboxes.afterWrite({ wait, onUnapplied }, !hasFailed)
+      return Effect.map(Outboxes.afterWrite({ wait, onUnapplied }, !hasFailed), (reason) => {
+        if (reason === undefined && !hasFailed) appliedBy.push(outbox)
+      })
     })
     if (waits.length === 0) return undefined
     // Each wait is a fiber of its own, since a concurrent `Effect.all` forks further ones even for a single outbox.

@@ -1,0 +1,43 @@
+/**
+ * The objects through which transactions run on a driver that is wrapped in `Outbox.driver`. Its hook makes a commit
+ * wait for its notes, so a helper of `Transactions` need not look for them again. Each copy of the package knows only
+ * the drivers that it has wrapped, and waits a second time on the others.
+ */
+import type { Outbox } from "./Outboxes.js"
+
+/** A transaction as a driver's hook sees it. */
+export interface HookedTransaction {
+  /** Whether it has committed, and its wait for this outbox has applied all notes since its beginning. */
+  readonly isAppliedBy: (outbox: Outbox) => boolean
+}
+
+/** What the hook knows of a client. */
+export interface Hook {
+  /** The transaction that the client's statements are part of, if any. */
+  readonly transaction?: HookedTransaction | undefined
+}
+
+const hooks = /* @__PURE__ */ new WeakMap<object, Hook>()
+
+export const add = <Client extends object>(client: Client, hook: Hook): Client => {
+  hooks.set(client, hook)
+  return client
+}
+
+/** Learns which transaction of a hook a library's body runs in. */
+export class Observer {
+  readonly #seen = new Set<HookedTransaction | undefined>()
+
+  /** Runs a body whose statements go through `client`. */
+  around<A>(client: unknown, body: () => Promise<A>): Promise<A> {
+    const look = () => this.#seen.add(hooks.get(Object(client))?.transaction)
+    look()
+    return body().finally(look)
+  }
+
+  /** A body that commits by itself, or is retried, spans several transactions, which no single wait covers. */
+  isAppliedBy(outbox: Outbox): boolean {
+    const [first] = this.#seen
+    return this.#seen.size === 1 && first?.isAppliedBy(outbox) === true
+  }
+}
