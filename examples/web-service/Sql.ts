@@ -1,4 +1,4 @@
-/** The connection to the database: PostgreSQL if `DATABASE_URL` is set, and otherwise PGlite in this process. */
+/** The connections to the database: PostgreSQL if `DATABASE_URL` is set, and otherwise PGlite in this process. */
 import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
 import { PGlite } from "@electric-sql/pglite"
@@ -26,11 +26,23 @@ export const Embedded = Layer.unwrapScoped(
   })
 )
 
+const databaseUrl = Config.option(Config.redacted("DATABASE_URL"))
+
+/** Connections are replaced each minute, so that a pool follows a switchover. */
+const pool = (url: Redacted.Redacted, maxConnections: number) =>
+  PgClient.layer({ url, maxConnections, connectTimeout: "5 seconds", connectionTTL: "1 minute" })
+
 export const FromEnvironment = Layer.unwrapEffect(
   Effect.gen(function* () {
-    const url = yield* Config.option(Config.redacted("DATABASE_URL"))
-    if (Option.isNone(url)) return Embedded
-    // Connections are replaced each minute, so that the pool follows a switchover.
-    return tracked(PgClient.layer({ url: url.value, connectTimeout: "5 seconds", connectionTTL: "1 minute" }))
+    const url = yield* databaseUrl
+    return Option.isNone(url) ? Embedded : tracked(pool(url.value, 10))
+  })
+)
+
+/** The outbox's own pool, so that invalidations never queue behind the service's queries. PGlite must be shared. */
+export const ForOutbox = Layer.unwrapEffect(
+  Effect.gen(function* () {
+    const url = yield* databaseUrl
+    return Option.isNone(url) ? Layer.empty : pool(url.value, 2)
   })
 )

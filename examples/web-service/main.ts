@@ -22,7 +22,7 @@ const port = Number(process.env.PORT ?? 3000)
 
 Server.pipe(
   Layer.tap(() => HttpServer.addressFormattedWith((url) => Effect.log(`try: curl ${url}/products/1`))),
-  Layer.provide([Products.Default, Outbox.layer(tables)]),
+  Layer.provide([Products.Default, Layer.provide(Outbox.layer(tables), Sql.ForOutbox)]),
   Layer.provide([Database.Default, Near]),
   Layer.provide([Sql.FromEnvironment, existsSync("gdb.conf") ? GhostDBLive("gdb.conf") : GhostDBTest]),
   Layer.provide(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port })),

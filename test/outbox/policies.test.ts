@@ -47,7 +47,8 @@ const wrappedPool = /^function discard.*?^const Database = .*?$/ms.exec(
 /** Each service has one connection, so that a setting which outlives its transaction meets the next statement. */
 const services = {
   "Effect SQL": edited(example, [
-    [/connectTimeout: .*/, 'connectTimeout: "1 minute", maxConnections: 1,'],
+    [/connectTimeout: ".*?"/, 'connectTimeout: "1 minute"'],
+    [/pool\(10\)/, "pool(1)"],
     [/GhostDBLive\(.*?\)/, "Layer.empty"],
     [/$/, "export const execute = (text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"]
   ]),

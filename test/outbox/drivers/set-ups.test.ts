@@ -6,11 +6,13 @@ import { readFileSync } from "node:fs"
 import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
 import type { NodePgDatabase } from "drizzle-orm/node-postgres"
-import { Effect, Exit, Layer, Schedule, type Scope } from "effect"
+import { Effect, Exit, Layer, Schedule, Schema, type Scope } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
 import type pg from "pg"
 import type postgres from "postgres"
 import { programWith, write } from "../../docs/snippets.js"
+import { defectOf } from "../../support/exits.js"
 import * as Postgres from "../../support/postgres.js"
 import { serverLayer } from "../support.js"
 import { database, pgClient, promised } from "./support.js"
@@ -63,8 +65,25 @@ const prepare = <Module extends SetUp<never>>(document: string) =>
       yield* setUp.addTodo(1, 1, "Tea")
       if ((yield* setUp.countTodos(1)) !== before + 1) yield* Effect.fail("the count is old")
     })
-    return { setUp, dropAll, readsOwnWrite, untilClosed: untilNone("true") }
+    return { setUp, dropAll, query, readsOwnWrite, untilClosed: untilNone("true") }
   })
+
+const todos = Outbox.table("todos", { org_id: "integer" }, { ignoredColumns: ["viewed_at"] })
+const lengths = GhostDB.store("length", Schema.Number, { ttl: "1 hour" })
+
+/** Queries of a load that declares the todos of the organisation `$1`, each with what the audit says of it. */
+const auditedQueries = {
+  "a right load": { text: "select title from todos where org_id = $1", report: /^no report$/ },
+  "an undeclared table": {
+    text: "select name from todos join users on id = author where org_id = $1",
+    report: /store "length" reads the table users without/
+  },
+  "a wrong where": {
+    text: "select title from todos where org_id = $1 + 1",
+    report: /store "length" reads rows of the table todos that its where/
+  },
+  "an ignored column": { text: "select viewed_at from todos where org_id = $1", report: /store "length".*viewed_at/ }
+}
 
 describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
@@ -84,6 +103,44 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
         yield* untilClosed
       }).pipe(Effect.scoped)
     )
+
+    it.effect("with Effect SQL applies notes while the application's pool is full", () =>
+      Effect.gen(function* () {
+        const { query, setUp } = yield* prepare<SetUp<SqlClient.SqlClient>>("README.md")
+        yield* Effect.gen(function* () {
+          const sql = yield* SqlClient.SqlClient
+          assert.strictEqual(yield* setUp.countTodos(1), 0)
+          yield* Effect.gen(function* () {
+            for (let left = 10; left > 0; left--) yield* sql.reserve
+            yield* query("insert into todos values (1, 1, 'Tea')")
+            yield* Outbox.awaitApplied
+          }).pipe(Effect.scoped)
+          assert.strictEqual(yield* setUp.countTodos(1), 1)
+        }).pipe(Effect.provide(Layer.provide(setUp.Live, GhostDBTest)))
+      }).pipe(Effect.scoped)
+    )
+
+    for (const [name, { report, text }] of Object.entries(auditedQueries)) {
+      it.effect(`with Effect SQL audits ${name}, among more loads than the layer has connections`, () =>
+        Effect.gen(function* () {
+          const { query, readsOwnWrite, setUp } = yield* prepare<SetUp<SqlClient.SqlClient | GhostDB>>("README.md")
+          yield* query("insert into todos select org, 1, 'Tea' from generate_series(1, 12) as org")
+          const load = Effect.gen(function* () {
+            const sql = yield* SqlClient.SqlClient
+            yield* Outbox.reads(todos.where({ org_id: 2 }))
+            return (yield* sql.unsafe(text, [2])).length
+          })
+          const others = Array.from({ length: 10 }, (_, at) => setUp.countTodos(at + 3))
+          const reads = Effect.all([...others, lengths.getOrElse("2", load)], { concurrency: "unbounded" })
+          const exit = yield* Effect.zipRight(readsOwnWrite, reads).pipe(
+            GhostDB.auditAll,
+            Effect.provide(Layer.provide(setUp.Live, GhostDB.audited(GhostDBTest))),
+            Effect.exit
+          )
+          assert.match(Exit.isSuccess(exit) ? "no report" : defectOf(exit), report)
+        }).pipe(Effect.scoped)
+      )
+    }
 
     it.effect("with Drizzle outlives the loss of a connection in any state, and keeps its slot", () =>
       Effect.gen(function* () {
