@@ -15,6 +15,8 @@ export interface Scene<C> {
   readonly processes: ReadonlyArray<Process>
   /** Lets each process write cached keys that all then read, and waits until many requests have been answered. */
   readonly serve: Step
+  /** Lets each process begin ten further writes a second, however long they take, and waits for their answers. */
+  readonly writeSteadily: (seconds: number) => Step
   /** Waits until each process serves from memory. */
   readonly untilCached: Step
   /**

@@ -62,6 +62,13 @@ export const start = (processes: ReadonlyArray<Process>, history: History) =>
         yield* poll(answered, (count) => count >= 100, "the processes answer 100 requests")
       })
 
+    const writeSteadily = (seconds: number) =>
+      inEach((process) => {
+        const write = (turn: number) => Effect.delay(history.write(process, nextNewKey++), 100 * turn)
+        const writes = Array.from({ length: 10 * seconds }, (_, turn) => write(turn))
+        return Effect.all(writes, { concurrency: "unbounded" })
+      })
+
     const sweep = (process: Process, keys: ReadonlyArray<number>) =>
       Effect.gen(function* () {
         const counters = Effect.all({ loads: process.get("loads"), nearHits: process.get("nearHits") })
@@ -101,5 +108,5 @@ export const start = (processes: ReadonlyArray<Process>, history: History) =>
       return Fiber.join(running)
     })
 
-    return { readEverywhere, serve, stop, untilCached, untilWritable }
+    return { readEverywhere, serve, stop, untilCached, untilWritable, writeSteadily }
   })

@@ -53,7 +53,8 @@ const drill = ({ backEnd, hold, incident, setUp }: Case, built: string, log: Tel
       })
     const history = new History()
     const traffic = yield* Traffic.start(processes, history)
-    const scene = { cache, database, processes, replace, serve: traffic.serve(), untilCached: traffic.untilCached }
+    const { untilCached, writeSteadily } = traffic
+    const scene = { cache, database, processes, replace, serve: traffic.serve(), untilCached, writeSteadily }
 
     yield* traffic.untilCached
     if (incident.before !== undefined) yield* incident.before(scene)

@@ -5,12 +5,14 @@
 import { inspect } from "node:util"
 import { Effect, type Layer, ManagedRuntime, Metric, Schema } from "effect"
 import { ClientMetrics, GhostDB, NearCache } from "effect-ghostdb"
+import { mostQueries, unwrittenHit } from "./probes.js"
 
 interface Taught {
   readonly Live: Layer.Layer<GhostDB | NearCache, unknown>
   readonly migrate: Effect.Effect<unknown, unknown>
   readonly read: (org: number) => Effect.Effect<number, unknown, GhostDB>
   readonly write: (org: number) => Effect.Effect<unknown, unknown>
+  readonly query: (text: string) => Effect.Effect<unknown, unknown>
 }
 
 export type Route = keyof ReturnType<typeof routesOf>
@@ -31,13 +33,16 @@ const reports = GhostDB.store("report", Schema.Array(Line), { key: Schema.Number
 const reportOf = (key: number) =>
   Array.from({ length: 50 }, (_, id) => ({ id, title: `${key} ${id} `.padEnd(8000, "tea "), labels: [`${key}`] }))
 
-const routesOf = ({ read, write }: Taught) => ({
+const routesOf = ({ query, read, write }: Taught) => ({
   read,
   write: (org: number) => Effect.as(write(org), 1),
   report: (key: number) => {
     const load = Effect.sync(() => reportOf(key))
     return Effect.map(reports.getOrElse(key, load), (lines) => lines.length)
   },
+  readArchive: () => Effect.as(query("select from archive"), 1),
+  unwrittenHit: () => unwrittenHit,
+  mostQueries: () => mostQueries,
   loads: () => Effect.map(GhostDB.storeStats, (stores) => stores.reduce((sum, { loads }) => sum + loads, 0)),
   deadNodes: () => Effect.map(Metric.value(ClientMetrics.nodes("dead")), ({ count }) => count),
   nearHits: () => Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits)),

@@ -7,17 +7,19 @@ import { build } from "esbuild"
 import { root, snippets } from "../docs/snippets.js"
 import { bundling } from "../prebuilt.js"
 
-/** Each set-up's page, and the expressions that count an organisation's todos and add one with the page's exports. */
+/** Each set-up's page, and the expressions that count an organisation's todos, add one, and run a query on its pool. */
 const pages = {
   "Effect SQL": {
     page: "README.md",
     read: "taught.countTodos",
-    write: "taught.addTodo"
+    write: "taught.addTodo",
+    query: "(text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"
   },
   Drizzle: {
     page: "examples/guide/with-postgresql.md",
     read: "(org) => Effect.map(taught.listTodos(org), (list) => list.length)",
-    write: '(org) => taught.addTodo(org, 1, "Tea")'
+    write: '(org) => taught.addTodo(org, 1, "Tea")',
+    query: "(text) => Effect.flatMap(taught.Db, (db) => Effect.tryPromise(() => db.execute(text)))"
   }
 }
 
@@ -27,10 +29,12 @@ export const setUps: ReadonlyArray<SetUp> = ["Effect SQL", "Drizzle"]
 export type BackEnd = "nodes" | "Redis"
 export const backEnds: ReadonlyArray<BackEnd> = ["nodes", "Redis"]
 
-/** The tables of both pages. */
+/** The tables of both pages, and two of the drill's own. */
 export const schema = `
   create table users (id int primary key, name text not null, login_ends timestamptz, last_seen timestamptz);
   create table todos (org_id int, author int references users on delete cascade, title text, viewed_at timestamptz);
+  create table prices (cents int);
+  create table archive (title text);
   insert into users values (1, 'Ann')`
 
 /** A layer with nothing but its address. One with further options does not match, so none is dropped unnoticed. */
@@ -44,7 +48,7 @@ const layers = {
   }
 }
 
-/** The page's program, in which only the layer of the back end is replaced. */
+/** The page's program, with the layer of this back end, and with the probes around its outbox. */
 const textOf = (setUp: SetUp, backEnd: BackEnd) => {
   const { page } = pages[setUp]
   const program = snippets
@@ -54,7 +58,9 @@ const textOf = (setUp: SetUp, backEnd: BackEnd) => {
     throw new Error(`${page} exports no Live on GhostDBLive("gdb.conf") or on Redis.layer({ url })`)
   }
   const { from, layer } = layers[backEnd]
-  return `${from}\n${program.code.replace(layerOfLive, layer)}`
+  const probes = `import * as Probes from ${JSON.stringify(join(root, "test/drill/probes.ts"))}`
+  const code = program.code.replace(layerOfLive, layer).replace(/Outbox(?=\.(layer|migration)\()/g, "Probes")
+  return [from, probes, code].join("\n")
 }
 
 export const serviceIn = (folder: string, setUp: SetUp, backEnd: BackEnd): string =>
@@ -63,16 +69,17 @@ export const serviceIn = (folder: string, setUp: SetUp, backEnd: BackEnd): strin
 export const commandIn = (folder: string): string => join(folder, "cli", "main.js")
 
 const writeService = (folder: string, setUp: SetUp, backEnd: BackEnd) => {
-  const { read, write } = pages[setUp]
+  const { query, read, write } = pages[setUp]
   const main = serviceIn(folder, setUp, backEnd).replace(/js$/, "ts")
   const taught = main.replace(/ts$/, "taught.ts")
   writeFileSync(taught, textOf(setUp, backEnd))
   writeFileSync(
     main,
-    `import { Effect } from "effect"
+    `import { PgClient } from "@effect/sql-pg"
+     import { Effect } from "effect"
      import { serve } from ${JSON.stringify(join(root, "test/drill/service.ts"))}
      import * as taught from ${JSON.stringify(taught)}
-     await serve({ Live: taught.Live, migrate: taught.migrate, read: ${read}, write: ${write} })`
+     await serve({ Live: taught.Live, migrate: taught.migrate, read: ${read}, write: ${write}, query: ${query} })`
   )
   return main
 }

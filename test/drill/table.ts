@@ -1,13 +1,20 @@
 /** The rows of the drill, and the cases that run for each change. */
 import type { Incident } from "./Incident.js"
 import * as Nodes from "./incidents/nodes.js"
+import * as Overload from "./incidents/overload.js"
 import * as Postgres from "./incidents/postgres.js"
 import * as Processes from "./incidents/processes.js"
 import * as Redis from "./incidents/redis.js"
 import type { Case } from "./run.js"
 import { backEnds, setUps } from "./setUps.js"
 
-export const incidents: ReadonlyArray<Incident> = [...Postgres.all, ...Redis.all, ...Nodes.all, ...Processes.all]
+export const incidents: ReadonlyArray<Incident> = [
+  ...Postgres.all,
+  ...Overload.all,
+  ...Redis.all,
+  ...Nodes.all,
+  ...Processes.all
+]
 
 export const nameOf = ({ backEnd, incident, setUp }: Case): string => `${incident.name}: ${setUp} on ${backEnd}`
 
