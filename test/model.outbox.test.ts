@@ -1,7 +1,8 @@
 /** The short run of the outbox's model, which `lab/model/README.md` describes. */
 import { readFileSync } from "node:fs"
 import { describe, expect, it } from "vitest"
-import { outboxSeeds } from "./lab/model/shortRun.js"
+import { firstCrowdedSeed } from "./lab/model/outbox/generate.js"
+import { crowdedSeeds, outboxSeeds } from "./lab/model/shortRun.js"
 import * as Redis from "./redis/programs.js"
 import { model, timeout } from "./support/model.js"
 import * as Postgres from "./support/postgres.js"
@@ -16,5 +17,18 @@ describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("with the outbox", 
       ...programs.map((line) => `${JSON.parse(line).name}: no finding`),
       expect.stringMatching(/^\d+ programs, \d{3,} reads, \d{3,} loads, \d{2,} commits, \d+ s: no finding$/)
     ])
+  })
+
+  it("nor do crowds of writers, layers with their own SQL client, and processes of the previous release", async () => {
+    const output = await model(
+      "--outbox",
+      "--from",
+      `${firstCrowdedSeed}`,
+      "--seeds",
+      `${crowdedSeeds}`,
+      "--stories",
+      "0"
+    )
+    expect(output.trim()).toMatch(/^\d+ programs, .*: no finding$/)
   })
 })

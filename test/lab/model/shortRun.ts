@@ -9,3 +9,6 @@ export const consistentSeeds = 40
 
 /** So many seeds of the outbox's model run for each change, beside its saved programs. */
 export const outboxSeeds = 16
+
+/** So many of its seeds with crowds of writers run too. */
+export const crowdedSeeds = 4

@@ -63,10 +63,10 @@ export interface Database {
   readonly close: () => Promise<void>
 }
 
-/** Makes the database of a program, with the tables of each schema and its migration. */
+/** Makes the database of a program, with the tables of each schema and its migrations. */
 export const make = async (
   server: Server,
-  migrations: ReadonlyMap<string, string>,
+  migrations: ReadonlyMap<string, ReadonlyArray<string>>,
   loop: Loop,
   history: History,
   say: (line: string) => void
@@ -94,9 +94,9 @@ export const make = async (
   }
 
   const migrate = async (write: "migration" | "restore") => {
-    for (const [schema, migration] of migrations) {
+    for (const [schema, statements] of migrations) {
       await own.query(`set search_path = ${schema}`)
-      await own.query(migration)
+      for (const statement of statements) await own.query(statement)
     }
     await own.query(
       names.map((name) => Sql.touchesAll(`'${name}'`, write === "migration" ? "written" : "none")).join(";")

@@ -73,6 +73,10 @@ export interface ProcessPlan {
   readonly hasDriver?: true
   /** With a driver, its layer has a second pool, and does not share that one. */
   readonly hasOwnPool?: true
+  /** Without a driver, its layer has a second SQL client. One behind a pooler would have another address. */
+  readonly ownClient?: { readonly hasOtherAddress?: true }
+  /** It runs the code of the previous release. */
+  readonly isReleased?: true
   readonly failOpen?: true
   readonly near?: { readonly listens?: true }
   /** It is another service, with a cache in its memory, whose `search_path` finds other tables of the same names. */
@@ -200,6 +204,10 @@ export const sourcesOf = (program: Program, store: number): ReadonlyArray<Source
   const { hasPart, sources = [] } = program.stores[store] ?? {}
   return hasPart ? [...sources, ...sourcesOf(program, store + 1)] : sources
 }
+
+/** Whether a tracked transaction applies its own notes. Otherwise it waits as a single write does. */
+export const appliesOwnNotes = ({ hasDriver, isReleased, ownClient }: ProcessPlan): boolean =>
+  !hasDriver && (ownClient === undefined || !(ownClient.hasOtherAddress || isReleased))
 
 export const schemaOf = (plan: ProcessPlan | undefined): string => (plan?.isNeighbour ? "neighbour" : "shop")
 

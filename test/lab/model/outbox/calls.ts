@@ -1,14 +1,13 @@
 /** Makes the calls of a program, and records them. */
 import { SqlClient } from "@effect/sql"
 import { Effect, Either, Option } from "effect"
-import { GhostDB, Transactions } from "effect-ghostdb"
-import * as Outbox from "effect-ghostdb/Outbox"
+import type { GhostDB } from "effect-ghostdb"
 import type { Database } from "./Database.js"
 import * as Driver from "./driver.js"
 import { type History, type Life, type Load, type Read, textOf, type Version, type Write } from "./History.js"
 import type * as Plan from "./Program.js"
-import { type Call, isSelected, type Source, selectionOf, sourcesOf } from "./Program.js"
-import { type Service, tagOf, type Value } from "./service.js"
+import { appliesOwnNotes, type Call, isSelected, type Source, selectionOf, sourcesOf } from "./Program.js"
+import { type Service, sources, tagOf, type Value } from "./service.js"
 import * as Sql from "./sql.js"
 
 /** Where a call is made. */
@@ -27,6 +26,16 @@ export interface Scene {
 
 type Run<A> = Effect.Effect<A, unknown, GhostDB | SqlClient.SqlClient>
 
+const codeOf = ({ process }: Scene) => process?.service.code ?? sources
+
+const planOf = ({ history, process }: Scene): Plan.ProcessPlan =>
+  history.program.processes[process?.life.process ?? 0] ?? {}
+
+/** Whether a single write returns only when its notes are applied. */
+const singleWritesWait = ({ hasDriver, lacksSingleWrites }: Plan.ProcessPlan) => hasDriver || !lacksSingleWrites
+
+const transactionsWait = (plan: Plan.ProcessPlan) => appliesOwnNotes(plan) || singleWritesWait(plan)
+
 const driverOf = Effect.map(Effect.serviceOption(Driver.Driver), Option.getOrUndefined)
 
 const send = (text: string): Run<ReadonlyArray<Version>> =>
@@ -44,7 +53,9 @@ const inTransaction = (scene: Scene, call: Plan.Transaction, body: Run<unknown>)
     const driver = yield* driverOf
     if (driver === undefined) return yield* (yield* SqlClient.SqlClient).withTransaction(body)
     const transaction = Driver.transaction(driver, body)
-    return yield* scene.mark === undefined && usesCache(call) ? Transactions.around(transaction) : transaction
+    return yield* scene.mark === undefined && usesCache(call)
+      ? codeOf(scene).Transactions.around(transaction)
+      : transaction
   })
 
 const pause = (millis: number | undefined) => (millis === undefined ? Effect.void : Effect.sleep(millis))
@@ -57,6 +68,7 @@ const read = (scene: Scene, call: Plan.Read): Run<ReadonlyArray<Read>> =>
     const [plan, store] = [history.program.stores[at], process?.service.stores[at]]
     if (process === undefined || plan === undefined || store === undefined) return []
     const { life, service } = process
+    const { GhostDB, Outbox } = service.code
     const name = (keys: ReadonlyArray<number>) => `${namespace ? `${namespace}/` : ""}s${at}:${keys.join()}`
     const isInTransaction = mark !== undefined
     const reads = new Map<number, Read>(
@@ -146,7 +158,7 @@ const writing = (
   })
 
 const transaction = (scene: Scene, plan: Plan.Transaction) =>
-  writing(scene, { isTransaction: true }, (mark) =>
+  writing(scene, { isTransaction: true, waits: transactionsWait(planOf(scene)) }, (mark) =>
     Effect.gen(function* () {
       const { actions, rollsBack, takes, until = 0 } = plan
       const body = Effect.gen(function* () {
@@ -165,16 +177,16 @@ const transaction = (scene: Scene, plan: Plan.Transaction) =>
   )
 
 const statement = (scene: Scene, text: string, isAround = false) => {
-  const { history, mark, process, say } = scene
-  const { hasDriver, lacksSingleWrites } = history.program.processes[process?.life.process ?? 0] ?? {}
+  const { mark, process, say } = scene
+  const plan = planOf(scene)
   say(text)
-  if (!isAround || hasDriver || process === undefined || mark !== undefined)
-    return writing(scene, { waits: hasDriver || !lacksSingleWrites }, (mark) => send(`${text} ${mark}`))
+  if (!isAround || plan.hasDriver || process === undefined || mark !== undefined)
+    return writing(scene, { waits: singleWritesWait(plan) }, (mark) => send(`${text} ${mark}`))
   return writing(scene, {}, (mark) =>
     Effect.gen(function* () {
       const connection = yield* (yield* SqlClient.SqlClient).reserve
       yield* connection.executeUnprepared(`${text} ${mark}`, [], undefined)
-    }).pipe(Effect.scoped, Transactions.around)
+    }).pipe(Effect.scoped, codeOf(scene).Transactions.around)
   )
 }
 
@@ -182,7 +194,7 @@ const awaitApplied = ({ history, mark, moment, process, say }: Scene) =>
   Effect.gen(function* () {
     if (process === undefined || process.service.rules.length === 0) return
     const began = moment()
-    const hasSucceeded = Either.isRight(yield* Effect.either(Outbox.awaitApplied))
+    const hasSucceeded = Either.isRight(yield* Effect.either(process.service.code.Outbox.awaitApplied))
     if (mark === undefined) history.waits.push({ process: process.life.process, began, ended: moment(), hasSucceeded })
     say(`awaitApplied has ${hasSucceeded ? "succeeded" : "failed"}`)
   })
@@ -195,7 +207,7 @@ export const run = (scene: Scene, call: Call): Run<unknown> =>
         return Effect.gen(function* () {
           const once = read(scene, call)
           for (let left = call.times ?? 1; left > 0; left--) {
-            yield* call.namespace === undefined ? once : GhostDB.withNamespace(once, call.namespace)
+            yield* call.namespace === undefined ? once : codeOf(scene).GhostDB.withNamespace(once, call.namespace)
             // The hit of a near cache takes no time.
             if (left > 1) yield* Effect.sleep(1)
           }

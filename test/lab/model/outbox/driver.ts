@@ -1,19 +1,19 @@
 /** The SQL of a process that has a pool of node-postgres behind `Outbox.driver`, and no tracked SQL client. */
 import type { Duplex } from "node:stream"
 import { Context, Effect, Exit, Layer } from "effect"
-import * as Outbox from "effect-ghostdb/Outbox"
+import type * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
 import { perProcess } from "../../../../src/core/model/perProcess.js"
 
 /** The pools of a process and of its layer. Each has two connections, so that waiting writers often fill one. */
-export const poolsOf = (stream: () => Duplex, hasOwnPool: boolean) => {
+export const poolsOf = (wrap: typeof Outbox.driver, stream: () => Duplex, hasOwnPool: boolean) => {
   const open = () => new pg.Pool({ stream, user: "postgres", max: 2 })
   const pool = open().on("error", () => {})
   const ofLayer = hasOwnPool ? open() : pool
   // All processes run in one, so a writer would wait for the layers of all. It takes this pair for two names of one
   // pool.
   perProcess("Transaction/1/proxies", () => new WeakMap()).set(pool, [pool, ofLayer])
-  return { driver: Outbox.driver(pool), ofLayer }
+  return { driver: wrap(pool), ofLayer }
 }
 
 /** The pool, or in a transaction its client. */

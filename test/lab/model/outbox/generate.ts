@@ -4,6 +4,7 @@
  */
 import * as Random from "../../simulation/Random.js"
 import { type Draw, flag, maybe, several } from "../generate/draws.js"
+import type { Choices } from "../generate/setting.js"
 import { namespaces, recoveryTime } from "../Program.js"
 import {
   type Action,
@@ -365,6 +366,36 @@ class Episode {
     return this
   }
 
+  /**
+   * More writers than a layer has queries begin at about the same time, most of them in one process. Each has a row of
+   * its own, and reads its key as soon as it has returned. Late replies of the cache keep the earlier runs open.
+   */
+  crowded(): this {
+    const { processes, random, subject } = this
+    const process = random.pick(processes)
+    for (let rounds = 3; rounds > 0; rounds--) {
+      this.step(600, ...this.reads())
+      this.now += 200
+      if (rounds === 1 && random.chance(0.5)) this.troubles.push({ is: "lag", at: this.now - 1, lasts: 400, process })
+      const rows = tables.flatMap((table) => keys.map((id) => ({ table, id })))
+      const spread = random.pick([0, 1, 3])
+      for (let writers = random.int(5, rows.length); writers > 0; writers--) {
+        const row = rows.splice(random.int(0, rows.length - 1), 1)[0]!
+        const put: Statement = { do: "put", ...row }
+        const write = random.weighted<ReadonlyArray<Action>>([
+          [6, [{ process, ...put }]],
+          [2, [{ process, do: "transaction", actions: [put] }]],
+          [1, [{ process, ...put, isAround: true }]],
+          [1, [put, { process, do: "awaitApplied" }]],
+          [2, [this.by(put)]]
+        ])
+        this.step(random.int(0, spread), ...write, this.by({ ...subject, keys: [row.id] }))
+      }
+    }
+    this.step(polled, ...this.reads())
+    return this
+  }
+
   /** Transactions queue up for the pool of an SQL client, so that a layer with stuck notes reserves ahead. */
   private congested(): void {
     const process = this.random.pick(this.processes)
@@ -422,7 +453,28 @@ class Episode {
 /** A program gets no further episode once it has so many, or so many polls. */
 const most = { episodes: 8, polls: 80 }
 
-export const generate = (seed: number, servers: ReadonlyArray<Program["server"]["kind"]>): Program => {
+/** From this seed on, programs also have crowds of writers, layers with their own SQL client, and a release's code. */
+export const firstCrowdedSeed = 1_000_001
+
+/** Gives most layers on Effect SQL a client of their own, and chooses the processes that run the release. */
+const deployed = ({ processes, seed }: Program, released: Choices["released"]): ReadonlyArray<ProcessPlan> => {
+  const random = Random.make(seed, "deploys")
+  const isLater = seed >= firstCrowdedSeed
+  const isMixed = random.chance(0.5) && isLater && processes.length > 1 && released === "some"
+  return processes.map((plan, at) => ({
+    ...plan,
+    ...maybe(random, isLater && !plan.hasDriver ? 0.75 : 0, () => ({
+      ownClient: flag(random, 0.2, "hasOtherAddress")
+    })),
+    ...((released === "all" || (isMixed && at === 1)) && { isReleased: true })
+  }))
+}
+
+export const generate = (
+  seed: number,
+  servers: ReadonlyArray<Program["server"]["kind"]>,
+  released: Choices["released"]
+): Program => {
   const random = Random.make(seed, "outbox")
   const shareOfRules = random.pick([0, 0, 0.3, 0.8])
   const stores = several(3, (at) => storePlan(random, shareOfRules, at === 2))
@@ -468,6 +520,7 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
   const writes = Random.make(seed, "writes")
   for (const kind of ["allTables", "ignorable"] as const)
     episodes.push(new Episode(writes, setting, episodes.at(-1)!.now)[kind]())
+  if (seed >= firstCrowdedSeed) episodes.push(new Episode(writes, setting, episodes.at(-1)!.now).crowded())
   const steps = episodes.flatMap(({ steps }) => steps)
   if (writes.chance(0.3))
     steps.push({ at: writes.pick(steps).at + writes.int(0, 8), actions: [{ do: "drop query function" }] })
@@ -480,6 +533,7 @@ export const generate = (seed: number, servers: ReadonlyArray<Program["server"][
   }
   return {
     ...setting,
+    processes: deployed(setting, released),
     ...flag(events, 0.25, "trustsRestarts"),
     steps,
     troubles: episodes.flatMap(({ troubles }) => troubles)

@@ -1,22 +1,24 @@
 /** The model of the outbox, with its PostgreSQL. */
 import { Effect, type Scope } from "effect"
+import type { Choices } from "../generate/setting.js"
 import type { Model } from "../Model.js"
 import { generate } from "./generate.js"
 import { excusesOfHits, judge } from "./judges/reference.js"
 import type { Program } from "./Program.js"
-import { run } from "./run.js"
+import { type Equipment, run } from "./run.js"
 import * as Server from "./Server.js"
 import { shrink } from "./shrink.js"
 
 export const make = (
   servers: ReadonlyArray<Program["server"]["kind"]>,
-  redisPort: number | undefined
+  released: Choices["released"],
+  equipment: Omit<Equipment, "postgres">
 ): Effect.Effect<Model<Program>, never, Scope.Scope> =>
   Effect.map(Server.start, (postgres) => ({
-    generate: (seed) => generate(seed, servers),
+    generate: (seed) => generate(seed, servers, released),
     parse: (line) => JSON.parse(line),
     run: async (program, isTraced) => {
-      const history = await run(program, { postgres, redisPort }, isTraced).catch((cause) => {
+      const history = await run(program, { ...equipment, postgres }, isTraced).catch((cause) => {
         throw new Error(`the run has failed for ${JSON.stringify(program)}`, { cause })
       })
       const { commits, lines, loads, reads } = history

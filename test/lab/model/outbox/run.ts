@@ -3,7 +3,6 @@ import { hrtime } from "node:process"
 import type { SqlClient } from "@effect/sql"
 import { Cause, type Context, Effect, Exit, Fiber, Layer, Predicate, Scope } from "effect"
 import { type GhostDB, GhostDBOff } from "effect-ghostdb"
-import * as Outbox from "effect-ghostdb/Outbox"
 import { perProcess } from "../../../../src/core/model/perProcess.js"
 import type { Process } from "../../simulation/Process.js"
 import { phase } from "../../simulation/VirtualTime.js"
@@ -22,6 +21,7 @@ import * as Service from "./service.js"
 export interface Equipment {
   readonly postgres: Server
   readonly redisPort: number | undefined
+  readonly released: Service.Code | undefined
 }
 
 /** A step that has not ended after this time hangs. */
@@ -55,6 +55,7 @@ class Run {
     private readonly loop: Loop,
     private readonly database: Database.Database,
     private readonly servers: Servers,
+    private readonly released: Service.Code | undefined,
     private readonly isTraced: boolean
   ) {}
 
@@ -87,7 +88,7 @@ class Run {
     const backlogs = history.troubles.filter(({ is, process }) => is === "backlog" && process === at)
     const stream = () => database.connect(process, schemaOf(plan), backlogs)
     const life: Life = { process: at ?? -1, began: loop.moment(), started: Infinity, ended: Infinity, gone: Infinity }
-    const own = plan && { life, service: Service.make(program, plan) }
+    const own = plan && { life, service: Service.make(program, plan, this.released) }
     const layer = own
       ? Service.layer(plan, own.service, servers, stream)
       : Layer.merge(Service.pool(stream), GhostDBOff)
@@ -178,18 +179,27 @@ class Run {
 
 const isCall = (action: Action): action is Call => !["start", "stop", "crash", "restore", "restart"].includes(action.do)
 
-/** The migration of each schema, for the rules of all its processes, and also for the tables that they lack. */
-const migrationsOf = (program: Program) =>
+/**
+ * The migrations of each schema, for the rules of all its processes, and also for the tables that they lack. That of a
+ * release comes first, as in an upgrade.
+ */
+const migrationsOf = (program: Program, released: Service.Code | undefined) =>
   new Map(
     ["shop", ...program.processes.map(schemaOf)].map((schema) => {
       const plans = program.processes.filter((plan) => schemaOf(plan) === schema)
-      const rules = plans.flatMap(({ lacks, ...plan }) => Service.make(program, plan).rules)
-      return [schema, Outbox.migration([...new Map(rules.map((rule) => [rule.name, rule])).values()])]
+      const services = plans.map(({ lacks, ...plan }) => Service.make(program, plan, released))
+      const migrationBy = (code: Service.Code) => {
+        const rules = services.flatMap((service) => (service.code === code ? service.rules : []))
+        return code.Outbox.migration([...new Map(rules.map((rule) => [rule.name, rule])).values()])
+      }
+      const earlier = released && plans.some(({ isReleased }) => isReleased) ? [released] : []
+      return [schema, [...earlier, Service.sources].map(migrationBy)]
     })
   )
 
 /** With `isTraced`, the history's lines also have the requests that the cache got, and the processes' logs. */
-export const run = async (program: Program, { postgres, redisPort }: Equipment, isTraced = false): Promise<History> => {
+export const run = async (program: Program, equipment: Equipment, isTraced = false): Promise<History> => {
+  const { postgres, redisPort, released } = equipment
   const { processes, seed, server, steps } = program
   forgetFibers()
   // The layers of earlier programs were never closed, and all processes of all programs share this list.
@@ -212,10 +222,12 @@ export const run = async (program: Program, { postgres, redisPort }: Equipment, 
   const trace = isTraced ? (line: string) => say("")(`      ${line}`) : undefined
   const cache = { seed, server, stores: [], clients: [], steps: [], troubles: [] }
   const servers: Servers & { readonly close?: () => void } =
-    server.kind === "redis" ? await redis(cache, loop, redisPort ?? 0, trace) : nodes(cache, loop, Service.code, trace)
-  const database = await Database.make(postgres, migrationsOf(program), loop, history, say("database"))
+    server.kind === "redis"
+      ? await redis(cache, loop, redisPort ?? 0, trace)
+      : nodes(cache, loop, Service.sources, trace)
+  const database = await Database.make(postgres, migrationsOf(program, released), loop, history, say("database"))
 
-  const one = new Run(history, loop, database, servers, isTraced)
+  const one = new Run(history, loop, database, servers, released, isTraced)
   for (const at of [undefined, ...processes.keys()]) one.start(at, () => {})
   for (const trouble of troubles) one.schedule(trouble)
   const open = new Set(steps)

@@ -4,10 +4,9 @@ import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
 import { Layer, Redacted, Schema } from "effect"
 import * as Package from "effect-ghostdb"
-import { GhostDB, GhostDBMemory, NearCache, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import type { Cache, Code } from "../Servers.js"
+import type { Cache, Code as CacheCode } from "../Servers.js"
 import * as Driver from "./driver.js"
 import {
   columnOfRule,
@@ -22,7 +21,10 @@ import {
   tables
 } from "./Program.js"
 
-export const code: Code = { ...Package, Redis }
+/** The package, from the sources or from a release. */
+export type Code = CacheCode & { readonly Outbox: typeof Outbox }
+
+export const sources: Code = { ...Package, Outbox, Redis }
 
 /** The text of the rows of each source, and the number of the load that has read them. */
 const Value = Schema.Struct({ rows: Schema.Array(Schema.String), load: Schema.Number })
@@ -30,7 +32,10 @@ export type Value = typeof Value.Type
 
 export const tagOf = (source: Source, key: unknown): string => `${source.table}.${columnOfRule(source)}:${key}`
 
-export const make = (program: Program, plan: ProcessPlan) => {
+export const make = (program: Program, plan: ProcessPlan, released: Code | undefined) => {
+  const code = plan.isReleased ? released : sources
+  if (code === undefined) throw new Error("the program needs the code of a release")
+  const { GhostDB, Outbox } = code
   const stores = program.stores.map(({ hasAbsences, lock }, at) =>
     GhostDB.store(`s${at}`, Value, {
       key: Schema.Number,
@@ -81,15 +86,19 @@ export const make = (program: Program, plan: ProcessPlan) => {
     ...tables.filter((table) => isDeclared(table) && table !== plan.lacks).map(declared),
     ...stores.map(rulesOf).reverse().flat()
   ]
-  return { stores, declared, where, rules, trustRestarts: program.trustsRestarts }
+  return { code, stores, declared, where, rules, trustRestarts: program.trustsRestarts }
 }
 
 export type Service = ReturnType<typeof make>
 
-export const pool = (stream: () => Duplex) => PgClient.layer({ stream, username: "postgres", maxConnections: 4 })
+/** The `stream` is part of a client's address, so a transaction finds only the layer of its own process. */
+export const pool = (stream: () => Duplex, maxConnections = 4, port = 5432) =>
+  PgClient.layer({ stream, port, username: "postgres", maxConnections })
 
-export const layer = (plan: ProcessPlan, { rules, trustRestarts }: Service, cache: Cache, stream: () => Duplex) => {
-  const { failOpen, isNeighbour, lacksSingleWrites, near, pollInterval } = plan
+export const layer = (plan: ProcessPlan, service: Service, cache: Cache, stream: () => Duplex) => {
+  const { code, rules, trustRestarts } = service
+  const { GhostDB, GhostDBMemory, NearCache, Outbox, Transactions } = code
+  const { failOpen, isNeighbour, lacksSingleWrites, near, ownClient, pollInterval } = plan
   const client = Layer.scoped(GhostDB, cache.client(code, { layers: [], ...(failOpen && { failOpen }) }))
   const nearCache = NearCache.layer({
     capacity: 100,
@@ -101,10 +110,15 @@ export const layer = (plan: ProcessPlan, { rules, trustRestarts }: Service, cach
   const polls = pollInterval === undefined ? {} : { pollInterval: `${pollInterval} millis` as const, listen: false }
   const options = { ...polls, trustRestarts }
   if (plan.hasDriver) {
-    const { driver, ofLayer } = Driver.poolsOf(stream, plan.hasOwnPool === true)
+    const { driver, ofLayer } = Driver.poolsOf(Outbox.driver, stream, plan.hasOwnPool === true)
     // The SQL client gets no statement, and only gives all processes one type.
     const services = Layer.mergeAll(Driver.layer(driver), Database, Cache)
     return Layer.provideMerge(Outbox.layer(rules, { ...options, driver: ofLayer }), services)
   }
-  return Outbox.layer(rules, options).pipe(Layer.provideMerge(Database), Layer.provideMerge(Cache))
+  const OfLayer = ownClient ? pool(stream, 2, ownClient.hasOtherAddress ? 6432 : 5432) : Database
+  return Outbox.layer(rules, options).pipe(
+    Layer.provide(OfLayer),
+    Layer.provideMerge(Database),
+    Layer.provideMerge(Cache)
+  )
 }

@@ -4,7 +4,15 @@
  */
 import { recoveryTime } from "../../Program.js"
 import type { Commit, History, Life, Read } from "../History.js"
-import { nearTtl, type ProcessPlan, type Source, schemaOf, type Trouble, usualPollInterval } from "../Program.js"
+import {
+  appliesOwnNotes,
+  nearTtl,
+  type ProcessPlan,
+  type Source,
+  schemaOf,
+  type Trouble,
+  usualPollInterval
+} from "../Program.js"
 
 /** The round trips of a poll or a check take no longer than this, also for rules that wait for one another. */
 const margin = 300
@@ -187,7 +195,7 @@ export class Timeline {
   awaitsEarlierNotes({ at, touches, write }: Commit, source: Watched): boolean {
     if (typeof write === "string" || write.process === undefined) return false
     const { commits, program } = this.history
-    const isTracked = write.isTransaction && !this.planOf(write.process).hasDriver
+    const isTracked = write.isTransaction && appliesOwnNotes(this.planOf(write.process))
     const hasRule = program.stores.some(({ sources }) =>
       sources.some(({ rule, table }) => rule && table === source.table)
     )
