@@ -137,7 +137,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const commit = yield* leaveOpen("insert into users select generate_series(3, 3002)")
         yield* Effect.all([run("select txid_current()::text"), Outbox.awaitApplied, commit])
         assert.strictEqual(yield* missedAfter(readers, ways["a single write"]), "all first")
-        assert.strictEqual(yield* count("rule = 'users'"), 3)
+        assert.strictEqual(yield* count("rule = 'users' and size > 1"), 3)
       }).pipe(isolated())
     )
   })

@@ -139,7 +139,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           )
           const [{ seen, taken }] = yield* Effect.all(
             [
-              peek(["users"], Cursor.start, { since: 0, before: undefined, isLeased: true }),
+              peek(["users"], Cursor.start, { since: 0, before: undefined, isLeased: true }, 200),
               Effect.zipRight(hasSessions("wait_event = 'advisory'"), commit)
             ],
             { concurrency: 2 }

@@ -10,7 +10,7 @@ import * as RedisServers from "../redis/servers.js"
 import * as CountingProxy from "../support/CountingProxy.js"
 import { patient } from "../support/patient.js"
 import * as Postgres from "../support/postgres.js"
-import { isolated, run, Server, serverLayer, session, startIdle, withSingleWrites } from "./support.js"
+import { drained, isolated, run, Server, serverLayer, session, startIdle, withSingleWrites } from "./support.js"
 
 const todos = Outbox.table("todos", { org_id: "integer" })
 
@@ -56,7 +56,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const { port } = yield* Effect.flatMap(RedisServers.freePort, (port) => RedisServers.start(port))
         const cache = yield* CountingProxy.before({ port, url: `redis://127.0.0.1:${port}` })
         const database = yield* CountingProxy.before(yield* Server)
-        const on = yield* session(database.server)
+        const [on, direct] = [yield* session(database.server), yield* session()]
         const tripsOf = <E, R>(effect: Effect.Effect<unknown, E, R>) => {
           let ofCache = 0
           const counted = Effect.map(cache.tripsOf(effect), (trips) => {
@@ -70,11 +70,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const measured = Effect.gen(function* () {
           yield* prepared
           // The first commands also connect, and load their scripts.
-          yield* Effect.all([countOf(0), add(0), countOf(0), countOf(0), GhostDB.awaitIdle])
+          yield* Effect.all([countOf(0), add(0), countOf(0), countOf(0), GhostDB.awaitIdle, drained])
           return yield* Effect.all({
             firstMiss: tripsOf(countOf(1)),
             hit: tripsOf(countOf(1)),
-            write: tripsOf(add(1)),
+            write: tripsOf(Effect.zipRight(add(1), direct(drained))),
             miss: tripsOf(countOf(1))
           })
         })
