@@ -6,7 +6,7 @@ import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
 import { until } from "../support/until.js"
-import { pgPool, promised } from "./drivers/support.js"
+import { pgPool, promised, startIdle as startOnDriver } from "./drivers/support.js"
 import {
   cached,
   count,
@@ -73,11 +73,11 @@ const single = (id: number) => withSingleWrites(run(insert(id)))
 
 const tracked = (id: number) => Effect.zipRight(track, inTransaction(run(insert(id))))
 
-const onDriver = (id: number) =>
-  Effect.gen(function* () {
-    const pool = yield* pgPool((yield* Server).url.replace(/postgres$/, yield* value("current_database()")))
-    yield* promised(() => Outbox.driver(pool).query(insert(id)))
-  })
+const pool = Effect.gen(function* () {
+  return yield* pgPool((yield* Server).url.replace(/postgres$/, yield* value("current_database()")))
+})
+
+const onDriver = (id: number) => Effect.flatMap(pool, (pool) => promised(() => Outbox.driver(pool).query(insert(id))))
 
 /** The ways to wait, each with the round trips that follow its commit. */
 const ways = {
@@ -144,6 +144,31 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* Effect.all([run(insert(0)), drained, Effect.sync(() => leases.clear()), run(insert(1)), drained])
         yield* Effect.all([run("insert into users select generate_series(2, 102)"), drained])
         expect([...leases]).toEqual([0, 1])
+      }).pipe(isolated())
+    )
+
+    it.effect(
+      "in a tracked transaction applies its notes for a layer that starts meanwhile, beside a sharing one",
+      () =>
+        Effect.gen(function* () {
+          const sharing = Outbox.rule({ name: "sharing", table: "users", tags: () => [] })
+          yield* Effect.all([track, startIdle([sharing]), fill(users, [1])])
+          const [hasBegun, mayWrite] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+          const writer = yield* Effect.fork(inTransaction(Effect.all([hasBegun.open, mayWrite.await, run(insert(1))])))
+          yield* Effect.all([hasBegun.await, startLayer(), mayWrite.open, Fiber.join(writer)])
+          expect(yield* cached(users, [1])).toEqual([])
+        }).pipe(isolated())
+    )
+
+    it.effect("without a cache in its context also waits for a layer on a driver", () =>
+      Effect.gen(function* () {
+        const other = Outbox.rule({ name: "other", table: "users", tags: () => [] })
+        yield* (yield* session())(startIdle([other]))
+        yield* run(Outbox.migration([ofUsers()]))
+        yield* Effect.all([startOnDriver({ driver: yield* pool }, [ofUsers()]), fill(users, [1])])
+        const write = Effect.provideService(single(1), SqlClient.SqlClient, yield* SqlClient.SqlClient)
+        yield* Effect.promise(() => Effect.runPromise(write))
+        expect(yield* cached(users, [1])).toEqual([])
       }).pipe(isolated())
     )
 

@@ -4,7 +4,7 @@ import * as RealTime from "../connection/RealTime.js"
 import type { Query } from "../connection/Session.js"
 import type { AppliedNotes } from "./AppliedNotes.js"
 import type { Target } from "./Apply.js"
-import type { PendingLane } from "./Lanes.js"
+import type { Lane, PendingLane } from "./Lanes.js"
 import { batchSize } from "./Leases.js"
 import { LocalLeases } from "./LocalLeases.js"
 import type * as Notes from "./Notes.js"
@@ -26,8 +26,10 @@ export interface BatchResult extends Settle.Settled {
 export interface Batches {
   /** Settles the notes that a peek has taken. With `deletesLater`, it returns when the cache has confirmed them. */
   readonly ofPeek: (taken: Notes.PeekResult["taken"], deletesLater: boolean) => Query<Settle.Settled>
-  /** Takes and settles one batch of a lane's notes. A writer takes only those of transaction ids below `before`. */
-  readonly ofLane: (found: PendingLane, before?: number) => Query<BatchResult>
+  /** Takes and settles one batch of a lane's notes, for a poll. */
+  readonly ofLane: (found: PendingLane) => Query<BatchResult>
+  /** The same for a writer, who takes only the notes of transactions with an id below `before`. */
+  readonly ofLaneBefore: (found: PendingLane, before: number) => Query<BatchResult>
   /** Whether some notes have been waiting for the cache for so many milliseconds. */
   readonly hasWaited: (millis: number) => boolean
 }
@@ -86,10 +88,9 @@ export const make = ({ applied, notes, targets, ...settings }: Settings): Batche
     )
   }
 
-  const ofLane = Effect.fnUntraced(function* ({ lane, position }: PendingLane, before?: number) {
+  const settleLane = Effect.fnUntraced(function* (lane: Lane, take: (table: Notes.Notes) => Query<Notes.Batch>) {
     const table = notes()
-    const take = table.take(lane, position, before)
-    const { isBlocked, taken } = yield* before === undefined ? polls.withPermits(1)(take) : take
+    const { isBlocked, taken } = yield* take(table)
     const settled = yield* settleOnce(table, [{ target: lane.target, taken }], !lane.isPostponed, (done) =>
       deleteNow(table, done)
     )
@@ -104,5 +105,11 @@ export const make = ({ applied, notes, targets, ...settings }: Settings): Batche
     const [oldest] = unanswered
     return oldest !== undefined && RealTime.now() - oldest.since >= millis
   }
-  return { ofPeek, ofLane, hasWaited }
+  return {
+    ofPeek,
+    ofLane: ({ lane, position }) =>
+      settleLane(lane, ({ take }) => polls.withPermits(1)(take(lane, position, undefined))),
+    ofLaneBefore: ({ lane, position }, before) => settleLane(lane, ({ take }) => take(lane, position, before)),
+    hasWaited
+  }
 }

@@ -1,7 +1,7 @@
 /**
  * The loop that empties the outbox. One query polls all lanes, which are the rules' queues. If they have only a few
  * notes, one query takes them all, as for a waiting writer. Otherwise each lane that has notes gets a fiber of its
- * own, so that none holds up the others.
+ * own, so that one rule's hanging cache does not hold up the others.
  */
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -12,7 +12,6 @@ import type { Health } from "../check/Health.js"
 import * as RealTime from "../connection/RealTime.js"
 import { timeLimits } from "../connection/TimeLimits.js"
 import type { Batches } from "./Batches.js"
-import * as Cursor from "./Cursor.js"
 import type { Lane, Lanes, PendingLane } from "./Lanes.js"
 
 /**
@@ -107,9 +106,10 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
      * Takes the notes of all lanes at once, when they are few, and applies them in the background. It gives the lanes
      * that still have notes. The loop waits for the query, so that it sends no more of them than the database answers.
      */
-    const take = Effect.fnUntraced(function* (before: number | undefined) {
-      const { rest, taken } = yield* lanes.take({ since: 0, before, awaitsReplicas: true })
-      if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchAllCause(batches.ofPeek(taken, true), onFailure))
+    const take = Effect.fnUntraced(function* (isLeased: boolean) {
+      const { rest, taken } = yield* lanes.take({ since: 0, before: undefined, isLeased, awaitsReplicas: true })
+      // Leased notes are deleted at once, since their writers wait for that.
+      if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchAllCause(batches.ofPeek(taken, !isLeased), onFailure))
       return rest?.found ?? []
     })
 
@@ -118,9 +118,9 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
      * a slow database that would happen to most writers, so it leases only when a note was left twice, as a large one is.
      */
     const takeAll = Effect.fnUntraced(function* (isSlow: boolean) {
-      if (!isSlow) return yield* Effect.asVoid(take(Cursor.maxXid))
-      const left = yield* take(undefined)
-      if (left.some(({ lane, position }) => leftBefore.get(lane) === position)) yield* take(Cursor.maxXid)
+      if (!isSlow) return yield* Effect.asVoid(take(true))
+      const left = yield* take(false)
+      if (left.some(({ lane, position }) => leftBefore.get(lane) === position)) yield* take(true)
       leftBefore = new Map(left.map(({ lane, position }) => [lane, position]))
     })
 

@@ -11,7 +11,7 @@ import * as Notes from "./Notes.js"
 import { maxNotes, type PeekedNote } from "./Peek.js"
 
 /** The notes that a writer waits for. */
-export interface Window extends Notes.XidRange {
+export interface Window extends Notes.TakeRequest {
   /** Whether the writer also waits for notes that have been applied, but stay until a replica has them. */
   readonly awaitsReplicas: boolean
   /** Whether it also waits for the notes of earlier transactions, as long as a peek sees them all. */
@@ -126,9 +126,7 @@ const peek = /* @__PURE__ */ Effect.fnUntraced(function* (
   const { cursors, lanes, notes, window } = settings
   const { awaitsReplicas = true, before } = window ?? {}
   const rules = [...new Set(lanes.map(({ rule }) => rule))]
-  // A window with `before` belongs to a writer's second look, or to the poll of a quick database. A writer's
-  // first look takes no lease, for whose end the writers of other processes would have to wait.
-  const wanted = window && { since, before, isLeased: before !== undefined }
+  const wanted = window && { ...window, since }
   const { seen, ...peeked } = yield* notes.peek(rules, Cursor.since(cursors.ofAll, since), wanted, limit)
   const { snapshot, taken } = peeked
   if (seen === undefined)
