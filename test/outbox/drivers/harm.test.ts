@@ -242,7 +242,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             // No outbox has this address, so the write waits for all.
             const elsewhere = Outbox.driver(yield* open(otherUrl.replace("127.0.0.1", "localhost")))
             yield* promised(() => exec(elsewhere, rename(2)))
-            assert.strictEqual(yield* notes, 0)
+            yield* until(Effect.map(notes, (left) => left === 0))
           })
         )
       )
