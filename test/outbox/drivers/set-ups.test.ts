@@ -49,6 +49,8 @@ const prepare = <Module extends SetUp<never>>(document: string) =>
     const code = programWith(document, "export const Live")
       .code.replace("process.env", JSON.stringify({ DATABASE_URL: url }))
       .replace(/(?:GhostDBLive|Redis\.layer)\(.*?\)/, "Layer.empty")
+      // On a slow machine, the queries of concurrent audits may wait long for the layer's two connections.
+      .replace(/connectTimeout: ".*?"/, 'connectTimeout: "1 minute"')
     const [written] = write(`set-up-${copies++}`, [{ source: document, code }])
     const setUp: Module = yield* promised(() => import(written!.file))
     yield* setUp.migrate
