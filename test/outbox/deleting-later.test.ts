@@ -1,8 +1,9 @@
 /** A writer returns when the cache has confirmed its notes, which are deleted behind it. */
 import { SqlClient } from "@effect/sql"
-import { describe, expect, layer } from "@effect/vitest"
+import { describe, expect, it, layer } from "@effect/vitest"
+import { PGlite } from "@electric-sql/pglite"
 import { Effect, Fiber } from "effect"
-import { Transactions } from "effect-ghostdb"
+import { GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
 import { until } from "../support/until.js"
@@ -15,6 +16,7 @@ import {
   inTransaction,
   intercepted,
   isolated,
+  notes,
   ofUsers,
   run,
   Server,
@@ -103,6 +105,20 @@ const meeting = Effect.gen(function* () {
   yield* Effect.all([hasWritten.await, Effect.fork(Transactions.around(Effect.void)), outbox.has("wait", 2)])
   return { ...outbox, mayAnswer, writer }
 })
+
+it.scopedLive("on PGlite a writer leaves no delete, which could commit the transaction that it begins next", () =>
+  Effect.gen(function* () {
+    const driver = yield* Effect.acquireRelease(
+      Effect.promise(() => PGlite.create()),
+      (own) => Effect.promise(() => own.close())
+    )
+    const exec = (text: string) => promised(() => driver.query(text))
+    yield* Effect.all([exec("create table users (id int)"), exec(Outbox.migration([ofUsers()]))])
+    yield* startOnDriver({ driver }, [ofUsers()])
+    yield* Transactions.around(exec(insert(1)))
+    expect((yield* exec(`table ${notes}`)).rows).toEqual([])
+  }).pipe(Effect.provide(GhostDBTest))
+)
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a writer", (it) => {

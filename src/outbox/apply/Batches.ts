@@ -12,6 +12,8 @@ import * as Settle from "./Settle.js"
 
 export interface Settings extends Omit<Settle.Settings, "notes" | "remove"> {
   readonly applied: AppliedNotes
+  /** If this holds, no delete is put off, since it could end up in the transaction that its writer begins next. */
+  readonly sharesConnections: () => boolean
   readonly targets: ReadonlyArray<Target>
   readonly notes: () => Notes.Notes
 }
@@ -42,7 +44,7 @@ const deleteNow = (table: Notes.Notes, done: ReadonlyArray<Notes.Taken>): Query<
     ? Effect.succeed(false)
     : Effect.map(table.remove(done), (count) => count < done.length && done.some(({ isUnleased }) => isUnleased))
 
-export const make = ({ applied, notes, targets, ...settings }: Settings): Batches => {
+export const make = ({ applied, notes, sharesConnections, targets, ...settings }: Settings): Batches => {
   const leases = new LocalLeases()
   /** The batches that the cache has not answered yet, the oldest first. */
   const unanswered = new Set<{ readonly since: number }>()
@@ -83,7 +85,9 @@ export const make = ({ applied, notes, targets, ...settings }: Settings): Batche
       settleOnce(table, batches, true, (done) => {
         applied.remember(done)
         release()
-        return deletesLater ? Effect.as(applied.deleteLater(done), false) : deleteNow(table, done)
+        return deletesLater && !sharesConnections()
+          ? Effect.as(applied.deleteLater(done), false)
+          : deleteNow(table, done)
       })
     )
   }

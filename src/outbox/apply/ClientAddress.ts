@@ -5,10 +5,12 @@ import { addressOf, type ConnectionTarget } from "../driver/Hooked.js"
 
 type Config = Readonly<Partial<Record<"url" | "host" | "port" | "path" | "database" | "username" | "stream", unknown>>>
 
+/** The text in the public `PgClient.TypeId`, which is not imported because a program need not have that package. */
+const typeId = "@effect/sql-pg/PgClient"
+
 /** The configuration of a `PgClient`. The clients of other databases have members of the same names. */
 const configOf = (client: object): Config | undefined =>
-  Reflect.ownKeys(client).some((key) => String(key).includes("@effect/sql-pg/PgClient")) &&
-  Predicate.hasProperty(client, "config")
+  Reflect.ownKeys(client).some((key) => String(key).includes(typeId)) && Predicate.hasProperty(client, "config")
     ? Object(client.config)
     : undefined
 

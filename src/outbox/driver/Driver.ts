@@ -85,6 +85,8 @@ export interface Database {
   readonly address: (() => string | undefined) | undefined
   readonly backendPids?: (() => ReadonlyArray<number> | undefined) | undefined
   readonly pool: Pool
+  /** Whether the layer's queries may run between the application's statements on one connection. */
+  readonly sharesConnections: () => boolean
   /** Tells the driver's hook that a layer starts on it. */
   readonly onLayer: () => void
   /** Warns if the application shares the driver, now or before the scope closes, and can lose a write by that. */
@@ -109,9 +111,14 @@ export const databaseOf = (given: Driver): Database => {
   const { address, driver, lender, onLayer = () => {} } = found
   const attempt = <A>(run: () => Promise<A>) =>
     Effect.tryPromise({ try: run, catch: (cause) => new DriverError({ cause }) })
+  let hasBorrowed = false
   const leased = Effect.acquireRelease(
     attempt(() => lender.lease()),
-    (lease) => Effect.sync(() => lease.release())
+    (lease) =>
+      Effect.sync(() => {
+        hasBorrowed ||= lease.isBorrowed === true
+        lease.release()
+      })
   )
   // A query is uninterruptible, because the driver would go on with it. The caller states the type of its rows.
   const asEffect =
@@ -134,6 +141,7 @@ export const databaseOf = (given: Driver): Database => {
     address,
     backendPids: found.writer?.backendPids,
     pool,
+    sharesConnections: () => hasBorrowed || found.usage?.isWrapped === true,
     onLayer,
     warnIfShared: warnIfShared(found)
   }
