@@ -188,6 +188,25 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
+    it.effect("keeps the note that it commits between a poll and that poll's take", () =>
+      Effect.gen(function* () {
+        const [sql, other] = [yield* SqlClient.SqlClient, yield* session()]
+        const taken: Array<number> = []
+        const reserve = Effect.map(sql.reserve, (connection) => ({
+          executeUnprepared: (text: string, parameters: ReadonlyArray<unknown>) => {
+            const query = connection.executeUnprepared(text, parameters, undefined)
+            if (!text.includes("'lease'") || taken.length > 0) return query
+            const leased = Effect.map(other(count("due > '-infinity'")), (notes) => taken.push(notes))
+            return Effect.zipLeft(Effect.zipRight(other(run(insert(0))), query), leased)
+          }
+        }))
+        const client = { ...sql, reserve, withoutTransforms: () => sql } as never
+        yield* Effect.provideService(start([ofUsers()]), SqlClient.SqlClient, client)
+        for (let id = 1; taken.length === 0 && id < 10; id++) yield* Effect.zipRight(run(insert(id)), drained)
+        expect(taken).toEqual([1])
+      }).pipe(isolated())
+    )
+
     it.effect("by awaitApplied also waits for the delete", () =>
       Effect.gen(function* () {
         const { mayDelete, steps } = yield* startLayer()

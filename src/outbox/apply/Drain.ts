@@ -12,7 +12,8 @@ import type { Health } from "../check/Health.js"
 import * as RealTime from "../connection/RealTime.js"
 import { timeLimits } from "../connection/TimeLimits.js"
 import type { Batches } from "./Batches.js"
-import type { Lane, Lanes, PendingLane } from "./Lanes.js"
+import * as Cursor from "./Cursor.js"
+import type { Lane, Lanes, PendingLane, PollResult } from "./Lanes.js"
 
 /**
  * The pause after a failure or a batch without progress, in milliseconds. It is also the longest pause while notes
@@ -36,6 +37,9 @@ const [sweepInterval, sweepRetry] = [60_000, 5000]
  * rule may hang, and the fibers of the others then take their notes when the leases have ended.
  */
 const slowCache = 100
+
+/** For how many milliseconds at most a poll leaves the notes that it has found to their writers. */
+const longestGrace = 400
 
 export interface Settings {
   readonly lanes: Lanes
@@ -106,30 +110,37 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
      * Takes the notes of all lanes at once, when they are few, and applies them in the background. It gives the lanes
      * that still have notes. The loop waits for the query, so that it sends no more of them than the database answers.
      */
-    const take = Effect.fnUntraced(function* (isLeased: boolean) {
-      const { rest, taken } = yield* lanes.take({ since: 0, before: undefined, isLeased, awaitsReplicas: true })
+    const take = Effect.fnUntraced(function* (before: number, isLeased: boolean) {
+      const { rest, taken } = yield* lanes.take({ since: 0, before, isLeased, awaitsReplicas: true })
       // Leased notes are deleted at once, since their writers wait for that.
       if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchAllCause(batches.ofPeek(taken, !isLeased), onFailure))
       return rest?.found ?? []
     })
 
     /**
-     * A lease keeps the polls of other processes from applying a note too, but its writer then waits for the delete. On
-     * a slow database that would happen to most writers, so it leases only when a note was left twice, as a large one is.
+     * Takes the notes that a poll has found in `took` milliseconds. A writer needs two round trips to apply and delete
+     * its own, so it gets that time first. Applying them again would end the entries that it has just loaded.
+     *
+     * A lease keeps the polls of other processes from applying a note too, but writers then wait for its delete. On a
+     * slow database that would happen to most of them, so it leases only when a note was left twice, as a large one is.
      */
-    const takeAll = Effect.fnUntraced(function* (isSlow: boolean) {
-      if (!isSlow) return yield* Effect.asVoid(take(true))
-      const left = yield* take(false)
-      if (left.some(({ lane, position }) => leftBefore.get(lane) === position)) yield* take(true)
+    const takeAll = Effect.fnUntraced(function* ({ found, next }: PollResult, took: number) {
+      // A note from another server's dump may name a later transaction.
+      const before = found.some(({ position }) => position >= next) ? Cursor.maxXid : next
+      yield* RealTime.sleep(Math.min(2 * took, longestGrace))
+      if (took < timeLimits.leasingPoll) return yield* Effect.asVoid(take(before, true))
+      const left = yield* take(before, false)
+      if (left.some(({ lane, position }) => leftBefore.get(lane) === position)) yield* take(before, true)
       leftBefore = new Map(left.map(({ lane, position }) => [lane, position]))
     })
 
     const poll = Effect.fnUntraced(function* (isSweep: boolean) {
       const askedAt = RealTime.now()
-      const { found, isPartial, needsWork } = yield* isSweep ? lanes.sweep : lanes.poll
+      const result = yield* isSweep ? lanes.sweep : lanes.poll
+      const { found, isPartial, needsWork } = result
       if (isSweep) failedSweeps = 0
       if (found.length > 0 && !needsWork && !batches.hasWaited(slowCache)) {
-        yield* Effect.catchAllCause(takeAll(RealTime.now() - askedAt >= timeLimits.leasingPoll), onFailure)
+        yield* Effect.catchAllCause(takeAll(result, RealTime.now() - askedAt), onFailure)
       } else {
         for (const one of found.filter(({ lane }) => !busy.has(lane))) {
           busy.add(one.lane)
