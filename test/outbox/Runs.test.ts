@@ -69,7 +69,7 @@ it.scopedLive("a writer who has queued behind a query's timeout does not wait fo
   Effect.gen(function* () {
     const { hasStarted, started, write } = yield* setUp
     const [, answered, queued] = yield* write(1, 2, 3)
-    started[1]!.run.left = { rules: [], next: 9 }
+    started[1]!.run.unapplied = { rules: [], next: 9 }
     yield* Effect.all([started[0]!.end(Runs.queryFailed), hasStarted(3), setLimits({ query: 1 })])
     expect(yield* Fiber.join(queued!)).toBe(Runs.queryFailed)
     yield* started[1]!.end()

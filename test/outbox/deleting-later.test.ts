@@ -2,7 +2,7 @@
 import { SqlClient } from "@effect/sql"
 import { describe, expect, it, layer } from "@effect/vitest"
 import { PGlite } from "@electric-sql/pglite"
-import { Effect, Fiber } from "effect"
+import { Effect, Fiber, Layer } from "effect"
 import { GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
@@ -16,8 +16,10 @@ import {
   inTransaction,
   intercepted,
   isolated,
+  noPolls,
   notes,
   ofUsers,
+  pollingOnce,
   run,
   Server,
   serverLayer,
@@ -114,7 +116,7 @@ it.scopedLive("on PGlite a writer leaves no delete, which could commit the trans
     )
     const exec = (text: string) => promised(() => driver.query(text))
     yield* Effect.all([exec("create table users (id int)"), exec(Outbox.migration([ofUsers()]))])
-    yield* startOnDriver({ driver }, [ofUsers()])
+    yield* pollingOnce(Layer.build(Outbox.layer([ofUsers()], { ...noPolls, driver })))
     yield* Transactions.around(exec(insert(1)))
     expect((yield* exec(`table ${notes}`)).rows).toEqual([])
   }).pipe(Effect.provide(GhostDBTest))

@@ -89,7 +89,8 @@ export const make = ({ concurrency, execute, mayOvertake }: Settings): Effect.Ef
       run.fiber = AsyncContext.outside(() => runFork(Effect.interruptible(work)))
     }
 
-    const unanswered = () => [...running, next].filter(({ left, writers }) => left === undefined && writers.size > 0)
+    const unanswered = () =>
+      [...running, next].filter(({ unapplied, writers }) => unapplied === undefined && writers.size > 0)
 
     yield* Effect.gen(function* () {
       yield* hasQueued.await

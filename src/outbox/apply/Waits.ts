@@ -56,7 +56,8 @@ export const make = (settings: Settings): Effect.Effect<Waits, never, Scope.Scop
           return reason
         }),
         withoutRestart,
-        onUnapplied: () => stuck.add({ since: joined?.since ?? since, before: joined?.left?.next }, joined?.left?.rules)
+        onUnapplied: () =>
+          stuck.add({ since: joined?.since ?? since, before: joined?.unapplied?.next }, joined?.unapplied?.rules)
       }
     }
     const waitFrom = (xid: number) => waitOf(recent, xid)
