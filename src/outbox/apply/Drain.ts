@@ -63,8 +63,6 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
     const [wake, isWaiting] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
     const workers = new Map<Lane, Fiber.RuntimeFiber<unknown>>()
     const busy = new Set<Lane>()
-    /** The position of each lane's first note that the last take without a lease has left. */
-    let leftBefore = new Map<Lane, number>()
     let hasMore = false
     let nextSweep = -Infinity
     /** How many sweeps in a row have failed while the other polls have worked. */
@@ -110,8 +108,8 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
      * Takes the notes of all lanes at once, when they are few, and applies them in the background. It gives the lanes
      * that still have notes. The loop waits for the query, so that it sends no more of them than the database answers.
      */
-    const take = Effect.fnUntraced(function* (before: number, isLeased: boolean) {
-      const { rest, taken } = yield* lanes.take({ since: 0, before, isLeased, awaitsReplicas: true })
+    const take = Effect.fnUntraced(function* (since: number, before: number, isLeased: boolean) {
+      const { rest, taken } = yield* lanes.take({ since, before, isLeased, awaitsReplicas: true })
       // Leased notes are deleted at once, since their writers wait for that.
       if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchAllCause(batches.ofPeek(taken, !isLeased), onFailure))
       return rest?.found ?? []
@@ -122,16 +120,15 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
      * its own, so it gets that time first. Applying them again would end the entries that it has just loaded.
      *
      * A lease keeps the polls of other processes from applying a note too, but writers then wait for its delete. On a
-     * slow database that would happen to most of them, so it leases only when a note was left twice, as a large one is.
+     * slow database that would happen to most of them, so it leases only if a note needs that, as a large one does.
      */
     const takeAll = Effect.fnUntraced(function* ({ found, next }: PollResult, took: number) {
       // A note from another server's dump may name a later transaction.
       const before = found.some(({ position }) => position >= next) ? Cursor.maxXid : next
       yield* RealTime.sleep(Math.min(2 * took, longestGrace))
-      if (took < timeLimits.leasingPoll) return yield* Effect.asVoid(take(before, true))
-      const left = yield* take(before, false)
-      if (left.some(({ lane, position }) => leftBefore.get(lane) === position)) yield* take(before, true)
-      leftBefore = new Map(left.map(({ lane, position }) => [lane, position]))
+      if (took < timeLimits.leasingPoll) return yield* Effect.asVoid(take(0, before, true))
+      const rest = yield* take(0, before, false)
+      if (rest.length > 0) yield* take(Math.min(...rest.map(({ position }) => position)), before, true)
     })
 
     const poll = Effect.fnUntraced(function* (isSweep: boolean) {
