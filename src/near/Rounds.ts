@@ -1,7 +1,7 @@
 /**
  * Decides when a consistent near cache sends its next round, which asks every server for a confirmation. A lone
- * caller's round leaves at once, unless the last one was shared. Concurrent callers wait a little to share one, unless one
- * of them has just written. A round gets its ticket when it leaves, so nothing here can make a read old.
+ * caller's round leaves at once, unless the last one was shared. Concurrent callers wait a little to share one, unless
+ * one of them has just written. A round gets its ticket when it leaves, so nothing here can make a read old.
  */
 import * as ReadGroups from "../core/backend/ReadGroups.js"
 import * as AsyncContext from "../core/runtime/AsyncContext.js"

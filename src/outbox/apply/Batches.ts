@@ -26,7 +26,7 @@ export interface BatchResult extends Settle.Settled {
 }
 
 export interface Batches {
-  /** Settles the notes that a peek has taken. With `deletesLater`, it returns when the cache has confirmed them. */
+  /** Settles the notes that a peek has taken. With `deletesLater`, it returns when the cache has confirmed. */
   readonly ofPeek: (taken: Notes.PeekResult["taken"], deletesLater: boolean) => Query<Settle.Settled>
   /** Takes and settles one batch of a lane's notes, for a poll. */
   readonly ofLane: (found: PendingLane) => Query<BatchResult>
@@ -51,7 +51,7 @@ export const make = ({ applied, notes, sharesConnections, targets, ...settings }
   /** The polls take one lane at a time, so that a writer's queries do not queue behind those of all lanes. */
   const polls = Effect.unsafeMakeSemaphore(1)
 
-  /** Settles the notes that this process has not applied before. The others are only removed, since their delete may have failed. */
+  /** Settles notes. Those that this process has applied before are only removed, since their delete may have failed. */
   const settleOnce = (
     table: Notes.Notes,
     all: ReadonlyArray<Settle.RuleBatch>,

@@ -15,7 +15,10 @@ type Lease = Set<() => void>
 export class LocalLeases {
   readonly #leases = new Map<string, Lease>()
 
-  /** Waits briefly until nobody else holds one of these notes, and holds them while `apply` runs or until it releases. */
+  /**
+   * Waits until nobody else holds one of these notes, for `timeLimits.localLease` at most. It then holds them until
+   * `apply` ends or calls `release`.
+   */
   hold<A, E>(
     notes: ReadonlyArray<Notes.PrimaryKey>,
     apply: (release: () => void) => Effect.Effect<A, E>
