@@ -10,6 +10,7 @@ import { createInterface } from "node:readline"
 import type { Scope } from "effect"
 import { Effect, Layer, Schedule, Schema } from "effect"
 import { Client, type Dialect, Gateway, GhostDB, GhostDBTest, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
+import * as Reports from "../../src/cache/stats/Reports.js"
 import { isInstalled } from "../redis/programs.js"
 import { freePort, start as startRedis } from "../redis/servers.js"
 import { root } from "../support/compiler.js"
@@ -404,8 +405,14 @@ const usedNode = Effect.gen(function* () {
       namespace: "optional"
     })
     const vote = votes.getOrElse("1", Effect.succeed(1))
-    // The layer writes a report when it ends. With a long interval, that report outlasts the commands on any machine.
-    yield* Effect.provide(Effect.all([vote, GhostDB.expireTags(["votes"]), vote]), Stats.layer({ interval: "1 hour" }))
+    yield* Effect.all([vote, GhostDB.expireTags(["votes"]), vote])
+    const isReported = Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) => reports.length > 0)
+    yield* isReported.pipe(
+      Effect.repeat({ until: (is) => is, schedule: Schedule.spaced("20 millis") }),
+      Effect.timeoutOption("30 seconds"),
+      // The first layer reports soon. The second makes each report last for hours instead of a minute.
+      Effect.provide([Stats.layer({ interval: "20 millis" }), Stats.layer({ interval: "1 hour" })])
+    )
   }).pipe(Effect.provide(Layer.provide(client, SocketTransport.layer)))
   return address
 })
