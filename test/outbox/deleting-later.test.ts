@@ -193,19 +193,25 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("keeps the note that it commits between a poll and that poll's take", () =>
       Effect.gen(function* () {
         const [sql, other] = [yield* SqlClient.SqlClient, yield* session()]
-        const taken: Array<number> = []
+        let [writes, leased] = [0, undefined as string | undefined]
         const reserve = Effect.map(sql.reserve, (connection) => ({
           executeUnprepared: (text: string, parameters: ReadonlyArray<unknown>) => {
             const query = connection.executeUnprepared(text, parameters, undefined)
-            if (!text.includes("'lease'") || taken.length > 0) return query
-            const leased = Effect.map(other(count("due > '-infinity'")), (notes) => taken.push(notes))
-            return Effect.zipLeft(Effect.zipRight(other(run(insert(0))), query), leased)
+            if (!text.includes("'lease'") || leased !== undefined) return query
+            return Effect.gen(function* () {
+              const id = ++writes
+              const rows = yield* Effect.zipRight(other(run(insert(id))), query)
+              // A take finds nothing if the notes of its poll have been deleted since. The next one then counts.
+              const isOwn = `select bool_or(data::text like '%"${id}"%') from ${notes} where due > '-infinity'`
+              leased ??= (yield* other(value(isOwn))) ?? undefined
+              return rows
+            })
           }
         }))
         const client = { ...sql, reserve, withoutTransforms: () => sql } as never
         yield* Effect.provideService(start([ofUsers()]), SqlClient.SqlClient, client)
-        for (let id = 1; taken.length === 0 && id < 10; id++) yield* Effect.zipRight(run(insert(id)), drained)
-        expect(taken).toEqual([1])
+        while (leased === undefined && writes < 100) yield* Effect.zipRight(run(insert(++writes)), drained)
+        expect(leased).toBe("false")
       }).pipe(isolated())
     )
 
