@@ -126,10 +126,10 @@ it.scoped("a batch that the cache refuses reports each transaction of each of it
     const { hiddenWith, ...stuck } = yield* setUp
     const backend = FailOpen.strict(Service.backendOf(yield* GhostDB))
     const note = { noted: "", rows: [TableTags.unknownRows], replicas: null, isOutOfOrder: false }
-    const taken = ["10", "20"].map((xid) => ({ ...note, id: xid, xid }))
-    const batches = rules.map((rule) => ({ target: { backend, rule }, taken }))
+    const takenOf = (rule: string) => ["10", "20"].map((xid) => ({ ...note, rule, id: xid, xid }))
+    const batches = rules.map((rule) => ({ target: { backend, rule }, taken: takenOf(rule.name) }))
     // Refused notes need no other query.
-    const notes = { keep: () => Effect.void } as Pick<Notes, "keep"> as Notes
+    const notes = { keep: () => Effect.succeed({ count: 0, epoch: undefined }) } as Pick<Notes, "keep"> as Notes
     const health = yield* Health.make([], 200)
     yield* refuse("put")
     yield* settle(

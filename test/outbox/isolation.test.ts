@@ -129,8 +129,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           const installation = yield* Installation.reader(undefined, rules)(Session.withoutTimeout(pool))
           // The query evaluates the stamp after it has taken its snapshot, and before it locks a note.
           const stamp = "pg_advisory_xact_lock_shared(1)::text"
-          const { peek, remove, snapshot } = Notes.make(Session.make(pool), installation, stamp, (_, __, sendText) =>
-            sendText()
+          const { peek, remove, snapshot } = Notes.make(
+            Session.make(pool),
+            installation,
+            stamp,
+            (_, __, ___, sendText) => sendText()
           )
           yield* Effect.zipRight(snapshot(), run(insert(1), insert(2)))
           const commit = yield* leaveOpen(

@@ -172,7 +172,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           Session.make(pool),
           installation,
           "pg_advisory_xact_lock_shared(1)::text",
-          (_, __, sendText) => sendText()
+          (_, __, ___, sendText) => sendText()
         )
         const commit = yield* leaveOpen(
           "select pg_advisory_xact_lock(1)::text",

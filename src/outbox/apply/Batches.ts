@@ -42,7 +42,7 @@ const idle: Settle.Settled = { hasProgressed: false, hasPostponed: false, isCont
 const deleteNow = (table: Notes.Notes, done: ReadonlyArray<Notes.Taken>): Query<boolean> =>
   done.length === 0
     ? Effect.succeed(false)
-    : Effect.map(table.remove(done), (count) => count < done.length && done.some(({ isUnleased }) => isUnleased))
+    : Effect.map(table.remove(done), ({ count }) => count < done.length && done.some(({ isUnleased }) => isUnleased))
 
 export const make = ({ applied, notes, sharesConnections, targets, ...settings }: Settings): Batches => {
   const leases = new LocalLeases()
@@ -58,9 +58,7 @@ export const make = ({ applied, notes, sharesConnections, targets, ...settings }
     isUrgent: boolean,
     remove: Settle.Settings["remove"]
   ): Query<Settle.Settled> => {
-    const known = new Set(
-      all.flatMap(({ taken, target }) => taken.filter((note) => applied.has(note, target.rule.name)))
-    )
+    const known = new Set(all.flatMap(({ taken }) => taken.filter((note) => applied.has(note))))
     const batches = all
       .map(({ taken, target }) => ({ target, taken: taken.filter((note) => !known.has(note)) }))
       .filter(({ taken }) => taken.length > 0)

@@ -4,6 +4,7 @@
  */
 import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
+import { literal } from "../declare/Quote.js"
 import { batchSize, leased } from "./Leases.js"
 import * as Peek from "./Peek.js"
 
@@ -13,7 +14,25 @@ export interface QueryVariant extends Peek.Extent {
   /** The expression of `CatalogVersions.coarseWithStartTime`. */
   readonly coarseVersion: string
   readonly isRepeatableRead: boolean
+  /** The function in the database has none, since its caller adds it. */
+  readonly fence?: Fence | undefined
 }
+
+/** The parts of a query that `Fence.ts` relies on. */
+export interface Fence {
+  /** The column `epoch`, with a comma before it. It comes last, so that it is read after the notes. */
+  readonly column: string
+  /** The JSON array of notes in `$1`, which is empty if the epoch has changed. */
+  readonly notes: string
+}
+
+export const fenceOf = (schema: string, epoch: string | undefined): Fence =>
+  epoch === undefined
+    ? { column: "", notes: "$1::text" }
+    : {
+        column: `, ${Names.epoch(schema)} as epoch`,
+        notes: `(case ${Names.epoch(schema)} when ${literal(epoch)} then $1::text else '[]' end)`
+      }
 
 /** A query that takes notes without a lease fetches a note's rows only if the note has at most this many. */
 const maxRowsUnleased = 100
@@ -40,8 +59,8 @@ const notesOf = ({ schema }: QueryVariant) => `${Names.notes(schema)} as note`
 export const snapshotColumns = (coarseVersion: string): string =>
   `txid_current_snapshot()::text as snapshot, ${coarseVersion} as rough_stamp`
 
-const peekSelect = ({ coarseVersion }: QueryVariant, columns: string) =>
-  `select ${levelColumn}, ${snapshotColumns(coarseVersion)}, ${columns}`
+const peekSelect = ({ coarseVersion, fence }: QueryVariant, columns: string) =>
+  `select ${levelColumn}, ${snapshotColumns(coarseVersion)}, ${columns}${fence?.column ?? ""}`
 
 const reading = (variant: QueryVariant, fields: string) =>
   peekSelect(
@@ -86,13 +105,13 @@ const remove = (variant: QueryVariant): string => {
   const matchesGiven = `coalesce(note.noted = given.noted, note.rule = given.rule and note.data = given.data)
     and (is_unleased is null or due <= now())`
   return `with found as materialized (
-      select address from jsonb_to_recordset($1::text::jsonb)
+      select address from jsonb_to_recordset(${variant.fence?.notes ?? "$1::text"}::jsonb)
           as given (id bigint, noted timestamptz, rule text, data jsonb, is_unleased boolean),
         lateral (select note.ctid as address ${Peek.byId(notes, "given.id", "given.id", lockable(variant, matchesGiven))}
           limit 1 for update of note skip locked) as one
       where given.id = given.id + 0
     ), gone as (delete from ${notes} using found where ${isNotSerializable} and ctid = address returning true)
-    select ${levelColumn}, ${isNotSerializableWithSettings}::text as is_fit, count(*)::text as gone from gone`
+    select ${levelColumn}, ${isNotSerializableWithSettings}::text as is_fit, count(*)::text as gone${variant.fence?.column ?? ""} from gone`
 }
 
 export const texts = { wait, remove, lease, poll }

@@ -6,10 +6,10 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Installation } from "../check/Installation.js"
+import * as SharedQueues from "../check/SharedQueues.js"
 import type { Watch } from "../check/Watch.js"
 import { hasCode } from "../connection/Pool.js"
 import type { Query, QueryError } from "../connection/Session.js"
-import * as Names from "../declare/Names.js"
 import type { Target } from "./Apply.js"
 import * as CommitTimes from "./CommitTimes.js"
 import * as Cursor from "./Cursor.js"
@@ -120,11 +120,8 @@ export const make = ({ notes, targets, watch }: Settings): Lanes => {
   /** Begins a look, and resets the cursors if they are those of another installation. */
   const begin = Effect.map(Effect.zipRight(watch.used, Effect.clock), (clock): Look => {
     const installation = watch.current()
-    const { broken, exactVersion, shared } = installation
-    // The queues to skip. If a declared table's triggers are broken and another table writes to the same queue, the
-    // notes there belong to another program.
-    const foreign = broken.filter((name) => shared.has(name) && Names.queue(name) !== name).map(Names.queue)
-    const cursorScope = [exactVersion, ...foreign].join()
+    const foreign = [...SharedQueues.foreign(installation), ...installation.standing.guests]
+    const cursorScope = [installation.exactVersion, ...foreign].join()
     if (state.cursorScope.text !== cursorScope) state = startOf(cursorScope)
     const [lanes, now] = [all.filter(({ rule }) => !foreign.includes(rule)), () => Fibers.now(clock)]
     return { installation, lanes, state, horizon, askedAt: now(), now }
@@ -135,14 +132,20 @@ export const make = ({ notes, targets, watch }: Settings): Lanes => {
     return Effect.either(search({ notes: notes(), lanes, cursors, window }))
   }
 
-  /** Whether an answer does not count, because the outbox or the server has changed. The next look knows of that. */
+  /** Whether an answer does not count, because the outbox, its claims or the server have changed. */
   const isOutdated = Effect.fnUntraced(function* (look: Look, answer: Answer) {
-    const { coarseVersion, exactVersion } = look.installation
+    const { coarseVersion, exactVersion, standing } = look.installation
     // A changed catalog version or a refused query may mean that a migration has moved or replaced the outbox. After
     // any other failure, a further query would only make writers wait as long again.
     if (Either.isRight(answer) ? answer.right.coarseVersion !== coarseVersion : hasCode(answer.left, sqlState)) {
       yield* watch.checkIfChanged
       if (watch.current().exactVersion !== exactVersion) return true
+    }
+    if (Either.isRight(answer) && answer.right.epoch !== standing.epoch) {
+      yield* watch.checkEpoch(answer.right.epoch)
+      // The cursors may have kept a snapshot of the former epoch.
+      if (state.cursors.idleSnapshot) state = { ...state, cursors: { ...state.cursors, idleSnapshot: undefined } }
+      return true
     }
     if (Either.isLeft(answer) || answer.right.snapshot.next >= look.horizon) return false
     // Transaction ids have gone backwards, as after a failover, so the cursors and the snapshots are reset.

@@ -63,6 +63,7 @@ export const create = (schema: string): string => {
 export type Run = <Row>(
   query: FrequentQueries.Name,
   parameters: ReadonlyArray<string>,
+  fence: FrequentQueries.Fence,
   sendText: () => Query<ReadonlyArray<Row>>
 ) => Query<ReadonlyArray<Row>>
 
@@ -70,18 +71,24 @@ export const make = (session: Session, installation: () => Installation): Run =>
   const names = new Map<string, string>()
   /** The catalog's fingerprint when a call was refused and its text worked. The next call waits for another one. */
   let refusedAt: string | undefined
-  return (query, [first = "", second = "", third = "", fourth = ""], sendText) => {
+  return (query, [first = "", second = "", third = "", fourth = ""], fence, sendText) => {
     const { fingerprint, queryFunctions, schema, serverInfo } = installation()
     const name = names.get(schema) ?? nameIn(schema)
     names.set(schema, name)
     // The function asks for the server's start time, which the server may refuse.
     if (!queryFunctions.includes(name) || serverInfo.startedAt === undefined || fingerprint === refusedAt)
       return sendText()
-    const call = `${qualified(schema, name)}($1::text, $2::text, $3::text, $4::text, '${query}'::text)`
+    const call = `${qualified(schema, name)}(${query === "remove" ? fence.notes : "$1::text"}, $2::text, $3::text, $4::text, '${query}'::text)`
     return session
-      .autocommit<{ readonly answer: string }>(`select ${levelColumn}, ${call} as answer`, first, second, third, fourth)
+      .autocommit<{ readonly answer: string; readonly epoch?: string }>(
+        `select ${levelColumn}, ${call} as answer${fence.column}`,
+        first,
+        second,
+        third,
+        fourth
+      )
       .pipe(
-        Effect.map((rows) => rows.map(({ answer }) => JSON.parse(answer))),
+        Effect.map((rows) => rows.map(({ answer, epoch }) => Object.assign(JSON.parse(answer), { epoch }))),
         Effect.catchIf(isRefusal, () =>
           Effect.map(sendText(), (rows) => {
             refusedAt = fingerprint

@@ -93,7 +93,7 @@ export const settle = /* @__PURE__ */ Effect.fnUntraced(function* (
         else {
           const rows = left.length < note.rows.length ? left : undefined
           const replicas = isApplied && error === undefined ? merged(note, present(note)) : note.replicas
-          kept.push({ id: note.id, noted: note.noted, rows, replicas, error })
+          kept.push({ id: note.id, noted: note.noted, rule: name, rows, replicas, error })
           if (error === undefined) unfinished.add(note.xid)
         }
       }

@@ -4,7 +4,6 @@ import type * as Scope from "effect/Scope"
 import type * as Outboxes from "../../cache/transactions/Outboxes.js"
 import * as ReadGroups from "../../core/backend/ReadGroups.js"
 import type { Health } from "../check/Health.js"
-import type { Watch } from "../check/Watch.js"
 import type { Session } from "../connection/Session.js"
 import * as WriteDetection from "../connection/WriteDetection.js"
 import * as CatchUp from "./CatchUp.js"
@@ -19,7 +18,6 @@ const message = "a writer has not waited for its invalidations, which are left t
 export interface Settings extends CatchUp.Settings {
   readonly query: Pick<Session, "isFull">
   readonly health: Health
-  readonly watch: Watch
   readonly stuck: StuckNotes
 }
 

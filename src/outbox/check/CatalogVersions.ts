@@ -7,20 +7,20 @@ import { array, identifier, literal } from "../declare/Quote.js"
 import { startTime } from "./LostCommits.js"
 
 /**
- * An expression whose text changes when the table of notes, or the function of one of these rules, is made, dropped or
- * renamed.
+ * An expression whose text changes when the table of notes, the claims, or the function of one of these rules, is made,
+ * dropped or renamed.
  */
 export const exact = (option: string | undefined, rules: ReadonlyArray<string>): string => {
   const candidateSchemas = array(Names.candidateSchemas(option), "name")
   const inCandidateSchema = `in (select oid from pg_namespace where nspname = any (${candidateSchemas}))`
   return `array(
-    select oid from pg_class where relname in ('ghostdb_outbox', 'ghostdb_outbox_new') and relnamespace ${inCandidateSchema}
-    union all select oid from pg_proc where proname = any (${array(rules.flatMap(Names.functions), "name")}) and pronamespace ${inCandidateSchema}
+    select oid from pg_class where relname in ('ghostdb_outbox', 'ghostdb_outbox_new', ${literal(Names.claimTables[0])}) and relnamespace ${inCandidateSchema}
+    union all select oid from pg_proc where proname = any (${array([...rules.flatMap(Names.functions), ...Names.claimFunctions], "name")}) and pronamespace ${inCandidateSchema}
     order by 1)::text`
 }
 
 /**
- * An expression whose text changes whenever the text of {@link exact} does, and also with the rules of other programs.
+ * An expression whose text changes with the table of notes, and with the function of any program's rule.
  * It names no rule and has one subquery, so it is cheap enough for each search for notes. That subquery reads one range
  * of the index on `pg_proc`, which holds the names of the rules' functions and of the outbox's own.
  */

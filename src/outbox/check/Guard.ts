@@ -5,6 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as PendingRemovals from "../../cache/flight/PendingRemovals.js"
 import * as Sha256 from "../../cache/keys/Sha256.js"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
@@ -39,9 +40,11 @@ export interface Guard extends Pick<Marks.Marks, "start"> {
 
 const isReliable = ({ name }: Rule, { broken, shared }: Installation) => !broken.includes(name) && !shared.has(name)
 
+const isGuest = ({ name }: Rule, { standing }: Installation) => standing.guests.includes(Names.queue(name))
+
 const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
   const tables = new Map<string, ReadonlySet<string>>()
-  for (const rule of rules.filter((rule) => isReliable(rule, installation))) {
+  for (const rule of rules.filter((rule) => isReliable(rule, installation) && !isGuest(rule, installation))) {
     const id = Names.table(rule)
     const { exact = [] } = installation.declared.get(rule.name) ?? {}
     const columns = exact.map((column) => ColumnKinds.nameOf(column, rule.kinds?.get(column)))
@@ -77,6 +80,7 @@ const tableStatesOf = (
   return rules.map((rule) => {
     const [queue, { exact, triggers } = {}] = [Names.queue(rule.name), declared.get(rule.name)]
     const kinds = rule.columns.map((column) => rule.kinds?.get(column))
+    const claim = installation.standing.held.get(queue)?.mark
     return {
       tags: TableTags.keysOfAllReaders(rule),
       marks: [
@@ -85,7 +89,8 @@ const tableStatesOf = (
           key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
           value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
         },
-        ...recovery.map((value) => ({ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value }))
+        ...recovery.map((value) => ({ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value })),
+        ...(claim === undefined ? [] : [{ key: ReservedKeys.ofOutbox(`${queue}/claim`), value: claim }])
       ],
       isReliable: isReliable(rule, installation)
     }
@@ -176,12 +181,30 @@ export const make = ({
     let [latest, tables] = [installation, tablesOf(rules, installation)]
     const tableStates = tableStatesOf(rules, installation, trustsRestarts)
     const { start, update } = yield* Marks.make({ backend, health, tableStates })
+    // A guest only hides a table. If it is mistaken, an invalidation would cost the holder its entries.
+    const [unsent, guest] = [PendingRemovals.of(backend.context), PendingRemovals.withoutRetries()]
+    const listTables = (action: "add" | "delete", some: ReadonlyArray<Rule>) => {
+      for (const key of some.flatMap(TableTags.keysOfAllReaders)) unsent[action](key, guest)
+    }
+    let hidden: ReadonlyArray<Rule> = []
+    const hide = (some: ReadonlyArray<Rule>) => {
+      listTables("delete", hidden)
+      hidden = some
+      listTables("add", hidden)
+    }
+    const guestTables = () => rules.filter((rule) => isGuest(rule, latest))
+    yield* Effect.acquireRelease(
+      Effect.sync(() => hide(guestTables())),
+      () => Effect.sync(() => hide([]))
+    )
     const onChecked = (checked: Installation) =>
       Effect.suspend(() => {
         const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
         latest = checked
         tables = tablesOf(rules, checked)
-        return Effect.zipRight(warned, update(tableStatesOf(rules, checked, trustsRestarts), change))
+        hide([...new Set([...hidden, ...guestTables()])])
+        const updated = update(tableStatesOf(rules, checked, trustsRestarts), change)
+        return Effect.map(Effect.zipRight(warned, updated), () => hide(guestTables()))
       })
     return { start, tables: () => tables, onChecked }
   })

@@ -65,7 +65,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     const errors = Instrument.counter("ghostdb.outbox.errors", "Failed attempts to read or write the outbox")
     const alarmEnds = new Map<string, number>()
     let poll = { at: now(), ages: new Map() as ReadonlyMap<string, number> }
-    let check = { at: now(), broken: [] as ReadonlyArray<string> }
+    let check = { at: now(), unserved: [] as ReadonlyArray<string> }
     let hasChecked = false
     let isUnhealthy = () => false
     let reportedLoss: number | undefined
@@ -90,8 +90,8 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
         const age = poll.ages.get(rule)
         const millis = Math.max(0, at - poll.at + (age === undefined ? -pollInterval : age * 1000))
         const isLate = millis > timeLimits.lag
-        const isInstalled = !check.broken.includes(rule) && at - check.at < pollInterval + timeLimits.check
-        const isHealthy = mayBeHealthy && !isLate && isInstalled && at >= (alarmEnds.get(rule) ?? -Infinity)
+        const isServed = !check.unserved.includes(rule) && at - check.at < pollInterval + timeLimits.check
+        const isHealthy = mayBeHealthy && !isLate && isServed && at >= (alarmEnds.get(rule) ?? -Infinity)
         yield* Metric.update(lag, millis / 1000)
         yield* Metric.update(healthy, isHealthy ? 1 : 0)
         if (isLate) yield* warn(`invalidation for ${subject} is late`, `${Math.round(millis / 1000)} seconds`)
@@ -108,9 +108,9 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
           poll = { at: now(), ages }
           return publish(poll.at)
         }),
-      checked: ({ broken, lastLoss, outdated }) =>
+      checked: ({ broken, lastLoss, outdated, standing }) =>
         Effect.gen(function* () {
-          check = { at: now(), broken: broken.map(Names.queue) }
+          check = { at: now(), unserved: [...broken.map(Names.queue), ...standing.guests] }
           if (broken.length > 0) {
             const some = named(rules, broken)
             yield* alarm(

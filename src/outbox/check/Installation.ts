@@ -6,12 +6,14 @@ import * as Effect from "effect/Effect"
 import * as Names from "../declare/Names.js"
 import { array, literal } from "../declare/Quote.js"
 import type { Rule } from "../declare/Rule.js"
+import * as ClaimTables from "../install/ClaimTables.js"
 import * as Compat from "../install/Compat.js"
 import * as NoteColumns from "../install/NoteColumns.js"
 import * as CatalogVersions from "./CatalogVersions.js"
 import * as Fingerprint from "./Fingerprint.js"
 import * as Inspection from "./Inspection.js"
 import * as LostCommits from "./LostCommits.js"
+import * as Standing from "./Standing.js"
 
 export interface Installation extends Inspection.Inspection, LostCommits.Observation {
   readonly schema: string
@@ -23,13 +25,16 @@ export interface Installation extends Inspection.Inspection, LostCommits.Observa
   /** No transaction with this id or a higher id had ended when the installation was read. */
   readonly horizon: number
   readonly layout: NoteColumns.Layout
+  readonly hasClaims: boolean
+  /** The catalog does not have this, so a {@link Reader} leaves it to `Claims.ts`. */
+  readonly standing: Standing.Standing
   /** When a trigger last failed to write a note, and how many milliseconds ago that was. */
   readonly lastLoss: { readonly at: number; readonly age: number } | undefined
 }
 
 type OfDatabase = "stamp" | "rough" | "fingerprint" | "history" | "horizon" | "now"
 
-type Row = Readonly<Record<OfDatabase | "schema" | "file" | "is_upgraded" | "lost", string | null>>
+type Row = Readonly<Record<OfDatabase | "schema" | "file" | "is_upgraded" | "has_claims" | "lost", string | null>>
 
 /**
  * A query for everything in an {@link Installation} but the inspection. `history` is the expression of
@@ -50,6 +55,7 @@ const summary = (option: string | undefined, rules: ReadonlyArray<Rule>, history
       ${Fingerprint.of(tables)} as fingerprint, ${history} as history,
       txid_snapshot_xmax(txid_current_snapshot())::text as horizon, (extract(epoch from clock_timestamp()) * 1000)::text as now,
       schema, pg_relation_filenode(${object(Names.notes)})::text as file,
+      (${rules.some(({ kinds }) => kinds) && ClaimTables.areInstalled(object(Names.notes))})::text as has_claims,
       (${object(Names.newNotesIndex)} is not null)::text as is_upgraded, pg_sequence_last_value(${object(Names.lastLoss)})::text as lost
     from (select ${schema}::text as schema offset 0) as outbox`
 }
@@ -88,6 +94,8 @@ export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>, t
           file: row?.file,
           horizon: Number(row?.horizon),
           layout: row?.is_upgraded === "true" ? NoteColumns.current : Compat.layout,
+          hasClaims: row?.has_claims === "true",
+          standing: Standing.withoutClaims,
           lastLoss: row?.lost ? { at: Number(row.lost), age: Number(row.now) - Number(row.lost) } : undefined
         }
       })

@@ -54,3 +54,13 @@ export const warning = (rule: Rule, others: ReadonlyArray<Installed>): string =>
     : `GhostDB outbox: values that read ${describe(rule)} are not cached, because it shares its queue of changes with ${listed}, whose program may discard them. ` +
         `Give Outbox.table the option schema in each program, run the SQL of ${removals} when no process uses a declaration without it, and flush the caches. ${leftover}`
 }
+
+/**
+ * The queues to leave alone. If a declared table's triggers are broken and another table writes to the same queue, the
+ * notes there belong to another program.
+ */
+export const foreign = (found: {
+  readonly broken: ReadonlyArray<string>
+  readonly shared: ReadonlyMap<string, unknown>
+}): ReadonlyArray<string> =>
+  found.broken.filter((name) => found.shared.has(name) && Names.queue(name) !== name).map(Names.queue)

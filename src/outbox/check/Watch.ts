@@ -7,6 +7,7 @@ import type { Query, Session } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
 import * as CatalogVersions from "./CatalogVersions.js"
+import type { Claims } from "./Claims.js"
 import { checkInterval, type Health } from "./Health.js"
 import type * as Installation from "./Installation.js"
 import { startTime } from "./LostCommits.js"
@@ -17,6 +18,7 @@ export interface Settings {
   readonly option: string | undefined
   readonly rules: ReadonlyArray<Rule>
   readonly read: Installation.Reader
+  readonly claims: Claims
   readonly health: Health
   /** Runs after each check. */
   readonly onChecked: (installation: Installation.Installation) => Effect.Effect<void>
@@ -35,6 +37,10 @@ export interface Watch {
   readonly coarseVersion: () => string
   /** Reads the installation at once. */
   readonly check: Query<void>
+  /** The same, and records that this layer takes notes of these queues, if it holds them. */
+  readonly checkAndTake: (queues: ReadonlyArray<string>) => Query<void>
+  /** Reads the installation at once, unless it is of the epoch that a query has reported. */
+  readonly checkEpoch: (epoch: string | undefined) => Query<void>
   /** Reads the installation at once if the server is another, or a migration has moved or replaced the outbox. */
   readonly checkIfChanged: Query<void>
   /**
@@ -45,7 +51,16 @@ export interface Watch {
   readonly run: Effect.Effect<never>
 }
 
-export const make = ({ health, installation, onChecked, option, query, read, rules }: Settings): Effect.Effect<Watch> =>
+export const make = ({
+  claims,
+  health,
+  installation,
+  onChecked,
+  option,
+  query,
+  read,
+  rules
+}: Settings): Effect.Effect<Watch> =>
   Effect.gen(function* () {
     let current = installation
     yield* health.checked(current)
@@ -58,11 +73,16 @@ export const make = ({ health, installation, onChecked, option, query, read, rul
     ]
     const start = () => (current.serverInfo.startedAt === undefined ? "null" : startTime)
     const coarseVersion = () => (current.serverInfo.startedAt === undefined ? withoutStart : withStart)
-    const check = Effect.gen(function* () {
-      current = yield* read(query)
+    const checkAndTake = Effect.fnUntraced(function* (queues: ReadonlyArray<string>) {
+      const found = yield* read(query)
+      // What the catalog says counts even if the claims cannot be written, as on a full disk.
+      const claimed = yield* Effect.exit(claims.update(found, queues))
+      current = { ...found, standing: claims.standing() }
       yield* health.checked(current)
       yield* onChecked(current)
+      yield* claimed
     })
+    const check = checkAndTake([])
     const checkIfChanged = Effect.gen(function* () {
       const [row] = yield* query<Record<"stamp" | "rough" | "start", string>>(
         `select ${exactVersion} as stamp, ${coarseVersion()} as rough, concat(${start()}) as start`
@@ -81,6 +101,8 @@ export const make = ({ health, installation, onChecked, option, query, read, rul
       candidateSchemas: Names.candidateSchemas(option),
       coarseVersion,
       check,
+      checkAndTake,
+      checkEpoch: (epoch) => (epoch === current.standing.epoch ? Effect.void : check),
       checkIfChanged,
       used: isUsed.open,
       run

@@ -10,7 +10,7 @@ export const timeLimits = {
   statement: 4500,
   /** The server's timeout between two statements of a query's transaction. */
   idleTransaction: 5000,
-  /** How long the start of a layer with declared tables waits for the cache and for a backlog. */
+  /** How long the start of a layer with declared tables waits for the cache and a backlog, and its stop for its claims. */
   startup: 1000,
   /** How long a writer waits while invalidation makes no progress. */
   progress: 5000,
@@ -28,6 +28,8 @@ export const timeLimits = {
   lag: 5000,
   /** How long a rule stays healthy without a check of the installation, beyond the `pollInterval`. */
   check: 30_000,
+  /** How long a claim outlives its layer's last check, beyond the `pollInterval`. */
+  claim: 15_000,
   /** The server's timeout for one statement of an audit. */
   auditStatement: 2000,
   /** How long an audit waits for the tables that a load's statements read. */

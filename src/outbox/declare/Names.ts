@@ -50,6 +50,17 @@ export const notes = (schema: string): string => qualified(schema, "ghostdb_outb
 /** The index of new notes. A table that has it is up to date. */
 export const newNotesIndex = (schema: string): string => qualified(schema, "ghostdb_outbox_new")
 
+/** The tables and the functions of `ClaimTables.ts`. */
+export const claimTables = ["ghostdb_outbox_claims", "ghostdb_outbox_layers"] as const
+export const claimFunctions = ["ghostdb_claim", "ghostdb_epoch"] as const
+
+export const claims = (schema: string): string => qualified(schema, claimTables[0])
+
+export const claimFunction = (schema: string): string => qualified(schema, claimFunctions[0])
+
+/** An expression for the claims' epoch, a text that changes with any claim. */
+export const epoch = (schema: string): string => `${qualified(schema, claimFunctions[1])}()`
+
 /** The names of the functions of `QueryFunction.ts` begin with this. */
 export const queryFunctionPrefix = "ghostdb_queries_"
 

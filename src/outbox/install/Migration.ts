@@ -4,6 +4,7 @@ import * as Names from "../declare/Names.js"
 import { array, dollarQuoted, identifier, literal } from "../declare/Quote.js"
 import type { Rule } from "../declare/Rule.js"
 import * as TableTags from "../declare/TableTags.js"
+import * as ClaimTables from "./ClaimTables.js"
 import * as Compat from "./Compat.js"
 import * as IgnoredColumns from "./IgnoredColumns.js"
 import * as LockRetries from "./LockRetries.js"
@@ -103,8 +104,8 @@ const install = (schema: string, rule: Rule, notifies: boolean) =>
   Triggers.create(schema, rule)
 
 /**
- * Creates what is missing of the table of notes and of the function for the layer's queries, and then of each rule's
- * triggers. Without a rule, no layer would call that function.
+ * Creates what is missing of the table of notes, the claims and the function for the layer's queries, and then of each
+ * rule's triggers. Without a rule, no layer would call that function.
  */
 export const up = (
   schema: string | undefined,
@@ -123,6 +124,7 @@ export const up = (
           NotesTable.create(outboxSchema),
           ...rules.map((rule) => check(outboxSchema, rule)),
           NotesTable.upgrade(outboxSchema),
+          rules.some(({ kinds }) => kinds) ? ClaimTables.create(outboxSchema) : "",
           rules.length > 0 ? createQueryFunction(outboxSchema) : ""
         ].join("")
       },
@@ -152,13 +154,15 @@ const drop = (schema: string, name: string) => `
   end if;`
 
 /**
- * Drops the functions for the layers' queries if no rule is left, since they would keep the schema from being dropped.
+ * Drops the claims and the functions for the layers' queries if no rule is left, since they would keep the schema from
+ * being dropped.
  */
-const dropQueryFunctions = (schema: string) => {
+const dropUnused = (schema: string) => {
   const inSchema = `from pg_proc where pronamespace = to_regnamespace(${literal(identifier(schema))})`
-  return `
+  const hasNoRule = `not exists (select ${inSchema} and proname ^@ ${literal(Names.functions("")[0])})`
+  return `${ClaimTables.drop(schema, hasNoRule)}
   for step in select oid::regprocedure as name ${inSchema} and ${Names.isQueryFunction} and pg_has_role(proowner, 'usage')
-    and not exists (select ${inSchema} and proname ^@ ${literal(Names.functions("")[0])})
+    and ${hasNoRule}
   loop
     execute format('drop function %s', step.name);
   end loop;`
@@ -181,5 +185,5 @@ export const down = (schema: string | undefined, name: string): string =>
   if to_regprocedure(${literal(triggerFunction)}) is not null then${drop("public", name)}
   end if;`
     )
-    return [{ locks, code: drop(outboxSchema, name) + dropSecond.join("") + dropQueryFunctions(outboxSchema) }]
+    return [{ locks, code: drop(outboxSchema, name) + dropSecond.join("") + dropUnused(outboxSchema) }]
   })

@@ -16,6 +16,8 @@ export interface Program {
   readonly troubles: ReadonlyArray<Trouble>
   /** All layers have the option `trustRestarts`. */
   readonly trustsRestarts?: true
+  /** A further process with the declared tables and another cache starts at this time, and only idles. */
+  readonly secondCache?: { readonly at: number; readonly isOff?: true }
 }
 
 /** All have the same columns. `todos.org` refers to a user and cascades, and `events` is partitioned by `org`. */

@@ -531,9 +531,15 @@ export const generate = (
     episodes.push(episode)
     steps.push(...episode.steps)
   }
+  const [processes, caches] = [deployed(setting, released), Random.make(seed, "caches")]
+  // The processes of 0.9.0 hold no claim.
+  const haveClaims = !processes.some(({ isReleased }) => isReleased)
   return {
     ...setting,
-    processes: deployed(setting, released),
+    processes,
+    ...maybe(caches, haveClaims ? 0.35 : 0, () => ({
+      secondCache: { at: caches.pick(caches.chance(0.5) ? steps : steps.slice(0, 1)).at, ...flag(caches, 0.3, "isOff") }
+    })),
     ...flag(events, 0.25, "trustsRestarts"),
     steps,
     troubles: episodes.flatMap(({ troubles }) => troubles)

@@ -230,6 +230,11 @@ export const run = async (program: Program, equipment: Equipment, isTraced = fal
   const one = new Run(history, loop, database, servers, released, isTraced)
   for (const at of [undefined, ...processes.keys()]) one.start(at, () => {})
   for (const trouble of troubles) one.schedule(trouble)
+  if (program.secondCache !== undefined) {
+    const process = loop.process("second cache", trace)
+    const layer = Service.secondCache(program, () => database.connect(process, "shop", []))
+    process.after(program.secondCache.at, phase.io, () => process.fork(Effect.ignore(Layer.launch(layer))))
+  }
   const open = new Set(steps)
   for (const step of steps) loop.at(step.at, () => one.act(step.actions, () => open.delete(step)))
 

@@ -2,10 +2,11 @@
 import type { Duplex } from "node:stream"
 import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
-import { Layer, Redacted, Schema } from "effect"
+import { Effect, Layer, Redacted, Schema } from "effect"
 import * as Package from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
+import { backendOf } from "../../../../src/core/backend/Service.js"
 import type { Cache, Code as CacheCode } from "../Servers.js"
 import * as Driver from "./driver.js"
 import {
@@ -120,5 +121,18 @@ export const layer = (plan: ProcessPlan, service: Service, cache: Cache, stream:
     Layer.provide(OfLayer),
     Layer.provideMerge(Database),
     Layer.provideMerge(Cache)
+  )
+}
+
+/** The layers of a program's `secondCache`. Unless it is off, its memory passes for servers, so that it takes claims. */
+export const secondCache = (program: Program, stream: () => Duplex) => {
+  const { GhostDB, GhostDBMemory, GhostDBOff } = sources
+  const { lacks, isReleased, ...plan } = program.processes[0] ?? {}
+  const declared = make(program, plan, undefined).rules.filter(({ kinds }) => kinds)
+  const isOff = program.secondCache?.isOff === true
+  const disguise = Effect.map(GhostDB, (client) => Object.assign(backendOf(client).context, { isInProcess: isOff }))
+  return Outbox.layer(declared).pipe(
+    Layer.provide(Layer.effectDiscard(disguise)),
+    Layer.provide([pool(stream, 2), isOff ? GhostDBOff : GhostDBMemory()])
   )
 }

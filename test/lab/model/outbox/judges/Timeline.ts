@@ -26,6 +26,9 @@ const attemptTimeout = 1000
 /** A layer checks the triggers so often, or at each poll if that is less often. */
 const checkInterval = 5000
 
+/** A claim outlives a process that has crashed by so long. */
+const claimLease = 15_000
+
 /** A layer's start waits so long for the changes from before. */
 const longestStart = 1000
 
@@ -203,6 +206,34 @@ export class Timeline {
     return commits
       .filter((earlier) => earlier.at < at && at < this.lastApplied(earlier, source))
       .every((earlier) => earlier.touches.length <= fewRows && !this.#troubles.some(overlaps(earlier.at, at)))
+  }
+
+  /** L28: whether the second cache may have stood in between these times, and have taken notes of a declared table. */
+  mayHaveStoodIn(source: Watched, from: number, until: number): boolean {
+    const { commits, program } = this.history
+    const lives = this.#livesOf(source)
+    return lives.some(({ ended }) => {
+      const back = Math.min(...lives.flatMap((life) => (life.ended > ended ? this.#noticedBy(life, ended, 0) : [])))
+      const isVacant = !lives.some((life) => life.started < ended && back < life.ended)
+      const hasNotes = commits.some((commit) => commit.at < back && ended < this.lastApplied(commit, source))
+      return isVacant && hasNotes && (program.secondCache?.at ?? Infinity) < back && ended < until && from < back
+    })
+  }
+
+  /** L28: whether a process may take itself for a guest, because it has started while Redis lacked the cache's id. */
+  mayBeGuest({ began }: Life, time: number): boolean {
+    const { lives, program } = this.history
+    return this.#troubles.some(({ from, is, until }) => {
+      const hasEnded = lives.some(({ ended }) => from - claimLease < ended && ended < until + checkInterval)
+      const end = Math.max(began, until) + 2 * checkInterval + (hasEnded ? claimLease : 0)
+      return (
+        is === "outage" &&
+        program.server.kind === "redis" &&
+        from < began &&
+        began < until + checkInterval &&
+        time < end
+      )
+    })
   }
 
   /** L20: until when the notes of a commit may be applied again. */

@@ -103,6 +103,8 @@ const excuseAfter = (timeline: Timeline, { began, read }: Load, earlier: Readonl
   if (declared.some(({ source }) => !timeline.watches(loader, source))) return "L23"
   const isShared = program.processes.some(({ isNeighbour, namesSchema }) => isNeighbour && !namesSchema)
   if (isShared && declared.length > 0) return "L25"
+  if (declared.some(({ source }) => timeline.mayHaveStoodIn(source, from, began))) return "L28"
+  if (declared.length > 0 && [read, last.read].some(({ began, life }) => timeline.mayBeGuest(life, began))) return "L28"
   const mayBeStuck = (commit: Commit, { source }: Dependency) =>
     commit.at < began &&
     changes(timeline, commit, { source, selection: {} }) &&

@@ -1,0 +1,74 @@
+/**
+ * Tells whether the id in a claim is that of this layer's cache. Each layer makes up an id, and stores it in its cache
+ * before it names it to anybody. So a cache can have several ids, and no two layers race for one. A layer keeps the ids
+ * that it has found, and puts them back after a flush or an eviction, for the layers that start later.
+ */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Sha256 from "../../cache/keys/Sha256.js"
+import * as TagIds from "../../cache/tags/TagIds.js"
+import type { Backend } from "../../core/backend/Backend.js"
+import * as Batch from "../../core/backend/Batch.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import { ttlForServer } from "../../core/model/Ttl.js"
+import * as Claim from "./Claim.js"
+
+/** An id stays in the cache for this many milliseconds after it was stored. */
+const lifetime = 30 * 86_400_000
+
+/** An id has several keys, so that one is likely to outlive a node. */
+const keysOf = (id: string) => [0, 1, 2, 3].map((copy) => ReservedKeys.ofOutbox(`cache/${copy}/${id}`))
+
+export interface CacheIds extends Claim.Claimant {
+  /** Looks for these ids in the cache, and stores those of its own that are missing there. */
+  readonly exchange: (ids: ReadonlyArray<string>) => Effect.Effect<void>
+  /** Stores those of these ids that are its own, which renews their lifetimes. */
+  readonly store: (ids: ReadonlyArray<string>) => Effect.Effect<void>
+}
+
+const ofProcess: CacheIds = {
+  id: Claim.inProcess,
+  address: undefined,
+  owns: (id) => id === Claim.inProcess,
+  exchange: () => Effect.void,
+  store: () => Effect.void
+}
+
+/** `backend` must not fail open, since an outage would then look like another cache. */
+export const make = (backend: Backend): CacheIds => {
+  const { address, isInProcess } = backend.context
+  if (isInProcess === true) return ofProcess
+  const id = TagIds.random()
+  const known = new Map<string, boolean>().set(id, true).set(Claim.inProcess, false)
+
+  const put = (keys: ReadonlyArray<string>) =>
+    keys.length === 0
+      ? Effect.void
+      : Effect.asVoid(backend.put(keys.map((key) => ({ key, value: true, ttl: ttlForServer(lifetime) }))))
+  const ownKeys = (ids: ReadonlyArray<string>) => ids.filter((one) => known.get(one)).flatMap(keysOf)
+
+  const exchange = Effect.fnUntraced(function* (ids: ReadonlyArray<string>) {
+    if (ids.length === 0) return
+    const keys = ids.flatMap(keysOf)
+    const reads = yield* backend.getMany(keys, { fresh: true })
+    const answers = Batch.zip(
+      keys,
+      reads.map((read) => (Either.isRight(read) ? read.right._tag : undefined))
+    )
+    for (const one of ids.filter((one) => known.get(one) !== true)) {
+      const copies = keysOf(one).map((key) => answers.get(key))
+      if (copies.includes("Hit") || !copies.includes(undefined)) known.set(one, copies.includes("Hit"))
+    }
+    yield* put(ownKeys(ids).filter((key) => answers.get(key) === "Miss"))
+  })
+
+  return {
+    id,
+    get address() {
+      return address && Sha256.hex(address()).slice(0, 16)
+    },
+    owns: (one) => known.get(one),
+    exchange,
+    store: (ids) => Effect.suspend(() => put(ownKeys(ids)))
+  }
+}

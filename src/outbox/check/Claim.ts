@@ -1,0 +1,99 @@
+/**
+ * Decides which cache takes a declared table's notes. Whoever applies a note deletes it, so a queue can serve only one
+ * cache, its holder. A layer with another cache is a guest. A `Claim` is a stored format.
+ */
+import * as TagIds from "../../cache/tags/TagIds.js"
+import { timeLimits } from "../connection/TimeLimits.js"
+
+/** A cache that holds a claim, or has held it. The times are the database's, in milliseconds since 1970. */
+export interface Holder {
+  readonly cache: string
+  /** A hash of the servers' addresses. It does not identify a cache, since each machine has its own `localhost`. */
+  readonly address?: string | undefined
+  readonly since: number
+  /** When it last had a running layer, to within {@link seenInterval}. */
+  readonly seen: number
+  /** A text that changes when another cache has taken notes. It is one of the table's marks. */
+  readonly mark?: string | undefined
+}
+
+export interface Claim {
+  /** The last one holds the claim. It stands in for those before it, who get the claim back when they return. */
+  readonly holders: ReadonlyArray<Holder>
+  /** Whether the earlier holders have got new marks. Until then the holder deletes no note, so they lose no entry. */
+  readonly isTaking: boolean
+}
+
+/** What the database says of a queue. */
+export interface Found {
+  readonly claim: Claim | undefined
+  /** The cache to which an administrator hands the claim. */
+  readonly heir: string | null
+  /** The caches of the running layers that have held the claim at their last checks, with the times of those. */
+  readonly running: ReadonlyArray<Pick<Holder, "cache" | "seen">>
+}
+
+/** A layer's cache. */
+export interface Claimant {
+  /** The id under which it takes a claim that it has not held before. */
+  readonly id: string
+  readonly address: string | undefined
+  /** Whether an id is one of this cache. That is undefined until the cache has answered. */
+  readonly owns: (id: string) => boolean | undefined
+}
+
+/** The id of all caches that live in a process. They never count as running, so they give way to any other. */
+export const inProcess = "in-process"
+
+const seenInterval = 3_600_000
+
+/**
+ * Whether a former holder has been away for longer than it had been there, and for more than a restart takes. Otherwise
+ * a laptop that has once come first would take the claim from production for ever.
+ */
+const hasLeft = ({ cache, seen, since }: Holder, now: number) =>
+  cache === inProcess || now - seen > Math.max(2 * seenInterval, seen - since)
+
+/** The most earlier holders that a claim lists. Those in the middle go, since a burst of test runs may add many. */
+const maxEarlier = 7
+
+const heldBy = (holder: Holder, earlier: ReadonlyArray<Holder>): Claim => ({
+  holders: [...earlier.toSpliced(maxEarlier - 1, earlier.length - maxEarlier), holder],
+  isTaking: earlier.length === 0
+})
+
+/** The claim after a layer's check. It is the same object if nothing changes. */
+export const next = ({ claim, heir, running }: Found, { address, id, owns }: Claimant, now: number): Claim => {
+  const newcomer = { cache: id, address, since: now, seen: now }
+  // The first holder has no mark, so the entries from before there were claims stay valid.
+  if (claim === undefined) return heldBy(newcomer, [])
+  const { holders } = claim
+  const isRunning = ({ cache }: Holder) => running.some((layer) => layer.cache === cache)
+  const at = holders.findLastIndex(({ cache }) => owns(cache))
+  const own = holders[at]
+  const self = own === undefined ? { ...newcomer, mark: TagIds.random() } : { ...own, address, seen: now }
+  if (heir !== null && owns(heir)) return heldBy({ ...self, cache: heir }, [])
+  if (own !== undefined && at === holders.length - 1)
+    return now - own.seen < seenInterval ? claim : { ...claim, holders: holders.with(at, self) }
+
+  const isFree = !holders.slice(-1).some(isRunning)
+  if (own !== undefined) return isFree || !hasLeft(own, now) ? heldBy(self, holders.slice(0, at)) : claim
+  if (holders.some(({ cache }) => owns(cache) === undefined)) return claim
+  if (id === inProcess) return isFree ? heldBy(self, holders) : claim
+
+  // A cache that was emptied while none of its layers ran has lost its id. It succeeds the holder at its address,
+  // and does not wait for the long `pollInterval` of a layer that may have been killed.
+  const remembered = holders.filter((holder) => isRunning(holder) || !hasLeft(holder, now))
+  const place = remembered.findLastIndex((holder) => address !== undefined && holder.address === address)
+  const former = remembered[place]
+  const isActive = running.some(({ cache, seen }) => cache === former?.cache && now - seen < timeLimits.claim)
+  if (former !== undefined && !isActive) return heldBy({ ...self, since: former.since }, remembered.slice(0, place + 1))
+  return isFree ? heldBy(self, remembered) : claim
+}
+
+/** The claim once its holder is about to delete notes. */
+export const taking = (claim: Claim): Claim => {
+  if (claim.isTaking) return claim
+  const earlier = claim.holders.slice(0, -1).map((holder) => ({ ...holder, mark: TagIds.random() }))
+  return { holders: [...earlier, ...claim.holders.slice(-1)], isTaking: true }
+}

@@ -1,0 +1,129 @@
+/**
+ * The SQL that makes the tables of claims, which say which cache takes each declared table's notes. They are unlogged,
+ * so that no publication includes them. Layers use them only through two functions, and so need no grant. Row-level
+ * security would do that too, but it fails the `pg_dump` of a role that only reads.
+ *
+ * | column         | meaning                                                                                 |
+ * | -------------- | --------------------------------------------------------------------------------------- |
+ * | `claims.state` | a `Claim` of `check/Claim.ts`                                                           |
+ * | `claims.heir`  | the id of the cache to which an administrator hands the claim                           |
+ * | `claims.epoch` | a number that grows with each change of a `state`. The highest is the outbox's epoch    |
+ * | `layers.held`  | for each queue that a running layer holds, the id of its cache                          |
+ * | `layers.place` | the oids of the database and the table, since no layer runs on a copy that has its rows |
+ * | `layers.seen`  | when the layer has last reported                                                        |
+ * | `layers.until` | when the layer counts as ended, unless it reports again                                 |
+ */
+import * as Names from "../declare/Names.js"
+import { dollarQuoted, literal, qualified } from "../declare/Quote.js"
+
+const tablesIn = (schema: string) => Names.claimTables.map((name) => qualified(schema, name))
+
+const signaturesIn = (schema: string) => [`${Names.claimFunction(schema)}(jsonb)`, Names.epoch(schema)]
+
+const asOwner = "returns text language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off"
+
+/**
+ * Records that a layer runs, stores its `changes` if the epoch is still the one that it has seen, and gives the claims
+ * of its `queues`. A caller who may not delete notes gets null.
+ */
+const claimBody = (schema: string) => {
+  const [claims, layers = ""] = tablesIn(schema)
+  return `declare
+  caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+  here text := (select concat(oid, '/', to_regclass(${literal(layers)})::oid) from pg_database where datname = current_database());
+begin
+  if not exists (
+    select from pg_class as notes, pg_roles where notes.oid = to_regclass(${literal(Names.notes(schema))}) and rolname = caller
+      and has_table_privilege(caller, notes.oid, 'delete')
+      and (not relrowsecurity or rolbypassrls or pg_has_role(caller, relowner, 'usage') or exists (
+        select from pg_policy, unnest(polroles) as member
+        where polrelid = notes.oid and polpermissive and polcmd in ('d', '*') and pg_get_expr(polqual, polrelid) = 'true'
+          and (member = 0 or pg_has_role(caller, member, 'usage'))))
+  ) then
+    return null;
+  end if;
+  if $1 -> 'changes' <> '{}' then
+    lock table ${claims} in exclusive mode;
+    if ${Names.epoch(schema)} = $1 ->> 'epoch' then
+      insert into ${claims} as claim (queue, state, epoch)
+      select key, value, greatest(($1 ->> 'epoch')::bigint + 1, (extract(epoch from now()) * 1000000)::bigint) from jsonb_each($1 -> 'changes')
+      on conflict (queue) do update
+      set state = excluded.state, epoch = excluded.epoch, heir = nullif(claim.heir, excluded.state #>> '{holders,0,cache}');
+    end if;
+  end if;
+  if $1 -> 'held' = '{}' then
+    delete from ${layers} where id = $1 ->> 'layer';
+  else
+    insert into ${layers} values ($1 ->> 'layer', $1 -> 'held', here, now(), now() + ($1 ->> 'lease')::interval)
+    on conflict (id) do update set held = excluded.held, place = excluded.place, seen = excluded.seen, until = excluded.until;
+    delete from ${layers} where id in (select id from ${layers} where until < now() for update skip locked);
+  end if;
+  return (
+    with running as materialized (
+      select held, floor(extract(epoch from max(seen)) * 1000) as seen from ${layers} where until > now() and place = here group by held)
+    select json_build_object('epoch', coalesce(max(epoch), 0)::text, 'now', floor(extract(epoch from now()) * 1000), 'queues',
+      json_object_agg(queue, json_build_object('claim', state, 'heir', heir,
+        'running', array(select json_build_object('cache', held ->> queue, 'seen', seen) from running where jsonb_exists(held, queue))))
+        filter (where jsonb_exists($1 -> 'queues', queue)))
+    from ${claims});
+end`
+}
+
+/** Replaces a new table's default privileges: those who may read the notes may read it, as a backup needs. */
+const restrict = (schema: string, table: string) => {
+  const grantees = (name: string) =>
+    `select distinct case grantee when 0 then 'public' else grantee::regrole::text end as name
+        from pg_class, aclexplode(relacl) where oid = ${literal(name)}::regclass and grantee <> relowner`
+  return `
+      for step in ${grantees(table)} loop
+        execute ${literal(`revoke all on ${table} from `)} || step.name;
+      end loop;
+      for step in ${grantees(Names.notes(schema))} and privilege_type = 'SELECT'
+          and (not relrowsecurity or grantee in (select oid from pg_roles where rolbypassrls)) loop
+        execute ${literal(`grant select on ${table} to `)} || step.name;
+      end loop;`
+}
+
+/** The PL/pgSQL that creates what is missing. If its role may not, the layers go on without claims. */
+export const create = (schema: string): string => {
+  const [tables, signatures] = [tablesIn(schema), signaturesIn(schema)]
+  const found = [
+    ...tables.map((name) => `to_regclass(${literal(name)})`),
+    ...signatures.map((name) => `to_regprocedure(${literal(name)})`)
+  ]
+  const epochBody = `begin return (select coalesce(max(epoch), 0) from ${tables[0]}); end`
+  return `
+  if num_nulls(${found.join(", ")}) > 0 then
+    begin
+      create unlogged table if not exists ${tables[0]} (
+        queue text primary key, state jsonb not null, heir text, epoch bigint not null) with (vacuum_truncate = false);
+      create unlogged table if not exists ${tables[1]} (
+        id text primary key, held jsonb not null, place text not null, seen timestamptz not null, until timestamptz not null
+      ) with (vacuum_truncate = false);${tables.map((table) => restrict(schema, table)).join("")}
+      create or replace function ${signatures[0]} ${asOwner} as ${dollarQuoted(claimBody(schema))};
+      create or replace function ${signatures[1]} ${asOwner} as ${dollarQuoted(epochBody)};
+      grant execute on function ${signatures.join(", ")} to public;
+    exception when insufficient_privilege then null;
+    end;
+  end if;`
+}
+
+/** The PL/pgSQL that drops the tables and the functions, if `condition` holds and its role owns them. */
+export const drop = (schema: string, condition: string): string => `
+  if to_regclass(${literal(Names.claims(schema))}) is not null and ${condition} then
+    begin
+      drop function if exists ${signaturesIn(schema).join(", ")};
+      drop table if exists ${tablesIn(schema).join(", ")};
+    exception when insufficient_privilege then null;
+    end;
+  end if;`
+
+/**
+ * The condition that the claims are installed beside the table of notes with this oid, by a role that has its owner's
+ * rights. Anybody else's functions could keep the layers from their notes.
+ */
+export const areInstalled = (notes: string): string => `exists (
+  select from pg_class as notes where oid = ${notes}
+    and 2 = (select count(*) from pg_class where relname in (${Names.claimTables.map(literal)}) and relnamespace = notes.relnamespace)
+    and 2 = (select count(*) from pg_proc where proname in (${Names.claimFunctions.map(literal)}) and pronamespace = notes.relnamespace
+      and has_function_privilege(oid, 'execute') and pg_has_role(proowner, notes.relowner, 'member')))`

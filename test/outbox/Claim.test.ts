@@ -1,0 +1,35 @@
+/** Who gets a claim, over hours and days. */
+import { expect, it } from "vitest"
+import * as Claim from "../../src/outbox/check/Claim.js"
+
+/** A check by a cache at some hour, while the caches in `running` have layers. Its address is its first letter. */
+type Check = readonly [hour: number, cache: string, ...running: ReadonlyArray<string>]
+
+const holdersAfter = (...checks: ReadonlyArray<Check>) => {
+  let claim: Claim.Claim | undefined
+  for (const [hour, id, ...caches] of checks) {
+    const running = caches.map((cache) => ({ cache, seen: hour * 3.6e6 }))
+    claim = Claim.next({ claim, heir: null, running }, { id, address: id[0], owns: (one) => one === id }, hour * 3.6e6)
+  }
+  return claim?.holders.map(({ cache }) => cache).join()
+}
+
+it("a cache that has served for a week gets its claim back after a weekend", () =>
+  expect(holdersAfter([0, "prod"], [168, "prod"], [169, "laptop"], [220, "prod", "laptop"])).toBe("prod"))
+
+it("a laptop that came first for a moment does not get it back on the next day", () =>
+  expect(holdersAfter([0, "laptop"], [1, "prod"], [24, "laptop", "prod"])).toBe("laptop,prod"))
+
+it("a former stand-in has no right against the cache to which the service has moved", () =>
+  expect(holdersAfter([0, "nodes"], [0, "laptop"], [0, "nodes", "laptop"], [0, "redis"], [0, "laptop", "redis"])).toBe(
+    "nodes,redis"
+  ))
+
+it("another cache at the holder's address gives the claim back, and does not take it again", () =>
+  expect(holdersAfter([0, "p1"], [0, "p2"], [0, "p1", "p2"], [0, "p2", "p1"])).toBe("p1"))
+
+it("caches that have left are forgotten", () =>
+  expect(holdersAfter([0, "a"], [0, Claim.inProcess], [1, "b"], [3, "c"])).toBe("b,c"))
+
+it("a cache that is emptied at each restart leaves a short list", () =>
+  expect(holdersAfter(...Array.from({ length: 100 }, (_, at): Check => [at, `p${at}`]))?.split(",")).toHaveLength(8))

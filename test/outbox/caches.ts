@@ -1,0 +1,60 @@
+/** Processes of the service in `roles.ts` that have different caches on one database. */
+import { Context, Duration, Effect, Exit, Layer, Logger, Scope } from "effect"
+import { GhostDB, TestCluster } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as Service from "../../src/core/backend/Service.js"
+import { checkInterval } from "../../src/outbox/check/Health.js"
+import * as Clocks from "../support/Clocks.js"
+import { create, members } from "./roles.js"
+import { clusterLayer, noPolls, run } from "./support.js"
+
+export const migrated = Effect.zipRight(create(), run(Outbox.migration([members])))
+
+/** Three nodes in memory, whose clients take them for servers at this address. */
+export const cacheAt = (address: string) =>
+  Effect.map(Layer.build(clusterLayer({ nodes: 3 })), (built) => {
+    const cluster = Context.get(built, TestCluster)
+    const client = Effect.tap(cluster.client(), (client) => {
+      Object.assign(Service.backendOf(client).context, { isInProcess: false, address: () => address })
+    })
+    return { cluster, layer: Layer.scoped(GhostDB, client) }
+  })
+
+/**
+ * Starts a process, and gives the function that runs an effect in it. It polls only at its start. Its periodic checks
+ * wait for the latch `checks`, and then follow each use of the database closely.
+ */
+export const processOf = <E>(cache: { readonly layer: Layer.Layer<GhostDB, E> }, tables = [members]) =>
+  Effect.gen(function* () {
+    const [real, polled, checks] = [yield* Effect.clock, yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+    let skipped = 0n
+    const clock = Clocks.make({
+      wall: Date.now,
+      monotonic: () => real.unsafeCurrentTimeNanos() + skipped,
+      sleep: (time) => {
+        const millis = Duration.toMillis(time)
+        if (millis === checkInterval) return Effect.zipRight(real.sleep(Duration.millis(20)), checks.await)
+        if (millis < 200) return real.sleep(time)
+        return Effect.zipRight(millis === 3_600_000 ? polled.open : Effect.void, Effect.never)
+      }
+    })
+    const lines: Array<string> = []
+    const logger = Logger.replace(
+      Logger.defaultLogger,
+      Logger.make(({ message }) => void lines.push(String(message)))
+    )
+    const scope = yield* Effect.acquireRelease(Scope.make(), (own) => Scope.close(own, Exit.void))
+    const client = yield* Scope.extend(Layer.build(cache.layer), scope)
+    const on = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(Effect.provide(effect, client), logger)
+    yield* on(Effect.withClock(Scope.extend(Layer.build(Outbox.layer(tables, noPolls)), scope), clock))
+    yield* polled.await
+    const idleForAnHour = Effect.sync(() => {
+      skipped += 3_600_000_000_000n
+    })
+    return Object.assign(on, {
+      checks,
+      idleForAnHour,
+      log: () => lines.filter((line) => line.includes("outbox")).join("\n"),
+      stop: Scope.close(scope, Exit.void)
+    })
+  })

@@ -1,0 +1,252 @@
+/** One cache takes a declared table's notes, and layers with other caches are guests. */
+import { describe, expect, layer } from "@effect/vitest"
+import { Effect, Layer } from "effect"
+import { GhostDB, GhostDBMemory, GhostDBOff, GhostDBTest, Transactions } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as Names from "../../src/outbox/declare/Names.js"
+import * as Postgres from "../support/postgres.js"
+import { until } from "../support/until.js"
+import { cacheAt, migrated, processOf } from "./caches.js"
+import { entries, isCached, members, role, warm } from "./roles.js"
+import {
+  count,
+  inTransaction,
+  isolated,
+  metric,
+  notes,
+  run,
+  Server,
+  serverLayer,
+  session,
+  track,
+  value
+} from "./support.js"
+import { withLimits } from "./timeLimits.js"
+
+const set = (to: string) => run(`update members set role = '${to}'`)
+
+/** The role after all committed changes. */
+const latestRole = Effect.zipRight(Outbox.awaitApplied, role)
+
+const becomesCached = until(Effect.zipRight(Outbox.awaitApplied, isCached()))
+
+/** Lets the claims of all layers lapse, as a pause or a kill does. */
+const lapse = run(`update ${notes}_layers set until = '-infinity'`)
+
+/** A database with a warm process of the cache `production`. `other` is a second cache. */
+const setUp = Effect.gen(function* () {
+  yield* migrated
+  const [production, other] = [yield* cacheAt("production"), yield* cacheAt("laptop")]
+  const first = yield* processOf(production)
+  return { production, other, first, before: yield* first(warm) }
+})
+
+const inProcess = { GhostDBTest, GhostDBMemory: GhostDBMemory(), GhostDBOff }
+
+/** A process with an SQL client of its own, so that its transactions involve no other layer. */
+const apart = (cache: Parameters<typeof processOf>[0]) =>
+  Effect.gen(function* () {
+    const on = yield* session(undefined, { maxConnections: 4, host: "apart" })
+    const process = yield* on(Effect.zipRight(track, processOf(cache)))
+    return Object.assign(<A, E, R>(effect: Effect.Effect<A, E, R>) => on(process(effect)), { ...process })
+  })
+
+const writes = {
+  "a library's transaction": (to: string) => Transactions.around(set(to)),
+  awaitApplied: (to: string) => Effect.zipRight(set(to), Outbox.awaitApplied),
+  "a tracked transaction": (to: string) => inTransaction(set(to)),
+  "hundreds of notes": (to: string) =>
+    Transactions.around(run(`do $$ begin for n in 1..300 loop update members set role = '${to}'; end loop; end $$`))
+}
+
+describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
+  layer(serverLayer, { excludeTestServices: true })("claims:", (it) => {
+    const test = (name: string, body: () => Generator<any, void, any>) =>
+      it.effect(name, () => isolated()(Effect.gen(body) as Effect.Effect<void>))
+
+    for (const [name, own] of Object.entries({ "a second cache": undefined, ...inProcess })) {
+      test(`${name} is a guest, which reads from the database and leaves the notes alone`, function* () {
+        const { before, first, other } = yield* setUp
+        yield* set("admin")
+        const guest = yield* processOf(own ? { layer: own } : other)
+        expect(yield* guest(Effect.all([latestRole, isCached()]))).toEqual(["admin", false])
+        expect(yield* count("due = '-infinity'")).toBe(1)
+        expect(guest.log()).toMatch(/another cache gets the changes to the table "members"/)
+        expect(yield* metric("healthy", Names.queue(members.name))).toBe(0)
+        expect(yield* first(Effect.all([entries, latestRole, isCached()]))).toEqual([before, "admin", true])
+        expect(first.log()).toBe("")
+      })
+
+      test(`${name} costs a restart its entries only if it has taken notes meanwhile`, function* () {
+        const { before, first, other, production } = yield* setUp
+        yield* first.stop
+        const idle = yield* processOf(own ? { layer: own } : other)
+        const second = yield* processOf(production)
+        expect(yield* second(warm)).toEqual(before)
+        yield* Effect.all([idle.stop, second.stop, set("admin")])
+        const standIn = yield* processOf(own ? { layer: own } : other)
+        expect([yield* standIn(latestRole), yield* count(), standIn.log()]).toEqual([
+          "admin",
+          0,
+          expect.not.stringContaining("guest")
+        ])
+
+        const third = yield* processOf(production)
+        expect(yield* third(Effect.all([role, isCached()]))).toEqual(["admin", true])
+        const after = yield* third(entries)
+        expect(yield* (yield* processOf(production))(warm)).toEqual(after)
+        // The stand-in learns of the return from its next look, although that finds no note.
+        yield* Effect.zipRight(set("owner"), third(Outbox.awaitApplied))
+        expect(yield* standIn(Effect.all([latestRole, isCached()]))).toEqual(["owner", false])
+      })
+    }
+
+    for (const [way, write] of Object.entries(writes)) {
+      test(`a process that starts after a flush invalidates by ${way}, and recovers`, function* () {
+        const { first, production } = yield* setUp
+        yield* first(Effect.flatMap(GhostDB, (client) => client.flush))
+        const mistaken = yield* apart(production)
+        expect([yield* mistaken(isCached()), yield* first(isCached())]).toEqual([false, true])
+        yield* mistaken(write("admin"))
+        expect([yield* first(role), (yield* count()) > 0]).toEqual(["admin", true])
+
+        const before = yield* first(warm)
+        yield* Effect.all([first.checks.open, mistaken.checks.open, mistaken(until(isCached()))])
+        expect(yield* mistaken(entries)).toEqual(before)
+      })
+
+      for (const hasFunction of [true, false]) {
+        test(`a former holder deletes no note of ${way}, ${hasFunction ? "with" : "without"} the query function`, function* () {
+          const { first, other, production } = yield* setUp
+          const name = yield* value(`select oid::regprocedure from pg_proc where ${Names.isQueryFunction}`)
+          yield* Effect.all([first.stop, set("admin"), hasFunction ? Effect.void : run(`drop function ${name}`)])
+          const standIn = yield* apart(other)
+          const second = yield* processOf(production)
+          yield* Effect.all([second(warm), standIn(write("owner")), standIn.stop])
+          expect([(yield* count()) > 0, yield* second(latestRole)]).toEqual([true, "owner"])
+        })
+      }
+    }
+
+    test("processes of one cache that start at once, pause and are replaced lose no entry", function* () {
+      yield* migrated
+      const cache = yield* cacheAt("production")
+      const all = yield* Effect.forEach([1, 2, 3], () => processOf(cache), { concurrency: "unbounded" })
+      const before = yield* all[0]!(warm)
+      yield* lapse
+      all.push(yield* processOf(cache))
+      for (const one of all) expect([yield* one(warm), one.log(), yield* one.stop]).toEqual([before, "", undefined])
+      expect(yield* (yield* processOf(cache))(warm)).toEqual(before)
+    })
+
+    test("a guest takes over from a paused holder, which gets the claim back at its next look", function* () {
+      const { first, other } = yield* setUp
+      const guest = yield* processOf(other)
+      yield* Effect.all([lapse, guest.checks.open, guest(becomesCached), set("admin"), guest(Outbox.awaitApplied)])
+      expect(yield* count()).toBe(0)
+      expect(yield* first(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
+    })
+
+    test("a cache that has restarted empty with its service gets the claim back", function* () {
+      const { first, other } = yield* setUp
+      yield* Effect.zipRight(first.stop, processOf(other))
+      expect(yield* (yield* processOf(yield* cacheAt("production")))(isCached())).toBe(true)
+      expect(yield* (yield* processOf(yield* cacheAt("production")))(isCached())).toBe(false)
+    })
+
+    test("an emptied cache does not wait for the long poll interval of a killed layer, as another cache does", function* () {
+      const { other } = yield* setUp
+      yield* run(`update ${notes}_layers set seen = seen - interval '5 minutes'`)
+      expect(yield* (yield* processOf(other))(isCached())).toBe(false)
+      expect(yield* (yield* processOf(yield* cacheAt("production")))(isCached())).toBe(true)
+    })
+
+    test("the first cache keeps its rank when the claims are emptied, as by a crash", function* () {
+      const { first, other } = yield* setUp
+      const guest = yield* processOf(other)
+      yield* Effect.all([run(`truncate ${notes}_claims, ${notes}_layers`), set("admin"), guest(Outbox.awaitApplied)])
+      expect(yield* first(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
+      expect(yield* guest(Effect.all([latestRole, isCached()]))).toEqual(["admin", false])
+    })
+
+    test("a process that starts while its cache is down waits for its answer, and loses no entry", function* () {
+      const { before, first, production } = yield* setUp
+      yield* first.stop
+      yield* Effect.forEach(production.cluster.nodes, (node) => production.cluster.inject(node, "refuse"))
+      const second = yield* withLimits({ startup: 10 }, processOf(production))
+      yield* production.cluster.heal()
+      expect([yield* second(warm), second.log()]).toEqual([before, expect.not.stringContaining("guest")])
+    })
+
+    test("the statement of the warning hands the claim over for good", function* () {
+      const { first, other, production } = yield* setUp
+      const guest = yield* processOf(other)
+      yield* Effect.zipRight(guest.stop, run(/run: (.*)/.exec(guest.log())![1]!))
+      const heir = yield* processOf(other)
+      yield* Effect.zipRight(heir(warm), set("admin"))
+      expect(yield* heir(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
+      for (const former of [first, yield* processOf(production)])
+        expect(yield* former(Effect.all([latestRole, isCached()]))).toEqual(["admin", false])
+    })
+
+    test("parallel tests all cache, and take notes", function* () {
+      yield* migrated
+      const all = yield* Effect.forEach([1, 2, 3], () => processOf({ layer: Layer.fresh(GhostDBTest) }))
+      for (const [at, one] of all.entries()) {
+        yield* Effect.zipRight(one(warm), set(`${at}`))
+        expect([yield* one(latestRole), yield* count(), one.log()]).toEqual([`${at}`, 0, ""])
+      }
+    })
+
+    test("caches with different names are independent", function* () {
+      const { first, other } = yield* setUp
+      const named = Outbox.table("members", { id: "integer" }, { cache: "preview" })
+      yield* run(Outbox.migration([named]))
+      const preview = yield* processOf(other, [named])
+      yield* Effect.zipRight(preview(warm), set("admin"))
+      for (const one of [preview, first])
+        expect([yield* one(latestRole), yield* one(isCached()), one.log()]).toEqual(["admin", true, ""])
+    })
+
+    test("a layer goes on without the claims, and finds them again after a migration", function* () {
+      const { first, other } = yield* setUp
+      yield* Effect.zipRight(run(`drop table ${notes}_claims`), set("admin"))
+      expect(yield* first(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
+      const before = yield* first(entries)
+      yield* Effect.zipRight(run(Outbox.migration([members])), first.checks.open)
+      yield* until(Effect.map(Effect.zipRight(first(Outbox.awaitApplied), count("true", `${notes}_claims`)), Boolean))
+      expect([yield* (yield* processOf(other))(isCached()), yield* first(entries)]).toEqual([false, before])
+    })
+
+    test("a layer that has been idle does not wake the database to release its claim", function* () {
+      const { first } = yield* setUp
+      yield* Effect.zipRight(first.idleForAnHour, first.stop)
+      expect(yield* count("true", `${notes}_layers`)).toBe(1)
+    })
+
+    test("a role needs no more than the notes' privileges, and gets no more", function* () {
+      yield* run("create role service", "create role stranger", "create role backup login", "create schema ghostdb")
+      yield* run("grant usage on schema ghostdb to public", Outbox.migration([]))
+      yield* run(`grant select on ${notes} to backup`, "grant select on all sequences in schema ghostdb to backup")
+      yield* run("alter default privileges grant all on tables to stranger", "create publication whole for all tables")
+      yield* Effect.zipRight(migrated, run(`grant select, update, delete on ${notes} to service`))
+      const [service, stranger] = [yield* session(), yield* session()]
+      yield* Effect.all([service(run("set role service")), stranger(run("set role stranger"))])
+      yield* service(processOf(yield* cacheAt("production")))
+      expect(yield* count("true", `${notes}_claims`)).toBe(1)
+
+      const answer = stranger(value(`ghostdb.ghostdb_claim('{"held": {}}')`))
+      const tables = `relname in ('${Names.claimTables.join("', '")}')`
+      const privileges = "has_table_privilege('stranger', oid, 'select, insert, update, delete, truncate')"
+      expect([yield* answer, yield* count(`${tables} and ${privileges}`, "pg_class")]).toEqual([null, 0])
+      expect(yield* count("schemaname = 'ghostdb'", "pg_publication_tables")).toBe(1)
+      const url = `postgres://backup@127.0.0.1:${(yield* Server).port}/${yield* value("current_database()")}`
+      expect(yield* Postgres.client("pg_dump", "-n", "ghostdb", url)).toContain("holders")
+
+      yield* run(`grant all on ${notes} to stranger`, `alter table ${notes} enable row level security`)
+      expect(yield* answer).toBe(null)
+      yield* run(`create policy layers on ${notes} to stranger using (true)`)
+      expect(yield* answer).toContain("epoch")
+    })
+  })
+)
