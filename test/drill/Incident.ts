@@ -24,6 +24,8 @@ export interface Scene<C> {
    * stopped after `meanwhile`.
    */
   readonly replace: (at: 0 | 1, env?: Cache["env"], meanwhile?: Step) => Step
+  /** Starts a process with cache servers of its own, which gets no traffic. */
+  readonly startApart: Effect.Effect<Process, unknown, Scope.Scope>
 }
 
 export interface Incident<C extends Cache = Cache> {

@@ -37,10 +37,10 @@ const drill = ({ backEnd, hold, incident, setUp }: Case, built: string, log: Tel
     const file = serviceIn(built, setUp, backEnd)
     const scope = yield* Effect.scope
     let started = 0
-    const start = (changed: Cache["env"] = {}) => {
+    const start = (changed: Cache["env"] = {}, own = cwd) => {
       const env = { DATABASE_URL: database.url, ...cache.env, ...changed }
       const name = `process ${++started}`
-      return Scope.extend(Process.start({ name, file, cwd, env, print: printBy(name), fail }), scope)
+      return Scope.extend(Process.start({ name, file, cwd: own, env, print: printBy(name), fail }), scope)
     }
     const processes = [...(yield* Effect.all([start(), start()], { concurrency: 2 }))]
     const replace: Scene<Cache>["replace"] = (at, env, meanwhile = Effect.void) =>
@@ -51,10 +51,14 @@ const drill = ({ backEnd, hold, incident, setUp }: Case, built: string, log: Tel
         yield* meanwhile
         yield* old.stop
       })
+    const startApart = Effect.gen(function* () {
+      const own = yield* folder
+      return yield* start((yield* incident.on[backEnd]!(own, commandIn(built))).env, own)
+    })
     const history = new History()
     const traffic = yield* Traffic.start(processes, history)
     const { untilCached, writeSteadily } = traffic
-    const scene = { cache, database, processes, replace, serve: traffic.serve(), untilCached, writeSteadily }
+    const scene = { cache, database, processes, replace, serve: traffic.serve(), startApart, untilCached, writeSteadily }
 
     yield* traffic.untilCached
     if (incident.before !== undefined) yield* incident.before(scene)

@@ -61,8 +61,8 @@ const writes = {
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("claims:", (it) => {
-    const test = (name: string, body: () => Generator<any, void, any>) =>
-      it.effect(name, () => isolated()(Effect.gen(body) as Effect.Effect<void>))
+    const test = (name: string, body: () => Generator<unknown, void, never>) =>
+      it.effect(name, () => isolated()(Effect.gen(body as never) as Effect.Effect<void>))
 
     for (const [name, own] of Object.entries({ "a second cache": undefined, ...inProcess })) {
       test(`${name} is a guest, which reads from the database and leaves the notes alone`, function* () {

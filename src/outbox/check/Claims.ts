@@ -74,6 +74,8 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
     const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Effect.clock]
     const [isDecided, isUndecided] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
     let standing = Standing.withoutClaims
+    /** The standing when the last update ended. During one, the layer is a guest until its cache has answered. */
+    let published = standing
     let found: ReadonlyMap<string, Claim.Found> = new Map()
     /** What the cache had said of the ids in `found` when the standing was worked out. */
     let answers = ""
@@ -139,6 +141,7 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
       const isKnown = (queue: string) =>
         found.get(queue)?.claim?.holders.every(({ cache }) => ids.owns(cache) !== undefined)
       const guests = standing.guests.filter(isKnown)
+      isUndecided.unsafeClose()
       const latch = guests.length < standing.guests.length ? isUndecided : isDecided
       latch.unsafeOpen()
       if (guests.length === 0) return Effect.void
@@ -176,14 +179,12 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
         yield* pause
         const wanted = idsIn(found.values())
         yield* ids.exchange(standing.guests.length > 0 ? wanted : wanted.filter(ids.owns))
-        if (standing.guests.length === 0) yield* isUndecided.close
-        else if (currentAnswers() !== answers) yield* Effect.zipRight(isUndecided.close, check)
+        if (standing.guests.length > 0 && currentAnswers() !== answers) yield* check
       }).pipe(
         Effect.catchAllCause((cause) => health.failed("its triggers cannot be checked", cause)),
         Effect.forever
       )
 
-    let published = standing
     const publish = Effect.sync(() => {
       published = standing
     })

@@ -1,11 +1,33 @@
 /** The incidents of the service's own processes. */
 import { Effect } from "effect"
 import { expect } from "vitest"
+import { poll } from "../../support/until.js"
 import { nodes, redis } from "../caches.js"
 import type { Incident } from "../Incident.js"
 import { heap, type Process } from "../Process.js"
 
 const on = { nodes, Redis: redis }
+
+const secondCache: Incident = {
+  name: "a second cache uses the database",
+  on,
+  run: ({ database, processes, replace, serve, startApart }) =>
+    Effect.gen(function* () {
+      const guest = yield* startApart
+      const allRead = (key: number, rows: number) =>
+        Effect.forEach([...processes, guest], ({ get, name }) =>
+          poll(get("read", key), (read) => read === rows, `${name} reads ${rows} rows of ${key}`)
+        )
+      yield* replace(0, {}, serve)
+      // The traffic has no negative keys. These writes are another program's, so only polls find them.
+      for (let key = -1; key >= -15; key--) {
+        yield* Effect.all([allRead(key, 0), database.query(`insert into todos values (${key}, 1, '')`)])
+        yield* Effect.all([allRead(key, 1), database.query(`delete from todos where org_id = ${key}`)])
+      }
+      expect(yield* guest.get("loads"), "the guest's loads").toBe(30)
+      yield* guest.stop
+    })
+}
 
 const deploy: Incident = {
   name: "a rolling deploy",
@@ -44,4 +66,4 @@ export const muchData: Incident = {
   run: ({ processes, serve }) => Effect.zipRight(Effect.forEach(processes, overfill, { concurrency: 2 }), serve)
 }
 
-export const all = [deploy, muchData]
+export const all = [secondCache, deploy, muchData]
