@@ -70,6 +70,9 @@ const single = (...settings: ReadonlyArray<string>) =>
 
 const crash = (server: Servers.Server) => Effect.zipRight(Servers.kill(server), Servers.restart(server))
 
+const hasRestartMarks = ({ client }: Servers.Server) =>
+  Effect.promise(async () => (await client.keys("*outbox:restart/*")).length === tables.length)
+
 const test = <E>(name: string, body: Effect.Effect<void, E, Scope.Scope>) =>
   it.scopedLive(name, () => Effect.provide(body, Logger.remove(Logger.defaultLogger)))
 
@@ -90,6 +93,15 @@ describe.skipIf(!isInstalled)("a restart from a snapshot", () => {
         yield* Effect.zipRight(second.mayCompare.open, second.settled)
         expect(yield* second.hits).toEqual(tables)
       }
+    })
+  )
+
+  test(
+    "is seen by a process that starts afterwards",
+    Effect.gen(function* () {
+      const { options, server } = yield* single()
+      yield* Effect.all([Effect.scoped(serviceOn(options)), prepare(options, [server]), crash(server)])
+      expect(yield* (yield* serviceOn(options)).hits).toEqual([])
     })
   )
 
@@ -155,6 +167,8 @@ describe.skipIf(!isInstalled)("the entries of declared tables outlast", () => {
       const { options, server } = yield* single()
       yield* Effect.all([Effect.scoped(serviceOn(options)), briefly(options, fill), Servers.save(server)])
       const restarted = yield* crash(server)
+      yield* Effect.scoped(Effect.zipRight(serviceOn(options), until(hasRestartMarks(restarted))))
+      yield* briefly(options, fill)
       const service = yield* serviceOn(options)
       yield* Effect.zipRight(Servers.call(restarted, "client", "KILL", "TYPE", "normal"), service.settled)
       expect(yield* service.hits).toEqual(tables)

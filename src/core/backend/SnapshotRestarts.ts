@@ -1,6 +1,6 @@
 /**
- * The restarts from a snapshot that a client has seen of its servers. A snapshot can be minutes old, so it may bring
- * back entries whose invalidations no process remembers.
+ * The restarts from a snapshot of a client's servers, also those from before the client's start. A snapshot can be
+ * minutes old, so it may bring back entries whose invalidations no process remembers.
  */
 
 export class SnapshotRestarts {

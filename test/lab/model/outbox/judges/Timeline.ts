@@ -187,7 +187,7 @@ export class Timeline {
   isUndone({ at }: Commit, source: Watched, { ended, life }: Read): boolean {
     const isWatched = source.rule === undefined && this.watches(life.process, source)
     return this.history.troubles.some(
-      (one) => one.snapshotAt !== undefined && at < one.at && one.at < ended && !(isWatched && life.started < one.at)
+      (one) => one.snapshotAt !== undefined && at < one.at && one.at < ended && !isWatched
     )
   }
 
