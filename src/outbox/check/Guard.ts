@@ -14,6 +14,7 @@ import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
 import * as Secrets from "../declare/Secrets.js"
 import * as TableTags from "../declare/TableTags.js"
+import * as ColumnMarks from "./ColumnMarks.js"
 import type { Health } from "./Health.js"
 import type { Installation } from "./Installation.js"
 import * as LostCommits from "./LostCommits.js"
@@ -53,11 +54,12 @@ const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
 const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
 
 /**
- * Computes each declared table's tags and two marks, which are hashes whose change invalidates the table. The first
+ * Computes each declared table's tags and three marks, which are texts whose change invalidates the table. The first
  * mark covers the database's history, the last lost note and the partitions, and all declarations of the table share
- * it. The second covers one declaration's triggers and columns, so a deploy with other columns does not change it.
+ * it. The second covers one declaration's triggers and columns, so a deploy with other columns does not change it. The
+ * third is that of `ColumnMarks.ts`.
  *
- * If restarts are trusted, the last recovery is a third mark. The server forgets it at a clean restart, which must
+ * If restarts are trusted, the last recovery is a fourth mark. The server forgets it at a clean restart, which must
  * change nothing, so the mark is then left out.
  */
 const tableStatesOf = (
@@ -70,9 +72,12 @@ const tableStatesOf = (
   const recovery =
     trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
   const members = new Map<string, ReadonlyArray<string>>()
+  const columns = new Map<string, ReadonlyArray<string>>()
   for (const { name } of rules) {
-    const all = [...(members.get(Names.queue(name)) ?? []), declared.get(name)?.members ?? ""]
-    members.set(Names.queue(name), [...new Set(all)].sort())
+    const queue = Names.queue(name)
+    const all = [...(members.get(queue) ?? []), declared.get(name)?.members ?? ""]
+    members.set(queue, [...new Set(all)].sort())
+    columns.set(queue, [...(columns.get(queue) ?? []), ...(declared.get(name)?.columns ?? [])])
   }
   return rules.map((rule) => {
     const [queue, { exact, triggers } = {}] = [Names.queue(rule.name), declared.get(rule.name)]
@@ -85,6 +90,7 @@ const tableStatesOf = (
           key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
           value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
         },
+        ColumnMarks.of(queue, columns.get(queue) ?? []),
         ...recovery.map((value) => ({ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value }))
       ],
       isReliable: isReliable(rule, installation)

@@ -15,6 +15,7 @@ import type { Rule } from "../declare/Rule.js"
 import * as Compat from "../install/Compat.js"
 import * as TriggerFunction from "../install/TriggerFunction.js"
 import * as Triggers from "../install/Triggers.js"
+import * as ColumnMarks from "./ColumnMarks.js"
 import * as Fingerprint from "./Fingerprint.js"
 import type * as LostCommits from "./LostCommits.js"
 import * as SharedQueues from "./SharedQueues.js"
@@ -29,6 +30,8 @@ export interface Declared {
   readonly triggers: string
   /** A text that changes when the table is replaced, or gains or loses a partition. */
   readonly members: string
+  /** The texts of `ColumnMarks.ts` for all the table's columns. */
+  readonly columns: ReadonlyArray<string>
   /** The names of all the table's installed rules, including the rules of other deploys. */
   readonly rules: ReadonlyArray<string>
 }
@@ -130,6 +133,7 @@ const statesIn = (schemaOid: string) => {
           select column_name from jsonb_to_recordset(kinds) as declared (column_name name, kind text)
           where ${ColumnKinds.hasKind("root", "column_name", "kind")}),
         'missing', array(select unnest(ignored) except select attname from pg_attribute where attrelid = root),
+        'columns', ${ColumnMarks.textsSql("root")},
         'triggers', md5(string_agg(oid || ':' || xmin, ' ' order by oid)), 'members', md5(array_agg(distinct tgrelid)::text))
       from pg_trigger where tgfoid = noter and tgrelid = any (array(${Triggers.membersOf("root")})) having kinds is not null
     ) as declared

@@ -22,6 +22,7 @@ import { ttlForServer } from "../../core/model/Ttl.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as RealTime from "../connection/RealTime.js"
 import type { Health } from "./Health.js"
+import { type Mark, matches } from "./Mark.js"
 
 /** A mark stays in the cache for this many milliseconds after the last process has renewed it. */
 const lifetime = 30 * 86_400_000
@@ -36,15 +37,10 @@ const renewalPause = 60_000
 const retryDelay = 200
 
 const stateChangedMessage =
-  "GhostDB outbox: declared tables are invalidated, because the database or their triggers have changed since their values were cached. If each start says so, several databases share this cache: give each database's tables a name of its own in the option cache"
+  "GhostDB outbox: declared tables are invalidated, because the database, their columns or their triggers have changed since their values were cached. If each start says so, several databases share this cache: give each database's tables a name of its own in the option cache"
 
 const restartMessage =
   "GhostDB outbox: declared tables are invalidated, because Redis has restarted from a snapshot, which may have old values"
-
-export interface Mark {
-  readonly key: string
-  readonly value: string
-}
 
 /** What a check of the catalog has found out about one declared table. */
 export interface TableState {
@@ -100,6 +96,20 @@ const isSettled = ({ step }: Table) => step === "record" || step === "done"
 
 const isSame = (earlier: TableState, later: TableState) =>
   later.marks.every(({ value }, at) => value === earlier.marks[at]?.value)
+
+const keepsEntries = (earlier: TableState, later: TableState) =>
+  later.isReliable && later.marks.every((mark, at) => matches(mark, earlier.marks[at]?.value))
+
+/**
+ * Lets the marks that this process has seen change accept no other value. Only their own values in the cache show that
+ * another process has dealt with that change.
+ */
+const withExactChanges = (earlier: TableState, later: TableState): TableState => ({
+  ...later,
+  marks: later.marks.map((mark, at) =>
+    matches(mark, earlier.marks[at]?.value) ? mark : { key: mark.key, value: mark.value }
+  )
+})
 
 /** Makes the service that compares, stores and renews the marks. It works until the scope closes. */
 export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<Marks, never, Scope.Scope> =>
@@ -179,14 +189,14 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
         read(marksOf(some)).pipe(
           Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
           Effect.tap((stored) => {
-            const differs = marksOf(some).some(({ key, value }) => (stored.get(key) ?? value) !== value)
+            const differs = marksOf(some).some((mark) => !matches(mark, stored.get(mark.key) ?? mark.value))
             if (differs) return Effect.logInfo(stateChangedMessage)
             const isFirst = some.flatMap(restartMarksOf).some(({ key }) => stored.get(key) === undefined)
             return isFirst ? Effect.logInfo(restartMessage) : Effect.void
           })
         ),
       (tableState, stored) =>
-        marksOf([tableState]).every(({ key, value }) => stored.get(key) === value) ? "record" : "invalidate"
+        marksOf([tableState]).every((mark) => matches(mark, stored.get(mark.key))) ? "record" : "invalidate"
     )
     const invalidate = runStep(
       "invalidate",
@@ -261,7 +271,13 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
           const changed = [...Batch.zip(tables, later)].filter(
             ([{ tableState }, next]) => change === "rewound" || !next.isReliable || !isSame(tableState, next)
           )
-          for (const [table, tableState] of changed) {
+          for (const [table, next] of changed) {
+            if (change !== "rewound" && keepsEntries(table.tableState, next)) {
+              // A table with a pending step keeps its marks until a later check.
+              if (isSettled(table)) Object.assign(table, { tableState: next, step: "record" })
+              continue
+            }
+            const tableState = withExactChanges(table.tableState, next)
             const mayBeDone = change === "in place" && tableState.isReliable && table.step !== "invalidate"
             Object.assign(table, { tableState, step: mayBeDone ? "compare" : "invalidate" })
           }

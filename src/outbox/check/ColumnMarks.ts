@@ -1,0 +1,52 @@
+/**
+ * The mark of a table's columns, since `ALTER TABLE` changes their values without firing a trigger. Its value is a
+ * stored format: `identity:version:files` for each column, with spaces between them.
+ *
+ * | field      | changes when                                                           |
+ * | ---------- | ---------------------------------------------------------------------- |
+ * | `identity` | the column is renamed or replaced, or gets another type or collation   |
+ * | `version`  | the column is altered in any way, also by a default or a grant         |
+ * | `files`    | the table is rewritten for any reason, also by `VACUUM FULL`           |
+ *
+ * `ALTER … TYPE … USING` with the same type shows only in that the last two have both changed.
+ */
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as Triggers from "../install/Triggers.js"
+import type { Mark } from "./Mark.js"
+
+/**
+ * An expression for the texts of a table's columns. The fingerprint leaves the files out, so they are read again only
+ * with another change of the catalog. That can cost a needless invalidation, but hides no change.
+ */
+export const textsSql = (table: string): string => `array(
+  select concat_ws(':', left(md5(concat_ws(' ', attrelid, attnum, atttypid, attcollation, attname)), 12), xmin,
+    (select sum(relfilenode::bigint) from pg_class where oid = any (array(${Triggers.membersOf(table)}))))
+  from pg_attribute where attrelid = ${table} and attnum > 0 and not attisdropped order by attnum)`
+
+const parse = (value: string) =>
+  new Map(
+    value.split(" ").map((text) => {
+      const [identity, version, files] = text.split(":")
+      return [identity, { version, files }]
+    })
+  )
+
+/** Whether all the earlier columns still have their values. A new column changes nothing that a load has read. */
+const keepsValues = (earlier: string, later: string) => {
+  const columns = parse(later)
+  return [...parse(earlier)].every(([identity, { files, version }]) => {
+    const column = columns.get(identity)
+    return column !== undefined && (column.version === version || column.files === files)
+  })
+}
+
+/** The mark that all declarations of a queue's table share. */
+export const of = (queue: string, texts: ReadonlyArray<string>): Mark => {
+  const value = [...new Set(texts)].sort().join(" ")
+  return {
+    key: ReservedKeys.ofOutbox(`${queue}/columns`),
+    value,
+    // COMPAT(0.9.0, data): That release stores no such mark, and its entries stay valid.
+    accepts: (earlier) => typeof earlier !== "string" || keepsValues(earlier, value)
+  }
+}
