@@ -10,6 +10,7 @@ import * as Eager from "../../core/runtime/Eager.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as RoundTrip from "../codec/RoundTrip.js"
 import * as ValueCodec from "../codec/ValueCodec.js"
+import * as Databases from "../entry/Databases.js"
 import type { Entries } from "../entry/Entries.js"
 import { type Found, nothing, type StoredEntry } from "../entry/EntryFormat.js"
 import * as Freshness from "../entry/Freshness.js"
@@ -55,7 +56,11 @@ export const ofError = <A, E, R>(
 }
 
 const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Meaning<A, E, R> => {
-  const { asked, caller, settings } = call
+  const { asked, backend, caller, settings } = call
+  const databases = Either.isRight(found.entry) ? found.entry.right.databases : undefined
+  // The load does not get another database's value as the previous one either.
+  if (databases !== undefined && Databases.isForeign(backend.context, databases, found.isInvalidated))
+    return unusable(found, reasonOfEnded({ ...found, isInvalidated: true }))
   const { way } = asked
   const reloads = way === "one" || way === "many"
   const now = caller.clock.unsafeCurrentTimeMillis()

@@ -24,6 +24,13 @@ export const ofAllReaders = (tag: string): ReadonlyArray<string> =>
 
 export const isKey = (key: string): boolean => ReservedKeys.tagOf(key)?.startsWith(prefix) === true
 
+/** The name of the table that a tag belongs to, as the tag spells it. It is undefined for any other tag. */
+export const tableOf = (tag: string | undefined): string | undefined => {
+  if (tag?.startsWith(prefix) !== true) return undefined
+  const end = tag.indexOf("/")
+  return tag.slice(prefix.length, end < 0 ? undefined : end)
+}
+
 /** The spellings that PostgreSQL takes for a uuid. */
 const anyUuid = /^\{?(?:[\da-f]{4}-?){8}\}?$/i
 

@@ -19,6 +19,7 @@ import type { Health } from "./Health.js"
 import type { Installation } from "./Installation.js"
 import * as LostCommits from "./LostCommits.js"
 import * as Marks from "./Marks.js"
+import * as OwnDatabase from "./OwnDatabase.js"
 import * as SharedQueues from "./SharedQueues.js"
 
 export interface Settings {
@@ -177,7 +178,9 @@ export const make = ({
     const rules = all.filter(({ kinds }) => kinds !== undefined)
     yield* advise(rules, installation)
     yield* warnOfChanges(all, installation)
-    const { system, timeline } = installation.serverInfo
+    const { serverInfo } = installation
+    const identify = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
+    const { system, timeline } = serverInfo
     if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
     let [latest, tables] = [installation, tablesOf(rules, installation)]
     const tableStates = tableStatesOf(rules, installation, trustsRestarts)
@@ -187,7 +190,8 @@ export const make = ({
         const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
         latest = checked
         tables = tablesOf(rules, checked)
-        return Effect.zipRight(warned, update(tableStatesOf(rules, checked, trustsRestarts), change))
+        const updated = update(tableStatesOf(rules, checked, trustsRestarts), change)
+        return Effect.asVoid(Effect.all([warned, identify(checked.serverInfo), updated]))
       })
     return { start, tables: () => tables, onChecked }
   })

@@ -37,7 +37,7 @@ const renewalPause = 60_000
 const retryDelay = 200
 
 const stateChangedMessage =
-  "GhostDB outbox: declared tables are invalidated, because the database, their columns or their triggers have changed since their values were cached. If each start says so, several databases share this cache: give each database's tables a name of its own in the option cache"
+  "GhostDB outbox: declared tables are invalidated, because the database, their columns or their triggers have changed since their values were cached. If each start says so, several databases share this cache: give each its own prefix on Redis, or other nodes"
 
 const restartMessage =
   "GhostDB outbox: declared tables are invalidated, because Redis has restarted from a snapshot, which may have old values"

@@ -38,7 +38,7 @@ export interface TableOptions {
   readonly schema?: string | undefined
   /**
    * A name for the cache, if several are made of this table, as in two services or regions. A change is applied once
-   * for each name. The name is no part of the tags, so databases that share a cache invalidate each other's entries.
+   * for each name. The name is no part of keys or tags, so it does not separate databases that share a cache.
    */
   readonly cache?: string | undefined
   /**

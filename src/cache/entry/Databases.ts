@@ -1,0 +1,64 @@
+/**
+ * Says which databases an entry's declared tables were read from, so that two databases on one cache do not serve each
+ * other's rows. An entry stores that itself, since a tag would add a version to each read.
+ */
+import type { ClientContext } from "../../core/backend/ClientContext.js"
+import { perOwner } from "../../core/model/perProcess.js"
+import * as TableTagPrefix from "../tags/TableTagPrefix.js"
+
+/** The database of one outbox. */
+export interface Database {
+  /** Its declared tables, as their tags name them. */
+  readonly tables: ReadonlySet<string>
+  /** Its current id, which has no spaces. */
+  readonly id: string
+  /** Whether the id of another process may stand for this database. */
+  mayBe(id: string): boolean
+  /** Is told of a miss whose entry has other ids for one of its tables, and whose tags are valid. */
+  onForeign(table: string, ids: ReadonlyArray<string>): void
+}
+
+/**
+ * The ids of each table's databases, with spaces between them. A load does not say which database it reads, so a client
+ * that has a table in several records them all.
+ */
+export type Ids = Readonly<Record<string, string>>
+
+/** The databases of a client's running outboxes. */
+export const of: (context: ClientContext) => Set<Database> = /* @__PURE__ */ perOwner("Databases/1", () => new Set())
+
+const withTable = (all: ReadonlySet<Database>, table: string) => [...all].filter(({ tables }) => tables.has(table))
+
+/** What an entry with these tags stores. Inherited tags count, since their entries have passed {@link isForeign}. */
+export const idsFor = (context: ClientContext, tags: ReadonlyArray<string>): Ids | undefined => {
+  const all = of(context)
+  if (all.size === 0) return undefined
+  const pairs = [...new Set(tags.flatMap((tag) => TableTagPrefix.tableOf(tag) ?? []))].flatMap((table) => {
+    const ids = new Set(withTable(all, table).map(({ id }) => id))
+    return ids.size === 0 ? [] : [[table, [...ids].join(" ")] as const]
+  })
+  return pairs.length === 0 ? undefined : Object.fromEntries(pairs)
+}
+
+/** The test that an ordinary hit passes, which parses no id. */
+const isOwn = (all: ReadonlySet<Database>, table: string, ids: string) => {
+  for (const { id, tables } of all) if (id === ids && tables.has(table)) return true
+  return false
+}
+
+/**
+ * Whether an entry was made of another database's copy of a table that this client declares. An entry that
+ * `isInvalidated` is not reported, since each restart of a database leaves such entries.
+ */
+export const isForeign = (context: ClientContext, byTable: Ids, isInvalidated: boolean): boolean => {
+  const all = of(context)
+  for (const table in byTable) {
+    const text = byTable[table] ?? ""
+    if (isOwn(all, table, text)) continue
+    const [ids, own] = [text.split(" "), withTable(all, table)]
+    if (own.length === 0 || own.some((database) => ids.some((id) => database.mayBe(id)))) continue
+    if (!isInvalidated) for (const database of own) database.onForeign(table, ids)
+    return true
+  }
+  return false
+}

@@ -1,0 +1,85 @@
+/**
+ * Tells a client's stores which database its declared tables are in, and warns if they keep finding entries of another.
+ *
+ * A database's id is a stored format: `oid/start/branch`, followed by `/system/timeline` with `trustRestarts`. It has
+ * no address or name, which poolers change. A field is empty if the server refuses it to the layer's role.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Databases from "../../cache/entry/Databases.js"
+import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.js"
+import type { Backend } from "../../core/backend/Backend.js"
+import type { Rule } from "../declare/Rule.js"
+import * as TableTags from "../declare/TableTags.js"
+import type { Health } from "./Health.js"
+import type { ServerInfo } from "./LostCommits.js"
+
+export interface Settings {
+  /** The declared tables. */
+  readonly rules: ReadonlyArray<Rule>
+  readonly backend: Backend
+  readonly health: Health
+  /** What the server has said at the layer's start. */
+  readonly serverInfo: ServerInfo
+  readonly trustsRestarts: boolean
+}
+
+const idOf = ({ branch, database, startedAt, system, timeline }: ServerInfo, trustsRestarts: boolean) =>
+  [database, startedAt, branch, ...(trustsRestarts ? [system, timeline] : [])].join("/")
+
+const place = { start: 1, system: 3 }
+
+/** Whether two ids agree in the fields that both have. If both trust restarts, the server's start does not count. */
+const mayBeSame = (one: string, other: string) => {
+  const [ours, theirs] = [one.split("/"), other.split("/")]
+  const trustsRestarts = place.system in ours && place.system in theirs
+  return ours.every(
+    (field, at) => !field || !theirs[at] || field === theirs[at] || (trustsRestarts && at === place.start)
+  )
+}
+
+/** Lists the database until the scope closes. It returns the function to call after each check. */
+export const register = Effect.fnUntraced(function* ({
+  backend,
+  health,
+  rules,
+  serverInfo,
+  trustsRestarts
+}: Settings): Effect.fn.Return<(checked: ServerInfo) => Effect.Effect<void>, never, Scope.Scope> {
+  /** The id before the last restart or move. Processes that have not noticed that yet still store it. */
+  let formerId: string | undefined
+  /** The tables with entries of another database since the last check. */
+  const foreignTables = new Set<string>()
+  /** The number of checks under the current id that have followed such an entry. */
+  let findings = 0
+  const database = {
+    tables: new Set(
+      rules.flatMap(({ schema, table }) => TableTagPrefix.tableOf(TableTags.ofTable(schema, table)) ?? [])
+    ),
+    id: idOf(serverInfo, trustsRestarts),
+    mayBe: (id: string): boolean => mayBeSame(database.id, id),
+    onForeign: (table: string, ids: ReadonlyArray<string>) => {
+      if (!ids.some((id) => formerId !== undefined && mayBeSame(formerId, id))) foreignTables.add(table)
+    }
+  }
+  const all = Databases.of(backend.context)
+  yield* Effect.acquireRelease(
+    Effect.sync(() => all.add(database)),
+    () => Effect.sync(() => all.delete(database))
+  )
+  return (checked) =>
+    Effect.suspend(() => {
+      const [id, tables] = [idOf(checked, trustsRestarts), [...foreignTables]]
+      foreignTables.clear()
+      if (!database.mayBe(id)) {
+        formerId = database.id
+        findings = 0
+      } else if (tables.length > 0) findings++
+      database.id = id
+      if (tables.length === 0 || findings < 2) return Effect.void
+      return health.warn(
+        "another database shares this cache",
+        `its entries of ${tables.join(", ")} are misses here. Give each database its own prefix on Redis, or other nodes`
+      )
+    })
+})
