@@ -4,6 +4,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import type { RingChanges } from "../../core/backend/RingChanges.js"
 import type { Settings } from "../../core/model/GhostDBConfig.js"
 import type { Role } from "../../core/model/RingId.js"
 import type { Topology } from "../../core/model/Topology.js"
@@ -19,6 +20,7 @@ import * as LeaderSearch from "./LeaderSearch.js"
 import * as RetryDelays from "./RetryDelays.js"
 import * as Revival from "./Revival.js"
 import * as RingCheck from "./RingCheck.js"
+import * as RingReports from "./RingReports.js"
 import * as Routing from "./Routing.js"
 import * as SharedHostName from "./SharedHostName.js"
 import * as StateRef from "./StateRef.js"
@@ -35,6 +37,7 @@ export interface Cluster
   readonly state: StateRef.StateRef
   /** The ring of `state`, without the dead nodes whose keys have failed over. */
   readonly ring: Effect.Effect<Ring>
+  readonly ringChanges: RingChanges
   /**
    * A connection to the node was lost, refused or reset, or the node did not answer: it no longer counts as the leader
    * until it confirms that.
@@ -72,6 +75,7 @@ export const make = Effect.fnUntraced(function* (
   })
   const { connections, delay } = yield* RetryDelays.make(transport)
   const rings = yield* RingCheck.make(ref, connections, role)
+  const ringChanges = RingReports.make(ref)
   const namesakes = yield* SharedHostName.make(connections, role.onNamesakes)
   const handshake = yield* Handshake.make(ref, rings, connections, settings)
   const absences = AbsentOwners.make(ref, settings, clock)
@@ -82,6 +86,7 @@ export const make = Effect.fnUntraced(function* (
   return {
     state: ref,
     ring,
+    ringChanges,
     ...handshake,
     answered: (node, startedAt) => {
       absences.answered(node, startedAt)
@@ -101,6 +106,7 @@ export const make = Effect.fnUntraced(function* (
       const { after, before } = yield* ref.update((self, now) =>
         ClusterState.reloaded(self, nodes, { replicas, dialect, now })
       )
+      ringChanges.reloaded(before.ring, after.ring)
       rings.reloaded()
       for (const node of after.nodes.removedSince(before.nodes)) {
         namesakes.forget(node)

@@ -12,6 +12,7 @@ import { Tasks } from "../runtime/Tasks.js"
 import type { CacheEvent } from "../telemetry/CacheEvents.js"
 import { droppedRemovals, outages } from "../telemetry/ClientMetrics.js"
 import type { Invalidations } from "./Channel.js"
+import type { RingChanges } from "./RingChanges.js"
 import type { SnapshotRestarts } from "./SnapshotRestarts.js"
 
 export interface ClientContext {
@@ -37,6 +38,8 @@ export interface ClientContext {
   readonly channel?: Effect.Effect<Invalidations, never, Scope.Scope> | undefined
   /** Only a client of Redis has this. A node knows by itself which keys of its snapshot are old. */
   readonly snapshotRestarts?: SnapshotRestarts | undefined
+  /** Only a client of nodes has this. Redis moves its keys with their values. */
+  readonly ringChanges?: RingChanges | undefined
   readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
   readonly registry: Registry.Registry
   /**

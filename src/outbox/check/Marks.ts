@@ -6,7 +6,8 @@
  * disagree, as those of two databases do, cannot keep invalidating each other.
  *
  * A cache server's restart from a snapshot gives each table a further mark, which that snapshot cannot have. The first
- * process to see the restart invalidates the table and stores the mark, and the others find it.
+ * process to see the restart invalidates the table and stores the mark, and the others find it. A change of the nodes
+ * works alike, with the marks of `RingMarks.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -23,6 +24,7 @@ import * as Fibers from "../../core/runtime/Fibers.js"
 import * as RealTime from "../connection/RealTime.js"
 import type { Health } from "./Health.js"
 import { type Mark, matches } from "./Mark.js"
+import * as RingMarks from "./RingMarks.js"
 
 /** A mark stays in the cache for this many milliseconds after the last process has renewed it. */
 const lifetime = 30 * 86_400_000
@@ -41,6 +43,9 @@ const stateChangedMessage =
 
 const restartMessage =
   "GhostDB outbox: declared tables are invalidated, because Redis has restarted from a snapshot, which may have old values"
+
+const ringMessage =
+  "GhostDB outbox: declared tables are invalidated, because the list of nodes has changed, and keys that have moved may have old values"
 
 /** What a check of the catalog has found out about one declared table. */
 export interface TableState {
@@ -160,8 +165,25 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
         key: ReservedKeys.ofOutbox(`restart/${id}/${ReservedKeys.tagOf(tag)}`),
         value: id
       }))
-    const marksOf = (some: ReadonlyArray<TableState>) => some.flatMap((one) => [...one.marks, ...restartMarksOf(one)])
     const tagsOf = (some: ReadonlyArray<TableState>) => [...new Set(some.flatMap(({ tags }) => tags))]
+
+    const isUnfinished = yield* Effect.makeLatch(false)
+    /** The states are replaced by copies, so that a step which began before a restart or a new list does not count. */
+    const compareAgain = () => {
+      for (const table of tables) {
+        table.tableState = { ...table.tableState }
+        if (table.step !== "invalidate") table.step = "compare"
+      }
+      publish()
+      isUnfinished.unsafeOpen()
+    }
+    yield* Effect.acquireRelease(
+      Effect.sync(() => snapshotRestarts?.listeners.add(compareAgain)),
+      () => Effect.sync(() => snapshotRestarts?.listeners.delete(compareAgain))
+    )
+    const ringMarks = yield* RingMarks.make(backend.context, tagsOf(tableStates), compareAgain)
+    const marksOf = (some: ReadonlyArray<TableState>) =>
+      some.flatMap((one) => [...one.marks, ...restartMarksOf(one), ...ringMarks.of(one.tags)])
 
     /**
      * Runs `work` for the tables that are at `step`, and moves each to the step that `next` returns. A table whose
@@ -189,8 +211,13 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
         read(marksOf(some)).pipe(
           Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
           Effect.tap((stored) => {
-            const differs = marksOf(some).some((mark) => !matches(mark, stored.get(mark.key) ?? mark.value))
+            ringMarks.adopt(stored)
+            const differs = some
+              .flatMap(({ marks }) => marks)
+              .some((mark) => !matches(mark, stored.get(mark.key) ?? mark.value))
             if (differs) return Effect.logInfo(stateChangedMessage)
+            const hasMoved = ringMarks.of(tagsOf(some)).some((mark) => !matches(mark, stored.get(mark.key)))
+            if (hasMoved) return Effect.logInfo(ringMessage)
             const isFirst = some.flatMap(restartMarksOf).some(({ key }) => stored.get(key) === undefined)
             return isFirst ? Effect.logInfo(restartMessage) : Effect.void
           })
@@ -205,11 +232,13 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
     )
     const record = runStep(
       "record",
-      (some) => write(marksOf(some)),
+      (some) => {
+        ringMarks.settled(tagsOf(some))
+        return write(marksOf(some))
+      },
       () => "done"
     )
 
-    const isUnfinished = yield* Effect.makeLatch(false)
     const mutex = Effect.unsafeMakeSemaphore(1)
     const warn = (cause: Cause.Cause<unknown>) =>
       health.warn(
@@ -220,20 +249,6 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
       Effect.catchAllCause(Effect.asVoid(Effect.all([compare, invalidate, record])), (cause) =>
         Effect.zipRight(warn(cause), isUnfinished.open)
       )
-    )
-
-    /** The states are replaced by copies, so that a step which began before the restart does not count. */
-    const onRestart = () => {
-      for (const table of tables) {
-        table.tableState = { ...table.tableState }
-        if (table.step !== "invalidate") table.step = "compare"
-      }
-      publish()
-      isUnfinished.unsafeOpen()
-    }
-    yield* Effect.acquireRelease(
-      Effect.sync(() => snapshotRestarts?.listeners.add(onRestart)),
-      () => Effect.sync(() => snapshotRestarts?.listeners.delete(onRestart))
     )
 
     /**

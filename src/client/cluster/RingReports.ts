@@ -1,0 +1,29 @@
+/** Reports the new lists of nodes by which keys move. */
+import type { RingChange, RingChanges } from "../../core/backend/RingChanges.js"
+import * as Ring from "../../core/ring/Ring.js"
+import { idOf } from "./RingCheck.js"
+import type { StateRef } from "./StateRef.js"
+
+export interface RingReports extends RingChanges {
+  readonly reloaded: (before: Ring.Ring, after: Ring.Ring) => void
+}
+
+const namesOf = (ring: Ring.Ring) => [...Ring.nodes(ring)].sort().join(" ")
+
+/** The names are compared too, because all rings of a single node have the same id. */
+const changeOf = (before: Ring.Ring, after: Ring.Ring): RingChange | undefined => {
+  if (namesOf(before) !== namesOf(after)) return namesOf(before) === "" ? "first" : "nodes"
+  return idOf(before) === idOf(after) ? undefined : "replicas"
+}
+
+export const make = (ref: StateRef): RingReports => {
+  const listeners: RingChanges["listeners"] = new Set()
+  return {
+    listeners,
+    id: () => idOf(ref.current.ring),
+    reloaded: (before, after) => {
+      const change = changeOf(before, after)
+      if (change !== undefined) for (const tell of listeners) tell(change)
+    }
+  }
+}

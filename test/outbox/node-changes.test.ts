@@ -1,0 +1,213 @@
+/** The marks of two tables, without a database, while a new list of nodes reaches the processes one by one. */
+import { expect, it } from "@effect/vitest"
+import { Effect, Option, Queue, Schema, Stream, TestClock } from "effect"
+import { Client, GhostDB, NodeServer, Ring, SocketTransport, TestCluster } from "effect-ghostdb"
+import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
+import * as Service from "../../src/core/backend/Service.js"
+import * as Health from "../../src/outbox/check/Health.js"
+import { matches } from "../../src/outbox/check/Mark.js"
+import * as Marks from "../../src/outbox/check/Marks.js"
+import * as RingMarks from "../../src/outbox/check/RingMarks.js"
+import { recorder } from "../support/recorder.js"
+import { until } from "../support/until.js"
+
+type Nodes = ReadonlyArray<string>
+
+const replicas = 100
+const tagOf = (name: string) => `outbox-table:${name}`
+const rowsOf = (table: string) => Array.from({ length: 40 }, (_, id) => `${table}/id=${id}`)
+
+const store = GhostDB.store("row", Schema.String, { ttl: "1 day" })
+const read = (row: string, value: string) =>
+  store.getOrElse(row, Effect.succeed(value), { tags: [tagOf(row.replace(/id.*/, "")), tagOf(row)] })
+
+/** Each step of a test has its own time, further from the last than clocks may differ. */
+const later = TestClock.adjust("6 seconds")
+
+const processOn = Effect.fnUntraced(function* (nodes: Nodes, tables: ReadonlyArray<string>) {
+  const lists = yield* Queue.unbounded<Nodes>()
+  let [given, pulls] = [0, 0]
+  const next = Effect.suspend(() => {
+    pulls++
+    return Queue.take(lists)
+  })
+  const options = { changes: Stream.repeatEffect(next), failOpen: true }
+  const client = yield* (yield* TestCluster).client(options)
+  /** Returns when the client asks for the list after this one. */
+  const give = (list: Nodes, points = replicas) =>
+    Effect.suspend(() => {
+      const number = ++given
+      return Effect.zipRight(
+        Queue.offer(lists, Object.assign([...list], { replicas: points })),
+        until(() => pulls > number)
+      )
+    })
+  yield* give(nodes)
+  const backend = Service.backendOf(client)
+  const invalidated: Array<string> = []
+  const put: typeof backend.put = (entries, options) => {
+    invalidated.push(...tables.filter((table) => entries.some(({ key }) => key === ReservedKeys.tag(tagOf(table)))))
+    return backend.put(entries, options)
+  }
+  const marks = yield* Marks.make({
+    backend: { ...backend, put },
+    health: yield* Health.make([], 200),
+    tableStates: tables.map((table) => ({
+      tags: [table, `${table}/`].map((name) => ReservedKeys.tag(tagOf(name))),
+      marks: [],
+      isReliable: true
+    }))
+  })
+  yield* Effect.all([marks.start(Effect.void), later])
+  const run = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
+    Effect.zipLeft(Effect.provideService(effect, GhostDB, client), later)
+  const different = <E>(reads: ReadonlyArray<Effect.Effect<string, E, GhostDB>>) =>
+    run(Effect.map(Effect.all(reads), (values) => [...new Set(values)].sort().join()))
+  return {
+    invalidated,
+    /** The different values of a table's rows, if loads give `value`. */
+    read: (table: string, value: string) => different(rowsOf(table).map((row) => read(row, value))),
+    readNested: (table: string, value: string) =>
+      different(rowsOf(table).map((row) => store.getOrElse(`made of ${row}`, read(row, value)))),
+    write: (table: string) => run(GhostDB.expireTags(rowsOf(table).map(tagOf))),
+    /** Gives the process a list, and returns the tables that it invalidates for it. */
+    follow: (list: Nodes, points?: number) =>
+      Effect.gen(function* () {
+        const before = invalidated.length
+        yield* give(list, points)
+        yield* until(() => PendingRemovals.of(backend.context).size === 0)
+        yield* later
+        return invalidated.slice(before)
+      })
+  }
+})
+
+/** The tables' own tags and marks stay on their nodes, since a move of those would invalidate them by chance. */
+const scene = Effect.gen(function* () {
+  const cluster = yield* TestCluster
+  const [four, three] = [cluster.nodes, cluster.nodes.slice(0, 3)]
+  const ring = Ring.make(four, { replicas })
+  const stays = (key: string) => three.includes(Option.getOrThrow(Ring.lookup(ring, key)))
+  const tables = [..."abcdefghijklmnop"]
+    .filter((name) => stays(ReservedKeys.tag(tagOf(`${name}/`))) && stays(ReservedKeys.ofOutbox(`ring/${tagOf(name)}`)))
+    .slice(0, 2)
+  const start = (nodes: Nodes) => processOn(nodes, tables)
+  return {
+    cluster,
+    four,
+    three,
+    tables,
+    table: tables[0]!,
+    start,
+    early: yield* start(three),
+    late: yield* start(three)
+  }
+})
+
+const inCluster = Effect.provide([TestCluster.layer({ nodes: 4 }), recorder().layer])
+
+it.scoped("a process that follows late invalidates just the table that it has written meanwhile", () =>
+  Effect.gen(function* () {
+    const { early, four, late, table } = yield* scene
+    yield* Effect.all([early.follow(four), early.read(table, "old"), late.write(table)])
+    const invalidated = yield* late.follow(four)
+    expect(yield* early.read(table, "new")).toBe("new")
+    expect(invalidated).toEqual([table])
+  }).pipe(inCluster)
+)
+
+it.scoped("a value that a late process has made of an old one does not stay", () =>
+  Effect.gen(function* () {
+    const { early, four, late, table } = yield* scene
+    yield* Effect.all([early.follow(four), late.read(table, "old"), early.write(table)])
+    yield* Effect.all([early.readNested(table, "new"), late.readNested(table, "new"), late.follow(four)])
+    expect(yield* early.readNested(table, "new")).toBe("new")
+  }).pipe(inCluster)
+)
+
+it.scoped("scaling out and back, again and again, leaves no old value of a writer that has exited", () =>
+  Effect.gen(function* () {
+    const { early, four, start, table, three } = yield* scene
+    for (const [step, nodes] of [four, three, four, three].entries()) {
+      yield* early.follow(nodes)
+      expect(yield* early.read(table, `${step}`)).toBe(`${step}`)
+      yield* early.follow(nodes === four ? three : four)
+      yield* Effect.scoped(Effect.flatMap(start(nodes === four ? three : four), ({ write }) => write(table)))
+      yield* early.follow(nodes)
+      expect(yield* early.read(table, `${step + 1}`)).toBe(`${step + 1}`)
+    }
+  }).pipe(inCluster)
+)
+
+it.scoped("the mark that a node has kept from its earlier time in the list spares nothing", () =>
+  Effect.gen(function* () {
+    const { start, tables, three } = yield* scene
+    const [one, other] = [three.slice(0, 1), three.slice(1, 2)]
+    const process = yield* start(one)
+    for (const nodes of [other, one, other]) expect(yield* process.follow(nodes)).toEqual(tables)
+  }).pipe(inCluster)
+)
+
+it.scoped("a deploy with another list invalidates once", () =>
+  Effect.gen(function* () {
+    const { four, start, tables, three } = yield* scene
+    const processes = yield* Effect.forEach([three, four, four, three], start)
+    expect(processes.map(({ invalidated }) => invalidated)).toEqual([[], tables, [], tables])
+  }).pipe(inCluster)
+)
+
+it.scoped("tables that nobody writes during a change are invalidated once, however many processes follow", () =>
+  Effect.gen(function* () {
+    const { early, four, late, start, table, tables, three } = yield* scene
+    const last = yield* start(three)
+    yield* late.write(table)
+    expect(yield* early.follow(four)).toEqual(tables)
+    yield* Effect.all([late.read(table, "kept"), start(four)])
+    expect([yield* late.follow(four), yield* last.follow(four)]).toEqual([[], []])
+  }).pipe(inCluster)
+)
+
+it.scoped("a process that was spared does not spare one that has written", () =>
+  Effect.gen(function* () {
+    const { early, four, late, start, table, three } = yield* scene
+    const writer = yield* start(three)
+    yield* Effect.all([early.follow(four), writer.write(table), late.follow(four)])
+    expect(yield* writer.follow(four)).toEqual([table])
+  }).pipe(inCluster)
+)
+
+it.scoped("another number of replicas spares no process", () =>
+  Effect.gen(function* () {
+    const { early, late, tables, three } = yield* scene
+    expect([yield* early.follow(three, 50), yield* late.follow(three, 50)]).toEqual([tables, tables])
+  }).pipe(inCluster)
+)
+
+it.scoped("the first list of a client that has started without one needs no invalidation", () =>
+  Effect.gen(function* () {
+    const lists = yield* Queue.unbounded<Nodes>()
+    const { context } = Service.backendOf(
+      yield* Client.make({ nodes: [], changes: Stream.fromQueue(lists), failOpen: true })
+    )
+    const [tags, changed] = [[ReservedKeys.tag(tagOf("a"))], yield* Effect.makeLatch()]
+    const marks = yield* RingMarks.make(context, tags, () => changed.unsafeOpen())
+    const { address } = yield* NodeServer.make({ host: "127.0.0.1", port: 0 })
+    yield* Effect.zipRight(Queue.offer(lists, [address]), changed.await)
+    expect(marks.of(tags).map((mark) => [mark.value, matches(mark, undefined)])).toEqual([["1 1 0@0", true]])
+  }).pipe(Effect.provide([SocketTransport.layer, recorder().layer]))
+)
+
+it.scoped("a reordered list, and a node that dies and returns, invalidate nothing", () =>
+  Effect.gen(function* () {
+    const { cluster, early, start, table, three } = yield* scene
+    yield* Effect.all([early.read(table, "kept"), early.follow(three.toReversed())])
+    expect(yield* early.read(table, "a needless load")).toBe("kept")
+    for (const node of three) {
+      yield* cluster.stop(node)
+      yield* early.read(table, "kept")
+      yield* Effect.all([early.follow(three), cluster.start(node, { keep: true }), TestClock.adjust("1 minute")])
+    }
+    expect([early.invalidated, (yield* start(three.toReversed())).invalidated]).toEqual([[], []])
+  }).pipe(inCluster)
+)
