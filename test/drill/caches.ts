@@ -1,5 +1,5 @@
 /** The cache servers of a drill. */
-import { writeFileSync } from "node:fs"
+import { renameSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect, type Scope } from "effect"
 import { threeNodes } from "../lab/fresh/nodeProcesses.js"
@@ -24,8 +24,14 @@ export const nodes = (cwd: string, command: string, ...limits: ReadonlyArray<str
   Effect.gen(function* () {
     const dataOf = (port: number) => join(cwd, `${port}`)
     const all = yield* threeNodes(command, (port) => ["--data", dataOf(port), ...limits])
-    writeFileSync(join(cwd, "gdb.conf"), ["# ghostdb: replicas=500", ...all.addresses, ""].join("\n"))
-    return { ...all, dataOf, env: {} }
+    /** Writes a nodes file with so many of the nodes. */
+    const list = (file: string, count: number) =>
+      Effect.sync(() => {
+        writeFileSync(join(cwd, "draft"), ["# ghostdb: replicas=500", ...all.addresses.slice(0, count), ""].join("\n"))
+        renameSync(join(cwd, "draft"), join(cwd, file))
+      })
+    yield* list("gdb.conf", 3)
+    return { ...all, dataOf, list, env: {} }
   })
 
 export type Redis = Effect.Effect.Success<ReturnType<typeof redis>>

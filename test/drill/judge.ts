@@ -3,7 +3,7 @@ import { describe, Judge, type Old } from "../lab/fresh/judge.js"
 import type { History } from "./History.js"
 
 /** The exceptions of the specification that a row may name. */
-export type Exception = "V16" | "V17" | "V18"
+export type Exception = "V16" | "V17" | "V18" | "V20"
 
 /** Something that a process or PostgreSQL has logged. */
 export interface Logged {
@@ -49,7 +49,8 @@ export const oldReads = (
       V16: hasNotWaited(old),
       V17: unexplainedWrites.has(old.write) && unexplainedWrites.size <= lostNotes,
       // Another process may have applied the writer's note on a fallback node, so the writer can be old too.
-      V18: logging("node died").some(({ at }) => at > began)
+      V18: logging("node died").some(({ at }) => at > began),
+      V20: logging("the list of nodes has changed").some(({ at }) => at > began)
     }
     return writtenAt > began && readAt < recovered && exceptions.some((exception) => applies[exception])
   }

@@ -4,7 +4,7 @@
  */
 import { inspect } from "node:util"
 import { Effect, type Layer, ManagedRuntime, Metric, Schema } from "effect"
-import { ClientMetrics, GhostDB, NearCache } from "effect-ghostdb"
+import { ClientMetrics, GhostDB, NearCache, Ring } from "effect-ghostdb"
 import { mostQueries, unwrittenHit } from "./probes.js"
 
 interface Taught {
@@ -44,6 +44,7 @@ const routesOf = ({ query, read, write }: Taught) => ({
   unwrittenHit: () => unwrittenHit,
   mostQueries: () => mostQueries,
   loads: () => Effect.map(GhostDB.storeStats, (stores) => stores.reduce((sum, { loads }) => sum + loads, 0)),
+  nodes: () => Effect.map(GhostDB.ring, (ring) => Ring.nodes(ring).length),
   deadNodes: () => Effect.map(Metric.value(ClientMetrics.nodes("dead")), ({ count }) => count),
   nearHits: () => Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits)),
   nearBytes: () => Effect.flatMap(NearCache, (near) => near.bytes)

@@ -41,7 +41,10 @@ export const schema = `
 const layerOfLive = /(?<=export const Live\b.*)(GhostDBLive\("gdb\.conf"\)|Redis\.layer\(\{ url: [^,}]+ \}\))/s
 
 const layers = {
-  nodes: { layer: 'onNodes("gdb.conf")', from: 'import { GhostDBLive as onNodes } from "effect-ghostdb"' },
+  nodes: {
+    layer: 'onNodes(process.env.NODES_FILE ?? "gdb.conf")',
+    from: 'import { GhostDBLive as onNodes } from "effect-ghostdb"'
+  },
   Redis: {
     layer: "onRedis({ url: process.env.REDIS_URL })",
     from: 'import { layer as onRedis } from "effect-ghostdb/Redis"'

@@ -168,4 +168,24 @@ const changedToken: Incident<Nodes> = {
     })
 }
 
-export const all = [restarted, killed, freezes, outOfConnections, outOfMemory, refusesWrites, changedToken]
+/** Each process has its own copy of the nodes file, and gets a change at another time, as with a ConfigMap. */
+const changedList: Incident<Nodes> = {
+  name: "a node is taken out of the nodes file, and added again",
+  on,
+  exceptions: ["V20"],
+  before: ({ cache, replace, untilCached }) =>
+    Effect.all([cache.list("late.conf", 3), replace(1, { NODES_FILE: "late.conf" }), untilCached]),
+  run: ({ cache, processes, serve }) =>
+    Effect.gen(function* () {
+      const follow = (at: 0 | 1, file: string, count: number) =>
+        Effect.zipRight(
+          cache.list(file, count),
+          poll(processes[at]!.get("nodes"), (nodes) => nodes === count, `a process follows ${file}`)
+        )
+      const change = (count: number) => Effect.all([follow(0, "gdb.conf", count), serve, follow(1, "late.conf", count)])
+      // The node keeps an old value only if it has both the entry and its tag, so this takes many writes.
+      yield* Effect.all([change(2), serve, serve, change(3)])
+    })
+}
+
+export const all = [restarted, killed, freezes, outOfConnections, outOfMemory, refusesWrites, changedToken, changedList]
