@@ -2,7 +2,7 @@
 // @ts-nocheck: The drivers' support has no types.
 import { execFileSync } from "node:child_process"
 import { assert, describe, it } from "@effect/vitest"
-import { Context, Effect, Exit, Layer, Schedule, Schema, Scope } from "effect"
+import { Context, Effect, Exit, Layer, Option, Schedule, Schema, Scope } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -155,11 +155,14 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
         const late = yield* service((yield* CountingProxy.before(address)).server, { trustRestarts })
         yield* Effect.zipRight(run(old, rename), late.look)
         const early = yield* service(promoted, { trustRestarts })
-        assert.strictEqual(yield* Effect.zipRight(late.warm, early.name), "new")
+        assert.strictEqual(yield* Effect.zipRight(late.warm, early.name), "old")
+        // A process without a layer cannot tell the databases apart.
+        const stored = Effect.provideService(Effect.map(names.get(1), Option.getOrNull), GhostDB, yield* ofCluster)
+        assert.strictEqual(yield* Effect.zipRight(late.warm, stored), "new")
 
         address.port = promoted.port
         yield* Effect.zipRight(old.restart, late.look)
-        assert.strictEqual(yield* early.name, "old")
+        assert.deepStrictEqual([yield* stored, yield* early.name], [null, "old"])
       })
     )
   }
