@@ -213,7 +213,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }).pipe(isolated())
     )
 
-    it.effect("for an idle layer is one short statement a poll, and one query a check", () =>
+    it.effect("for an idle layer is one short statement a poll, and two queries a check", () =>
       Effect.gen(function* () {
         yield* Effect.zipRight(create(tables), openTransactions)
         const { check, during, poll } = yield* observed(tables)
@@ -222,14 +222,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         assert.isBelow(polled.join().length, 2000 + 20 * (tables.length + open))
         // While no transaction ends, a poll reads no table.
         yield* until(Effect.map(during(poll), (sent) => sent.length === 1 && !sent.some(readsTable)))
-        // The query has a transaction with settings.
+        // The queries for the catalog and for the claims each have a transaction with settings.
         const checked = yield* during(check)
-        assert.lengthOf(checked, 4)
-        assert.isBelow(checked.join().length, 3500 + 250 * tables.length)
+        assert.lengthOf(checked, 8)
+        assert.isBelow(checked.join().length, 4800 + 270 * tables.length)
         yield* Effect.zipRight(run("alter table t1 add other int"), poll)
         const inspected = yield* during(check)
-        assert.lengthOf(inspected, 8)
-        assert.isBelow(inspected.join().length, 14_000 + 1000 * tables.length)
+        assert.lengthOf(inspected, 12)
+        assert.isBelow(inspected.join().length, 15_300 + 1020 * tables.length)
       }).pipe(isolated())
     )
   })

@@ -150,7 +150,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           assert.deepStrictEqual([seen?.length, taken.map(({ rows }) => rows)], [2, [['{"id":"2"}']]])
           // A lock that has ended leaves its mark on the note, which must not keep the note for ever.
           yield* run(`select from ${notes} for update`)
-          assert.deepStrictEqual([yield* remove(taken), yield* count(), failures], [1, 1, 0])
+          assert.deepStrictEqual([(yield* remove(taken)).count, yield* count(), failures], [1, 1, 0])
         }).pipe(isolated())
       )
     }

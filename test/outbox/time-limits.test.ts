@@ -18,6 +18,7 @@ it("the time limits keep their values, on which programs and alarms rely", () =>
     replica: 100,
     lag: 5000,
     check: 30_000,
+    claim: 15_000,
     auditStatement: 2000,
     auditTables: 15_000,
     auditDetails: 10_000

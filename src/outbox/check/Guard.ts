@@ -5,7 +5,6 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as PendingRemovals from "../../cache/flight/PendingRemovals.js"
 import * as Sha256 from "../../cache/keys/Sha256.js"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
@@ -15,10 +14,12 @@ import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
 import * as Secrets from "../declare/Secrets.js"
 import * as TableTags from "../declare/TableTags.js"
+import * as ColumnMarks from "./ColumnMarks.js"
 import type { Health } from "./Health.js"
 import type { Installation } from "./Installation.js"
 import * as LostCommits from "./LostCommits.js"
 import * as Marks from "./Marks.js"
+import * as OwnDatabase from "./OwnDatabase.js"
 import * as SharedQueues from "./SharedQueues.js"
 
 export interface Settings {
@@ -56,12 +57,13 @@ const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
 const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
 
 /**
- * Computes each declared table's tags and two marks, which are hashes whose change invalidates the table. The first
+ * Computes each declared table's tags and three marks, which are texts whose change invalidates the table. The first
  * mark covers the database's history, the last lost note and the partitions, and all declarations of the table share
- * it. The second covers one declaration's triggers and columns, so a deploy with other columns does not change it.
+ * it. The second covers one declaration's triggers and columns, so a deploy with other columns does not change it. The
+ * third is that of `ColumnMarks.ts`.
  *
- * If restarts are trusted, the last recovery is a third mark. The server forgets it at a clean restart, which must
- * change nothing, so the mark is then left out.
+ * If restarts are trusted, the last recovery is a fourth mark. The server forgets it at a clean restart, which must
+ * change nothing, so the mark is then left out. A cache that has missed notes also has the mark of its claim.
  */
 const tableStatesOf = (
   rules: ReadonlyArray<Rule>,
@@ -73,9 +75,12 @@ const tableStatesOf = (
   const recovery =
     trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
   const members = new Map<string, ReadonlyArray<string>>()
+  const columns = new Map<string, ReadonlyArray<string>>()
   for (const { name } of rules) {
-    const all = [...(members.get(Names.queue(name)) ?? []), declared.get(name)?.members ?? ""]
-    members.set(Names.queue(name), [...new Set(all)].sort())
+    const queue = Names.queue(name)
+    const all = [...(members.get(queue) ?? []), declared.get(name)?.members ?? ""]
+    members.set(queue, [...new Set(all)].sort())
+    columns.set(queue, [...(columns.get(queue) ?? []), ...(declared.get(name)?.columns ?? [])])
   }
   return rules.map((rule) => {
     const [queue, { exact, triggers } = {}] = [Names.queue(rule.name), declared.get(rule.name)]
@@ -89,10 +94,12 @@ const tableStatesOf = (
           key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
           value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
         },
+        ColumnMarks.of(queue, columns.get(queue) ?? []),
         ...recovery.map((value) => ({ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value })),
         ...(claim === undefined ? [] : [{ key: ReservedKeys.ofOutbox(`${queue}/claim`), value: claim }])
       ],
-      isReliable: isReliable(rule, installation)
+      isReliable: isReliable(rule, installation),
+      isGuest: isGuest(rule, installation)
     }
   })
 }
@@ -176,35 +183,20 @@ export const make = ({
     const rules = all.filter(({ kinds }) => kinds !== undefined)
     yield* advise(rules, installation)
     yield* warnOfChanges(all, installation)
-    const { system, timeline } = installation.serverInfo
+    const { serverInfo } = installation
+    const identify = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
+    const { system, timeline } = serverInfo
     if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
     let [latest, tables] = [installation, tablesOf(rules, installation)]
     const tableStates = tableStatesOf(rules, installation, trustsRestarts)
     const { start, update } = yield* Marks.make({ backend, health, tableStates })
-    // A guest only hides a table. If it is mistaken, an invalidation would cost the holder its entries.
-    const [unsent, guest] = [PendingRemovals.of(backend.context), PendingRemovals.withoutRetries()]
-    const listTables = (action: "add" | "delete", some: ReadonlyArray<Rule>) => {
-      for (const key of some.flatMap(TableTags.keysOfAllReaders)) unsent[action](key, guest)
-    }
-    let hidden: ReadonlyArray<Rule> = []
-    const hide = (some: ReadonlyArray<Rule>) => {
-      listTables("delete", hidden)
-      hidden = some
-      listTables("add", hidden)
-    }
-    const guestTables = () => rules.filter((rule) => isGuest(rule, latest))
-    yield* Effect.acquireRelease(
-      Effect.sync(() => hide(guestTables())),
-      () => Effect.sync(() => hide([]))
-    )
     const onChecked = (checked: Installation) =>
       Effect.suspend(() => {
         const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
         latest = checked
         tables = tablesOf(rules, checked)
-        hide([...new Set([...hidden, ...guestTables()])])
         const updated = update(tableStatesOf(rules, checked, trustsRestarts), change)
-        return Effect.map(Effect.zipRight(warned, updated), () => hide(guestTables()))
+        return Effect.asVoid(Effect.all([warned, identify(checked.serverInfo), updated]))
       })
     return { start, tables: () => tables, onChecked }
   })

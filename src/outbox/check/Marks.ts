@@ -6,7 +6,8 @@
  * disagree, as those of two databases do, cannot keep invalidating each other.
  *
  * A cache server's restart from a snapshot gives each table a further mark, which that snapshot cannot have. The first
- * process to see the restart invalidates the table and stores the mark, and the others find it.
+ * process to see the restart invalidates the table and stores the mark, and the others find it. A change of the nodes
+ * works alike, with the marks of `RingMarks.ts`.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -22,6 +23,8 @@ import { ttlForServer } from "../../core/model/Ttl.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as RealTime from "../connection/RealTime.js"
 import type { Health } from "./Health.js"
+import { type Mark, matches } from "./Mark.js"
+import * as RingMarks from "./RingMarks.js"
 
 /** A mark stays in the cache for this many milliseconds after the last process has renewed it. */
 const lifetime = 30 * 86_400_000
@@ -36,15 +39,13 @@ const renewalPause = 60_000
 const retryDelay = 200
 
 const stateChangedMessage =
-  "GhostDB outbox: declared tables are invalidated, because the database or their triggers have changed since their values were cached. If each start says so, several databases share this cache: give each database's tables a name of its own in the option cache"
+  "GhostDB outbox: declared tables are invalidated, because the database, their columns or their triggers have changed since their values were cached, or another cache has got their changes. If each start says so, several databases share this cache: give each its own prefix on Redis, or other nodes"
 
 const restartMessage =
   "GhostDB outbox: declared tables are invalidated, because Redis has restarted from a snapshot, which may have old values"
 
-export interface Mark {
-  readonly key: string
-  readonly value: string
-}
+const ringMessage =
+  "GhostDB outbox: declared tables are invalidated, because the list of nodes has changed, and keys that have moved may have old values"
 
 /** What a check of the catalog has found out about one declared table. */
 export interface TableState {
@@ -53,6 +54,8 @@ export interface TableState {
   readonly marks: ReadonlyArray<Mark>
   /** False while the table's changes may not reach this cache. */
   readonly isReliable: boolean
+  /** A guest only hides the table. If it is mistaken, an invalidation would cost the holder its entries. */
+  readonly isGuest?: boolean
 }
 
 /**
@@ -92,14 +95,31 @@ export interface Marks {
  */
 interface Table extends PendingRemovals.Sender {
   tableState: TableState
+  isGuest: boolean
   /** The next step: compare the marks with those in the cache, expire the table's tags, or store the marks. */
   step: "compare" | "invalidate" | "record" | "done"
 }
 
 const isSettled = ({ step }: Table) => step === "record" || step === "done"
 
+const valueIn = ({ marks }: TableState, { key }: Mark) => marks.find((mark) => mark.key === key)?.value
+
 const isSame = (earlier: TableState, later: TableState) =>
-  later.marks.every(({ value }, at) => value === earlier.marks[at]?.value)
+  later.marks.every((mark) => mark.value === valueIn(earlier, mark))
+
+const keepsEntries = (earlier: TableState, later: TableState) =>
+  later.isReliable && later.marks.every((mark) => matches(mark, valueIn(earlier, mark)))
+
+/**
+ * Lets the marks that this process has seen change accept no other value. Only their own values in the cache show that
+ * another process has dealt with that change.
+ */
+const withExactChanges = (earlier: TableState, later: TableState): TableState => ({
+  ...later,
+  marks: later.marks.map((mark) =>
+    matches(mark, valueIn(earlier, mark)) ? mark : { key: mark.key, value: mark.value }
+  )
+})
 
 /** Makes the service that compares, stores and renews the marks. It works until the scope closes. */
 export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<Marks, never, Scope.Scope> =>
@@ -108,6 +128,7 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
     const tables = tableStates.map(
       (tableState): Table => ({
         tableState,
+        isGuest: tableState.isGuest === true,
         step: tableState.isReliable ? "compare" : "invalidate",
         ...PendingRemovals.withoutRetries()
       })
@@ -117,7 +138,7 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
     const publish = () => {
       if (tables.every(isSettled)) isCompared.unsafeOpen()
       for (const table of tables) {
-        const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable
+        const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable || table.isGuest
         for (const key of table.tableState.tags) unsent[mayBeStale && phase !== "closed" ? "add" : "delete"](key, table)
       }
     }
@@ -150,8 +171,25 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
         key: ReservedKeys.ofOutbox(`restart/${id}/${ReservedKeys.tagOf(tag)}`),
         value: id
       }))
-    const marksOf = (some: ReadonlyArray<TableState>) => some.flatMap((one) => [...one.marks, ...restartMarksOf(one)])
     const tagsOf = (some: ReadonlyArray<TableState>) => [...new Set(some.flatMap(({ tags }) => tags))]
+
+    const isUnfinished = yield* Effect.makeLatch(false)
+    /** The states are replaced by copies, so that a step which began before a restart or a new list does not count. */
+    const compareAgain = () => {
+      for (const table of tables) {
+        table.tableState = { ...table.tableState }
+        if (table.step !== "invalidate") table.step = "compare"
+      }
+      publish()
+      isUnfinished.unsafeOpen()
+    }
+    yield* Effect.acquireRelease(
+      Effect.sync(() => snapshotRestarts?.listeners.add(compareAgain)),
+      () => Effect.sync(() => snapshotRestarts?.listeners.delete(compareAgain))
+    )
+    const ringMarks = yield* RingMarks.make(backend.context, tagsOf(tableStates), compareAgain)
+    const marksOf = (some: ReadonlyArray<TableState>) =>
+      some.flatMap((one) => [...one.marks, ...restartMarksOf(one), ...ringMarks.of(one.tags)])
 
     /**
      * Runs `work` for the tables that are at `step`, and moves each to the step that `next` returns. A table whose
@@ -179,14 +217,19 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
         read(marksOf(some)).pipe(
           Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
           Effect.tap((stored) => {
-            const differs = marksOf(some).some(({ key, value }) => (stored.get(key) ?? value) !== value)
+            ringMarks.adopt(stored)
+            const differs = some
+              .flatMap(({ marks }) => marks)
+              .some((mark) => !matches(mark, stored.get(mark.key) ?? mark.value))
             if (differs) return Effect.logInfo(stateChangedMessage)
+            const hasMoved = ringMarks.of(tagsOf(some)).some((mark) => !matches(mark, stored.get(mark.key)))
+            if (hasMoved) return Effect.logInfo(ringMessage)
             const isFirst = some.flatMap(restartMarksOf).some(({ key }) => stored.get(key) === undefined)
             return isFirst ? Effect.logInfo(restartMessage) : Effect.void
           })
         ),
       (tableState, stored) =>
-        marksOf([tableState]).every(({ key, value }) => stored.get(key) === value) ? "record" : "invalidate"
+        marksOf([tableState]).every((mark) => matches(mark, stored.get(mark.key))) ? "record" : "invalidate"
     )
     const invalidate = runStep(
       "invalidate",
@@ -195,11 +238,13 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
     )
     const record = runStep(
       "record",
-      (some) => write(marksOf(some)),
+      (some) => {
+        ringMarks.settled(tagsOf(some))
+        return write(marksOf(some))
+      },
       () => "done"
     )
 
-    const isUnfinished = yield* Effect.makeLatch(false)
     const mutex = Effect.unsafeMakeSemaphore(1)
     const warn = (cause: Cause.Cause<unknown>) =>
       health.warn(
@@ -210,20 +255,6 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
       Effect.catchAllCause(Effect.asVoid(Effect.all([compare, invalidate, record])), (cause) =>
         Effect.zipRight(warn(cause), isUnfinished.open)
       )
-    )
-
-    /** The states are replaced by copies, so that a step which began before the restart does not count. */
-    const onRestart = () => {
-      for (const table of tables) {
-        table.tableState = { ...table.tableState }
-        if (table.step !== "invalidate") table.step = "compare"
-      }
-      publish()
-      isUnfinished.unsafeOpen()
-    }
-    yield* Effect.acquireRelease(
-      Effect.sync(() => snapshotRestarts?.listeners.add(onRestart)),
-      () => Effect.sync(() => snapshotRestarts?.listeners.delete(onRestart))
     )
 
     /**
@@ -256,12 +287,19 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
         }),
       update: (later, change = "moved") =>
         Effect.suspend(() => {
+          for (const [table, { isGuest }] of Batch.zip(tables, later)) table.isGuest = isGuest === true
           // An unreliable table is invalidated at each check, since other processes may store its values until their
           // next check.
           const changed = [...Batch.zip(tables, later)].filter(
             ([{ tableState }, next]) => change === "rewound" || !next.isReliable || !isSame(tableState, next)
           )
-          for (const [table, tableState] of changed) {
+          for (const [table, next] of changed) {
+            if (change !== "rewound" && keepsEntries(table.tableState, next)) {
+              // A table with a pending step keeps its marks until a later check.
+              if (isSettled(table)) Object.assign(table, { tableState: next, step: "record" })
+              continue
+            }
+            const tableState = withExactChanges(table.tableState, next)
             const mayBeDone = change === "in place" && tableState.isReliable && table.step !== "invalidate"
             Object.assign(table, { tableState, step: mayBeDone ? "compare" : "invalidate" })
           }
