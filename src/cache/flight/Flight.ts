@@ -78,7 +78,10 @@ export interface Flight extends Framed {
    */
   readonly lateCallers: ReadonlySet<Asker> | undefined
   readonly role: Role
-  /** Why the waiting callers were woken before the end: the load counts as `"hung"`, or the key has a `"value"`. */
+  /**
+   * Why the waiting callers were woken before the end: the load seems `"hung"`, by its age or because a pool is stuck,
+   * or the key has a `"value"`.
+   */
   readonly wokenBy: Wake | undefined
   /**
    * The origins of the loads of the key that stored their values while this lookup ran, if there were any. The lookup
