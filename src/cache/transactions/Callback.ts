@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Runtime from "effect/Runtime"
 import * as misuse from "../../core/model/misuse.js"
+import * as DriverTransactions from "../context/DriverTransactions.js"
 import * as Transaction from "./Transaction.js"
 
 /** Calls `callback` in a new transaction, which commits if its promise is fulfilled, and otherwise rolls back. */
@@ -22,10 +23,11 @@ export const run = <Tx, A, E, R>(
         const { signal } = interruption
         let ofBody: Promise<Exit.Exit<A, E>> | undefined
         let rollBack: Error | undefined
+        const claiming = DriverTransactions.claimNext()
         const callback = async (tx: Tx) => {
           signal.throwIfAborted()
           const effect = Effect.suspend(() => misuse.effect("a transaction's body returns an effect", body(tx)))
-          ofBody = runPromiseExit(restore(effect), { signal })
+          ofBody = claiming(() => runPromiseExit(restore(effect), { signal }))
           const exit = await ofBody
           if (Exit.isFailure(exit)) {
             rollBack ??= new Error("the transaction's effect has failed")
