@@ -22,6 +22,7 @@ import * as ChildrenByOwnIds from "./ChildrenByOwnIds.js"
 import * as IgnoredColumns from "./IgnoredColumns.js"
 import type { Subject } from "./Round.js"
 import * as UndeclaredRows from "./UndeclaredRows.js"
+import * as UntrackedTransactions from "./UntrackedTransactions.js"
 
 /** The texts of statements in their order, each with the parameters of its first run. */
 export type Statements = ReadonlyMap<string, ReadonlyArray<unknown>>
@@ -124,6 +125,8 @@ export const check = <A, E, R, B>(
   const judge = (exit: Exit.Exit<B, E>) =>
     Effect.gen(function* () {
       yield* warnOfClock(call, statements, databases)
+      // The checks would not see that transaction's rows, and on PGlite they would wait for its connection.
+      if (UntrackedTransactions.isInside(load)) return yield* UntrackedTransactions.warn(load)
       const declared = [...(load.tables ?? [])]
       // A load that declares no table is excused if the program writes or deletes the store's keys itself, since the
       // store is then invalidated by hand.

@@ -39,15 +39,18 @@ export const observe = <A, E, R>(
     )
   })
 
+/** The loads that the calling code runs in. They are known only while an audited load runs. */
+export const loads = (): EnclosingLoads.Loads => (runningLoads === 0 ? EnclosingLoads.none : Trackers.current(tracking))
+
 /**
  * Returns a function that records statements for the audited loads that the calling code runs in, or undefined if it
  * runs in none.
  */
 export const reporter = (): ((steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>) => void) | undefined => {
-  const loads = runningLoads === 0 ? EnclosingLoads.none : Trackers.current(tracking)
-  if (loads.length === 0) return undefined
+  const own = loads()
+  if (own.length === 0) return undefined
   return (steps, parameters) => {
-    for (const step of steps) if (step.control === undefined) UndeclaredTables.note(loads, step.text, parameters)
+    for (const step of steps) if (step.control === undefined) UndeclaredTables.note(own, step.text, parameters)
   }
 }
 

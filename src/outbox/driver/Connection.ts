@@ -9,6 +9,7 @@ import type { InFlight } from "../connection/InFlight.js"
 import { markerComment } from "../connection/Pool.js"
 import * as Callers from "./Callers.js"
 import type { Lease, Lendable, Lender } from "./Lender.js"
+import { isCallerTracked, OpenTransaction } from "./OpenTransaction.js"
 import { Order } from "./Order.js"
 import {
   type CompletionHook,
@@ -18,7 +19,9 @@ import {
   whenFree,
   withCompletionHook
 } from "./Sender.js"
+import type { Standstill } from "./Standstill.js"
 import * as Steps from "./Steps.js"
+import { TransactionSteps } from "./TransactionSteps.js"
 import { type BlockedCallers, mayWrite, Writes } from "./Writes.js"
 
 /** What the hook knows of a connection that a caller holds while it waits. */
@@ -40,6 +43,7 @@ export interface PoolActivity {
   readonly transactions: InFlight
   /** Whether a caller is queued for a connection. */
   readonly hasQueue: () => boolean
+  readonly standstill: Standstill
 }
 
 /**
@@ -51,17 +55,21 @@ const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): 
   return { hasQueue: () => mayHold() && hasQueue(), hasTransaction: transactions.watchEarlier() }
 }
 
-/** The steps of a statement, which an audit learns too. Gives undefined if they only read. */
-const stepsOf = (writer: Writer, { parameters, text }: Statement): ReadonlyArray<Steps.Step> | undefined => {
-  if (text?.endsWith(markerComment)) return undefined
+/** The steps of a statement, which an audit learns too. The outbox's own queries have none. */
+const stepsOf = ({ parameters, text }: Statement): ReadonlyArray<Steps.Step> => {
+  if (text?.endsWith(markerComment)) return []
   const steps = Steps.of(text)
   if (parameters !== undefined) Callers.reporter()?.(steps, parameters)
-  return steps.some((step) => step.control !== undefined || mayWrite(writer, step.text)) ? steps : undefined
+  return steps
 }
+
+const onlyRead = (writer: Writer, steps: ReadonlyArray<Steps.Step>): boolean =>
+  steps.every((step) => step.control === undefined && !mayWrite(writer, step.text))
 
 export class Connection implements Sender, Lendable {
   readonly #writer: Writer
   readonly #checkout: CheckoutContext | undefined
+  readonly #steps: TransactionSteps
   #transaction: Writes | undefined
   /** Takes the transaction out of the pool's count. */
   #uncount: (() => void) | undefined
@@ -79,6 +87,7 @@ export class Connection implements Sender, Lendable {
   constructor(writer: Writer, checkout?: CheckoutContext) {
     this.#writer = writer
     this.#checkout = checkout
+    this.#steps = new TransactionSteps(writer, checkout?.activity?.standstill)
   }
 
   get transaction(): Writes | undefined {
@@ -94,9 +103,17 @@ export class Connection implements Sender, Lendable {
   }
 
   observe(statement: Statement): CompletionHook | undefined {
-    const steps = stepsOf(this.#writer, statement)
+    const steps = stepsOf(statement)
     const order = this.#order
-    return order.keep(steps && this.follow(steps, { hasQueue: () => order.hasQueue }))
+    const onAnswer = this.#steps.follow(statement, steps)
+    const completionHook = order.keep(
+      onlyRead(this.#writer, steps) ? undefined : this.follow(steps, { hasQueue: () => order.hasQueue })
+    )
+    if (onAnswer === undefined) return completionHook
+    return (hasFailed) => {
+      onAnswer(hasFailed)
+      return completionHook?.(hasFailed)
+    }
   }
 
   /**
@@ -136,9 +153,15 @@ export class Connection implements Sender, Lendable {
   }
 
   /** Tells that a caller holds the connection from now on. A connection outside a pool is held for good. */
-  hold(): this {
+  hold(isHolderTracked = false): this {
     this.#holder = { waiting: 0 }
+    this.#steps.hasTrackedHolder = isHolderTracked
     return this
+  }
+
+  /** Tells that a connection outside a pool has closed, perhaps in the midst of a transaction. */
+  onClosed(): void {
+    this.#steps.abandon()
   }
 
   /** Returns the connection to its pool by `run`, after any loan. The hook forgets a transaction that is still open. */
@@ -147,6 +170,8 @@ export class Connection implements Sender, Lendable {
     this.#checkout?.lender.withdraw(this)
     return whenFree(this, () => {
       this.#setTransaction(undefined)
+      this.#steps.abandon()
+      this.#checkout?.activity?.standstill.onProgress()
       this.#order = new Order()
       return run()
     })
@@ -250,21 +275,37 @@ export class Connection implements Sender, Lendable {
 /** The sender of a pool, each of whose statements may get another connection. */
 export const ofPool = (writer: Writer, activity: PoolActivity): Sender =>
   directSender((statement) => {
-    const steps = stepsOf(writer, statement)
-    return steps && new Connection(writer).follow(steps, blockedCallersOf(activity))
+    const steps = stepsOf(statement)
+    return onlyRead(writer, steps) ? undefined : new Connection(writer).follow(steps, blockedCallersOf(activity))
   })
 
-/** Runs a transaction that the driver itself begins and ends. `begin` gets the sender for the statements in it. */
+/**
+ * Runs a transaction that the driver itself begins and ends. `begin` gets the sender for the statements in it, and must
+ * run the user's body by `open.during`.
+ */
 export const inCallback = <A>(
   writer: Writer,
-  begin: (sender: Sender) => Promise<A>,
+  standstill: Standstill,
+  begin: (sender: Sender, open: OpenTransaction) => Promise<A>,
   activity?: PoolActivity
 ): Promise<A> => {
   const [writes, blockedCallers] = [Writes.fromNow(writer), activity && blockedCallersOf(activity)]
+  const open = new OpenTransaction(writer, standstill, isCallerTracked())
   const sender = directSender((statement) => {
-    for (const step of stepsOf(writer, statement) ?? []) if (step.control === undefined) writes.observe(step.text)
-    return undefined
+    const steps = stepsOf(statement)
+    const isRead = onlyRead(writer, steps)
+    open.onSent(statement)
+    for (const step of steps) {
+      if (step.control !== undefined) continue
+      open.onStep(step.text)
+      if (!isRead) writes.observe(step.text)
+    }
+    return (hasFailed) => void open.onAnswer(statement, hasFailed)
   })
-  const ended = begin({ ...sender, transaction: writes })
-  return withCompletionHook(ended, (hasFailed) => writes.applied(hasFailed, blockedCallers))
+  const ended = begin({ ...sender, transaction: writes }, open)
+  return withCompletionHook(ended, (hasFailed) => {
+    standstill.onProgress()
+    open.end(!hasFailed)
+    return writes.applied(hasFailed, blockedCallers)
+  })
 }

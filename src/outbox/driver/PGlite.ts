@@ -6,6 +6,7 @@ import * as Facade from "./Facade.js"
 import type { Hooked } from "./Hooked.js"
 import { type Lease, Lender, unseenTransaction } from "./Lender.js"
 import { type Sender, send, whenFree } from "./Sender.js"
+import { Standstill } from "./Standstill.js"
 
 interface Result {
   readonly rows: ReadonlyArray<unknown>
@@ -16,9 +17,13 @@ interface Queryable {
   readonly exec: (text: string, options?: unknown) => Promise<ReadonlyArray<Result>>
 }
 
+interface Transaction extends Queryable {
+  readonly rollback: () => Promise<void>
+}
+
 export interface PGlite extends Queryable {
   readonly sql?: (this: Queryable, ...parts: Array<unknown>) => unknown
-  readonly transaction: <A>(body: (tx: Queryable) => Promise<A>) => Promise<A>
+  readonly transaction: <A>(body: (tx: Transaction) => Promise<A>) => Promise<A>
 }
 
 /**
@@ -57,9 +62,16 @@ export const ofPGlite = (pglite: PGlite): Hooked => {
   const writer = { driver: pglite, address: () => undefined }
   const connection = new Connection(writer, { lender, lease: () => leaseOf(pglite) }).hold()
   lender.offer(connection)
+  // Every other query waits for a call of `transaction`, as for a full pool. After a plain `BEGIN`, none does.
+  const standstill = new Standstill(() => true)
   const transaction: PGlite["transaction"] = (body) =>
-    inCallback(writer, (sender) =>
-      whenFree(connection, () => pglite.transaction((tx) => body(WrappedClients.add(hook(tx, sender), sender))))
+    inCallback(writer, standstill, (sender, open) =>
+      whenFree(connection, () =>
+        pglite.transaction((tx) => {
+          const rollback = () => send(sender, { text: "rollback", parameters: undefined }, () => tx.rollback())
+          return open.during(() => body(WrappedClients.add(hook(tx, sender, { rollback }), sender)))
+        })
+      )
     )
   return { proxy: hook(pglite, connection, { transaction }), lender, writer }
 }

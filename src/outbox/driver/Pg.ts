@@ -7,14 +7,17 @@ import { Connection, ofPool, type PoolActivity } from "./Connection.js"
 import * as Facade from "./Facade.js"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.js"
 import { Lender } from "./Lender.js"
+import { isCallerTracked } from "./OpenTransaction.js"
 import { backendPidsOf } from "./PgInternals.js"
 import * as Leases from "./PgLeases.js"
 import * as PoolClients from "./PgPoolClient.js"
 import * as Query from "./PgQuery.js"
 import { directSender, whenFree } from "./Sender.js"
+import { Standstill } from "./Standstill.js"
 
 export interface Client extends Leases.Client, ConnectionTarget {
   readonly connect: (...parts: Array<unknown>) => Promise<unknown> | undefined
+  readonly once?: (event: "end", listener: () => void) => unknown
 }
 
 type PoolClient = Client & PoolClients.Client
@@ -27,7 +30,7 @@ export interface Pool extends Query.Queryable, Pick<Leases.Client, "on" | "off">
     (callback: ConnectCallback): Promise<PoolClient | undefined> | undefined
   }
   readonly once?: (event: "acquire", listener: (client: PoolClient) => void) => unknown
-  readonly prependListener?: (event: "connect", listener: (client: PoolClient) => void) => unknown
+  readonly prependListener?: (event: "connect" | "acquire", listener: (client: PoolClient) => void) => unknown
   readonly options?: { readonly max?: number; readonly stream?: unknown }
   readonly totalCount: number
   readonly idleCount: number
@@ -87,6 +90,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
   const checkout = { lender, lease: async () => Leases.ofBorrowed(client), onWait: listeningTo(client) }
   const connection = new Connection(writer, checkout).hold()
   lender.offer(connection)
+  client.once?.("end", () => connection.onClosed())
   const own = (value: unknown) => (value === client ? proxy : value)
   const proxy: object = Facade.make(client, {
     query: Query.hook(client, connection, false),
@@ -122,9 +126,13 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   /** How many of the pool's queued callers are queries of a layer that shares it. */
   let leasing = 0
   const hasQueue = () => pool.waitingCount - leasing > pool.idleCount
-  const activity: PoolActivity = { checkouts: new InFlight(), transactions: new InFlight(), hasQueue }
+  const isFull = () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0)
+  const standstill = new Standstill(isFull)
+  // The hook does not see `pool.query` return its connection, but a pool stays full only by handing that out again.
+  pool.prependListener?.("acquire", standstill.onProgress)
+  const activity: PoolActivity = { checkouts: new InFlight(), transactions: new InFlight(), hasQueue, standstill }
   const lender = new Lender({
-    isFull: () => pool.waitingCount >= pool.idleCount && pool.totalCount >= (pool.options?.max ?? 0),
+    isFull,
     lease: () =>
       new Promise((resolve, reject) => {
         leasing++
@@ -144,7 +152,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     const { begin, end, isOn } = PoolClients.install(client, connection)
     WrappedClients.add(client, connection)
     let [release, own]: [PoolClient["release"], unknown] = [client.release, undefined]
-    const onCheckout = () => {
+    const onCheckout = (isTracked: boolean) => {
       // The pool gives a client a new `release` each time, which throws if it is called twice. A subclass may replace
       // it with one that commits, and gives a promise of that.
       if (client.release !== own) release = client.release
@@ -155,7 +163,7 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
         endCheckout()
         return connection.release(() => end(() => Reflect.apply(current, client, parts)))
       }
-      connection.hold()
+      connection.hold(isTracked)
       begin()
       own = client.release = (...parts: Array<unknown>) => {
         if (releasedBy === undefined) return releaseBy("user", parts)
@@ -174,11 +182,12 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
   }
   // The hook precedes the application's listeners, so that it is the `query` which they save and later restore.
   pool.prependListener?.("connect", (client) => void (usage.isWrapped && hookOf(client)))
-  const checkOut = (client: PoolClient): PoolClient => {
-    hookOf(client).onCheckout()
-    return client
-  }
   const connect = (callback?: Query.Callback) => {
+    const isTracked = isCallerTracked()
+    const checkOut = (client: PoolClient): PoolClient => {
+      hookOf(client).onCheckout(isTracked)
+      return client
+    }
     if (!Query.isCallback(callback)) return pool.connect().then(checkOut)
     const bound = Callers.bound(callback)
     return withClient(pool, (error, client, done) => {

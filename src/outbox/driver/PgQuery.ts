@@ -36,7 +36,7 @@ export const hook =
       sender.runOrQueue(() => {
         // Nobody would close a stream that was destroyed while it was queued, so it would keep the connection.
         if (wasHeld && Object(query).destroyed === true) return
-        sender.observe(statement)
+        sender.observe({ ...statement, isStream: true })
         self.query(...parts)
       })
       return query

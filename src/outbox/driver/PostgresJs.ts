@@ -6,6 +6,7 @@ import { Connection, inCallback, ofPool } from "./Connection.js"
 import * as Facade from "./Facade.js"
 import { addressOf, type ConnectionTarget, type Hooked, type Usage } from "./Hooked.js"
 import { Lender, outsideTransactionOnly } from "./Lender.js"
+import type { OpenTransaction } from "./OpenTransaction.js"
 import * as Internals from "./PostgresJsInternals.js"
 import * as Leases from "./PostgresJsLeases.js"
 import * as Query from "./PostgresJsQuery.js"
@@ -94,19 +95,27 @@ const hook = <A extends Sql>(
 
 /**
  * Rewrites the arguments of `begin` or `savepoint` so that their callback gets a hooked transaction. A tagged template
- * is first turned into a callback that runs it.
+ * is first turned into a callback that runs it. `run` calls the callback.
  */
-const withHookedBody = (parts: Array<unknown>, sender: Sender): Array<unknown> => {
-  if (isTemplate(parts[0])) return withHookedBody([(tx: Sql) => tx(...parts)], sender)
+const withHookedBody = (
+  parts: Array<unknown>,
+  sender: Sender,
+  open: OpenTransaction,
+  run = (body: () => unknown) => body()
+): Array<unknown> => {
+  if (isTemplate(parts[0])) return withHookedBody([(tx: Sql) => tx(...parts)], sender, open, run)
   const transaction = (tx: Sql) => {
     const nested =
       (name: string) =>
-      (...inner: Array<unknown>) =>
-        Reflect.apply(Reflect.get(tx, name), tx, withHookedBody(inner, sender))
+      (...inner: Array<unknown>) => {
+        // The driver rolls a savepoint back by a statement that the hook does not see.
+        open.mayLoseWrites = true
+        return Reflect.apply(Reflect.get(tx, name), tx, withHookedBody(inner, sender, open))
+      }
     const members = { savepoint: nested("savepoint"), begin: nested("begin") }
     return WrappedClients.add(hook(tx, { sender }, members), sender)
   }
-  return parts.map((part) => (Predicate.isFunction(part) ? (tx: Sql) => part(transaction(tx)) : part))
+  return parts.map((part) => (Predicate.isFunction(part) ? (tx: Sql) => run(() => part(transaction(tx))) : part))
 }
 
 /** Copies the methods `cancel` and `signal` of postgres.js 4 from `original` to the `promise` that wraps it. */
@@ -157,8 +166,9 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     let original: object = {}
     const ended = inCallback(
       writer,
-      (sender) => {
-        const transaction = client.begin(...withHookedBody(parts, sender))
+      traffic.standstill,
+      (sender, open) => {
+        const transaction = client.begin(...withHookedBody(parts, sender, open, (body) => open.during(body)))
         original = transaction
         return transaction.finally(beginCheckout()).finally(traffic.transactions.begin())
       },

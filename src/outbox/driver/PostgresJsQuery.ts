@@ -25,6 +25,8 @@ interface State {
   /** Set once the query is sent. It is the promise that callers get, or null if the driver's own serves. */
   sent: Promise<unknown> | null | undefined
   isCounted: boolean
+  /** True for a cursor. One with a callback is awaited like any other query. */
+  isStream: boolean
 }
 
 const key = /* @__PURE__ */ Symbol("hook")
@@ -46,12 +48,13 @@ const send = (query: Query, byDriver?: () => void): Promise<unknown> | null => {
     byDriver?.()
     return state.sent
   }
-  const { route, source } = state
+  const { isStream, route, source } = state
   const { sender } = route
   const written = statementOf(source)
   // An audit needs a template's text as it was sent, which only its result has.
   const report = source.isPlain ? undefined : Callers.reporter()
-  const see = () => sender.observe(report === undefined ? written : { text: written.text, parameters: undefined })
+  const see = () =>
+    sender.observe({ text: written.text, parameters: report ? undefined : written.parameters, isStream })
   const run = () => {
     byDriver?.()
     return new Promise((resolve, reject) => inherited(query, "then", [resolve, reject]))
@@ -89,7 +92,7 @@ const start = (query: Query, name: string, parts: ReadonlyArray<unknown>): void 
 /** Leaves a cursor or a stream to the driver, since the hook cannot see its end. */
 const pass = (query: Query): State => {
   const state = query[key]
-  if (state.sent === undefined) state.route.sender.observe(statementOf(state.source))
+  if (state.sent === undefined) state.route.sender.observe({ ...statementOf(state.source), isStream: true })
   state.sent ??= null
   return state
 }
@@ -124,6 +127,7 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
     return this
   },
   cursor(...parts) {
+    this[key].isStream = true
     if (parts.some(Predicate.isFunction)) return inherited(this, "cursor", parts)
     const { traffic } = pass(this).route
     const rows: AsyncIterable<unknown> = Object(inherited(this, "cursor", parts))
@@ -160,6 +164,13 @@ const prototypeOver = (base: object): object => {
 
 export const follow = (query: object, source: Source.Source, route: Route): object => {
   const base = Object.getPrototypeOf(query)
-  Object.setPrototypeOf(query, prototypeOver(base))[key] = { route, source, base, sent: undefined, isCounted: false }
+  Object.setPrototypeOf(query, prototypeOver(base))[key] = {
+    route,
+    source,
+    base,
+    sent: undefined,
+    isCounted: false,
+    isStream: false
+  }
   return Source.remember(query, source)
 }

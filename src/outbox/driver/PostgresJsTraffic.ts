@@ -2,6 +2,7 @@
 
 import { InFlight } from "../connection/InFlight.js"
 import type { PoolActivity } from "./Connection.js"
+import { Standstill } from "./Standstill.js"
 
 /** Calls `onEnd` when a query has ended, without sending it, as its own `then` would. */
 const after = (query: Promise<unknown>, onEnd: (outcome: unknown) => void): void =>
@@ -11,6 +12,8 @@ export class Traffic implements PoolActivity {
   /** The calls of `begin` and `reserve` that hold a connection or are waiting for one. */
   readonly checkouts = new InFlight()
   readonly transactions = new InFlight()
+  /** A query of the pool takes a connection too, perhaps to wait for the locks of a transaction. */
+  readonly standstill = new Standstill(() => this.checkouts.size + this.#running >= this.#max)
   readonly #max: number
   /** How many queries of the pool itself run or are queued. */
   #running = 0
@@ -18,7 +21,10 @@ export class Traffic implements PoolActivity {
   #copies = 0
   /** How many queries of a layer run on the pool. */
   #ofOutbox = 0
-  readonly #onEnd = () => void this.#running--
+  readonly #onEnd = () => {
+    this.#running--
+    this.standstill.onProgress()
+  }
 
   constructor(max: number) {
     this.#max = max

@@ -9,6 +9,8 @@ export interface Statement {
    * way.
    */
   readonly parameters: ReadonlyArray<unknown> | undefined
+  /** True for a cursor or a stream, which goes on at its caller's pace. */
+  readonly isStream?: boolean
 }
 
 /**
@@ -19,9 +21,9 @@ export type CompletionHook = (hasFailed: boolean) => Promise<void> | undefined
 
 export interface Sender extends WrappedClients.Hook {
   /**
-   * Records a statement that goes to the driver right now. It gives undefined for most, such as reads, and the hook
-   * then leaves them to the driver alone. The hook drops the completion hook of a cursor or a `COPY`, whose end it
-   * cannot see.
+   * Records a statement that goes to the driver right now. It gives undefined for most reads outside a transaction,
+   * and the hook then leaves them to the driver alone. The hook drops the completion hook of a cursor or a `COPY`,
+   * whose end it cannot see.
    */
   readonly observe: (statement: Statement) => CompletionHook | undefined
   /** Whether the outbox has borrowed the connection. Statements must then go through `runOrQueue`. */

@@ -1,0 +1,104 @@
+/** One transaction of a wrapped driver, as far as it concerns the loads that may run inside it. */
+import * as Deferred from "effect/Deferred"
+import * as Exit from "effect/Exit"
+import * as FiberId from "effect/FiberId"
+import * as UntrackedTransactions from "../../cache/audit/UntrackedTransactions.js"
+import * as DriverTransactions from "../../cache/context/DriverTransactions.js"
+import type { Writer } from "../../cache/transactions/Outboxes.js"
+import * as Transaction from "../../cache/transactions/Transaction.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Callers from "./Callers.js"
+import type { Statement } from "./Sender.js"
+import type { Standstill } from "./Standstill.js"
+import { UncommittedReads } from "./UncommittedReads.js"
+
+/** Whether a fiber in a tracked transaction is calling the driver, with no promise between them. */
+export const isCallerTracked = (): boolean => {
+  const fiber = Fibers.running()
+  return fiber !== undefined && Transaction.of(Fibers.contextOf(fiber))?._tag === "Tracked"
+}
+
+export class OpenTransaction implements DriverTransactions.Open {
+  isClaimed = false
+  /** True if a commit that succeeds may still lack some writes, as after an error or the rollback of a savepoint. */
+  mayLoseWrites = false
+  #isCommitted = false
+  readonly #ended = Deferred.unsafeMake<boolean>(FiberId.none)
+  readonly outcome = Deferred.await(this.#ended)
+  /** The last query that was sent, until its answer. */
+  #running: Statement | undefined
+  readonly #hasTrackedCaller: boolean
+  readonly #reads: UncommittedReads
+  readonly #pool: Standstill | undefined
+
+  constructor(writer: Writer, pool: Standstill | undefined, hasTrackedCaller: boolean) {
+    this.#reads = new UncommittedReads(writer)
+    this.#pool = pool
+    this.#hasTrackedCaller = hasTrackedCaller
+  }
+
+  get isTracked(): boolean {
+    return this.#hasTrackedCaller || this.isClaimed
+  }
+
+  get isIdle(): boolean {
+    return this.#running === undefined
+  }
+
+  watch(): (table: string) => boolean {
+    const mayHaveShown = this.#reads.watch()
+    // The notes of a commit invalidate whatever a load has read before it.
+    return (table) => !this.#isCommitted && mayHaveShown(table)
+  }
+
+  /** Tells that it has a connection. */
+  open(): this {
+    DriverTransactions.open.add(this)
+    this.#pool?.add(this)
+    return this
+  }
+
+  /** Tells that the application sends no more statements in it. */
+  close(): void {
+    DriverTransactions.open.delete(this)
+    this.#pool?.delete(this)
+  }
+
+  /** Tells that it has ended, and whether by a commit that the database has confirmed. */
+  end(isCommit: boolean): void {
+    this.close()
+    this.#isCommitted = isCommit && !this.mayLoseWrites
+    Deferred.unsafeDone(this.#ended, Exit.succeed(this.#isCommitted))
+  }
+
+  /** Records one statement of a query. */
+  onStep(text: string): void {
+    if (this.isTracked) return
+    this.#reads.add(text)
+    UntrackedTransactions.note(Callers.loads(), this)
+  }
+
+  /** Records a query. A cursor leaves the transaction idle, since its caller may read a store between two rows. */
+  onSent(statement: Statement): void {
+    const { isStream = false, text } = statement
+    this.#running = isStream ? undefined : statement
+    this.mayLoseWrites ||= isStream || text === undefined || /\b(?:rollback|abort)\b/i.test(text)
+  }
+
+  onAnswer(statement: Statement, hasFailed: boolean): void {
+    if (this.#running === statement) this.#running = undefined
+    this.mayLoseWrites ||= hasFailed
+    this.#pool?.onProgress()
+  }
+
+  /** Runs the body of a transaction that the driver itself begins and ends, and returns its result untouched. */
+  during<A>(body: () => A): A {
+    const close = () => this.close()
+    this.open()
+    const result = body()
+    // The `then` of a query of postgres.js would send it.
+    if (result instanceof Promise) Promise.prototype.then.call(result, close, close)
+    else if (Object(result).then === undefined) close()
+    return result
+  }
+}

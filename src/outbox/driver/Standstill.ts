@@ -1,0 +1,53 @@
+/**
+ * Notices that a wrapped pool is stuck: it is full, an untracked transaction on it is idle, and none of its connections
+ * has been returned or has answered for half a second. A pool that is merely busy is not reported, since sharing loads
+ * matters most then.
+ */
+import type { Open } from "../../cache/context/DriverTransactions.js"
+import * as StuckPools from "../../cache/flight/StuckPools.js"
+import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+
+/**
+ * The milliseconds between two looks, and how many whole periods must be quiet. Looks are counted in place of time,
+ * because a process that was blocked has not read its answers yet.
+ */
+const [period, quietPeriods] = [100, 5]
+
+export class Standstill {
+  readonly #isFull: () => boolean
+  readonly #transactions = new Set<Open>()
+  /** The timer runs only while a transaction is open. */
+  #timer: ReturnType<typeof setInterval> | undefined
+  #quietLooks = 0
+
+  constructor(isFull: () => boolean) {
+    this.#isFull = isFull
+  }
+
+  /** Whether it has to hear of answers. */
+  get isWatching(): boolean {
+    return this.#transactions.size > 0
+  }
+
+  /** Tells that a connection has answered, or has been returned. */
+  readonly onProgress = (): undefined => {
+    this.#quietLooks = 0
+  }
+
+  add(transaction: Open): void {
+    this.onProgress()
+    if (this.#transactions.add(transaction).size > 1) return
+    this.#timer = AsyncContext.outside(() => setInterval(() => this.#look(), period))
+    // Some runtimes give a number.
+    this.#timer.unref?.()
+  }
+
+  delete(transaction: Open): void {
+    if (this.#transactions.delete(transaction) && !this.isWatching) clearInterval(this.#timer)
+  }
+
+  #look(): void {
+    if (++this.#quietLooks <= quietPeriods || !this.#isFull()) return
+    if ([...this.#transactions].some(({ isIdle, isTracked }) => isIdle && !isTracked)) StuckPools.report()
+  }
+}

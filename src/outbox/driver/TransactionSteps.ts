@@ -1,0 +1,55 @@
+/** Gives each transaction that a connection's statements begin an `OpenTransaction`, and keeps that up to date. */
+import type { Writer } from "../../cache/transactions/Outboxes.js"
+import { isCallerTracked, OpenTransaction } from "./OpenTransaction.js"
+import type { Statement } from "./Sender.js"
+import type { Standstill } from "./Standstill.js"
+import type { Step } from "./Steps.js"
+
+export class TransactionSteps {
+  /** Whether a fiber in a tracked transaction has taken the connection from its pool. */
+  hasTrackedHolder = false
+  #current: OpenTransaction | undefined
+  readonly #writer: Writer
+  readonly #pool: Standstill | undefined
+
+  constructor(writer: Writer, pool: Standstill | undefined) {
+    this.#writer = writer
+    this.#pool = pool
+  }
+
+  /** Records a query, and gives the function to call at its answer, unless no transaction depends on that. */
+  follow(statement: Statement, steps: ReadonlyArray<Step>): ((hasFailed: boolean) => void) | undefined {
+    const before = this.#current
+    before?.onSent(statement)
+    let committing: OpenTransaction | undefined
+    for (const step of steps) {
+      if (step.control === undefined) this.#current?.onStep(step.text)
+      else if (step.control === "commit" && this.#current === before) {
+        committing = before
+        before?.close()
+        this.#current = undefined
+      } else if (step.control !== "begin") this.abandon()
+      else
+        this.#current ??= new OpenTransaction(
+          this.#writer,
+          this.#pool,
+          this.hasTrackedHolder || isCallerTracked()
+        ).open()
+    }
+    const begun = this.#current === before ? undefined : this.#current
+    begun?.onSent(statement)
+    if (before === undefined && begun === undefined) return this.#pool?.isWatching ? this.#pool.onProgress : undefined
+    return (hasFailed) => {
+      before?.onAnswer(statement, hasFailed)
+      begun?.onAnswer(statement, hasFailed)
+      committing?.end(!hasFailed)
+      if (hasFailed && begun === this.#current) this.abandon()
+    }
+  }
+
+  /** Ends the open transaction, if any, as one that has not committed. */
+  abandon(): void {
+    this.#current?.end(false)
+    this.#current = undefined
+  }
+}
