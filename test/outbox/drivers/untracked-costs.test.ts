@@ -5,7 +5,7 @@
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
-import { Transactions } from "effect-ghostdb"
+import { GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Postgres from "../../support/postgres.js"
 import { serverLayer } from "../support.js"
 import { rename } from "./kinds.js"
@@ -62,14 +62,18 @@ describe.skipIf(!Postgres.isInstalled)("untracked transactions that read no stor
     const connect = Effect.flatMap(database, (url) => pgPool(url, { max: callers }))
 
     it.effect("cost under 5 % of the hits", () =>
-      withService({ ...pair("promises on a Pool of pg"), connect }, async (service) => {
-        const { db, run } = service
-        await db.run(`insert into items select id, 'old', 1 from generate_series(21, ${rows}) as id`)
-        const helper = Transactions.fromCallback(db.transaction)
-        const tracked = await count(service, (body) => run(helper((tx) => promised(() => body(tx)))))
-        const untracked = await count(service, db.transaction)
-        assert.isAbove(untracked.hits, 0.95 * tracked.hits, JSON.stringify({ tracked, untracked }))
-      })
+      withService(
+        { ...pair("promises on a Pool of pg"), connect },
+        async (service) => {
+          const { db, run } = service
+          await db.run(`insert into items select id, 'old', 1 from generate_series(21, ${rows}) as id`)
+          const helper = Transactions.fromCallback(db.transaction)
+          const tracked = await count(service, (body) => run(helper((tx) => promised(() => body(tx)))))
+          const untracked = await count(service, db.transaction)
+          assert.isAbove(untracked.hits, 0.95 * tracked.hits, JSON.stringify({ tracked, untracked }))
+        },
+        GhostDBTest
+      )
     )
   })
 })
