@@ -58,7 +58,16 @@ const drill = ({ backEnd, hold, incident, setUp }: Case, built: string, log: Tel
     const history = new History()
     const traffic = yield* Traffic.start(processes, history)
     const { untilCached, writeSteadily } = traffic
-    const scene = { cache, database, processes, replace, serve: traffic.serve(), startApart, untilCached, writeSteadily }
+    const scene = {
+      cache,
+      database,
+      processes,
+      replace,
+      serve: traffic.serve(),
+      startApart,
+      untilCached,
+      writeSteadily
+    }
 
     yield* traffic.untilCached
     if (incident.before !== undefined) yield* incident.before(scene)

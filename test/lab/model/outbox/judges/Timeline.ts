@@ -208,7 +208,7 @@ export class Timeline {
       .every((earlier) => earlier.touches.length <= fewRows && !this.#troubles.some(overlaps(earlier.at, at)))
   }
 
-  /** L28: whether the second cache may have stood in between these times, and have taken notes of a declared table. */
+  /** L30: whether the second cache may have stood in between these times, and have taken notes of a declared table. */
   mayHaveStoodIn(source: Watched, from: number, until: number): boolean {
     const { commits, program } = this.history
     const lives = this.#livesOf(source)
@@ -220,7 +220,7 @@ export class Timeline {
     })
   }
 
-  /** L28: whether a process may take itself for a guest, because it has started while Redis lacked the cache's id. */
+  /** L30: whether a process may take itself for a guest, because it has started while Redis lacked the cache's id. */
   mayBeGuest({ began }: Life, time: number): boolean {
     const { lives, program } = this.history
     return this.#troubles.some(({ from, is, until }) => {
