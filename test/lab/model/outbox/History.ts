@@ -59,6 +59,8 @@ export interface Read extends Span {
   readonly key: number
   readonly namespace: Namespace | undefined
   readonly isInTransaction: boolean
+  /** Its transaction is untracked, so it may hit. */
+  readonly isUntracked: boolean
   /** For each source of the store, the text of its rows. */
   got?: ReadonlyArray<string>
   /** The load that it has got the value of, unless that is an absence. */

@@ -152,6 +152,8 @@ export interface Transaction {
   /** It also stays open until this time, so that its end can meet other writes. */
   readonly until?: number
   readonly rollsBack?: true
+  /** On a driver, it reads stores without telling the cache of itself. */
+  readonly isUntracked?: true
 }
 
 /** Leads to changes without a note. `lose notes` lasts to the end of its transaction. */

@@ -22,6 +22,7 @@ export interface Scene {
   readonly process: { readonly life: Life; readonly service: Service } | undefined
   /** In a transaction, the mark of its statements. */
   readonly mark?: string
+  readonly isUntracked?: true
 }
 
 type Run<A> = Effect.Effect<A, unknown, GhostDB | SqlClient.SqlClient>
@@ -53,7 +54,7 @@ const inTransaction = (scene: Scene, call: Plan.Transaction, body: Run<unknown>)
     const driver = yield* driverOf
     if (driver === undefined) return yield* (yield* SqlClient.SqlClient).withTransaction(body)
     const transaction = Driver.transaction(driver, body)
-    return yield* scene.mark === undefined && usesCache(call)
+    return yield* scene.mark === undefined && usesCache(call) && !call.isUntracked
       ? codeOf(scene).Transactions.around(transaction)
       : transaction
   })
@@ -63,7 +64,7 @@ const pause = (millis: number | undefined) => (millis === undefined ? Effect.voi
 /** Reads some keys of a store, and gives the record of each. */
 const read = (scene: Scene, call: Plan.Read): Run<ReadonlyArray<Read>> =>
   Effect.gen(function* () {
-    const { history, mark, moment, process, say } = scene
+    const { history, isUntracked = false, mark, moment, process, say } = scene
     const { namespace, store: at } = call
     const [plan, store] = [history.program.stores[at], process?.service.stores[at]]
     if (process === undefined || plan === undefined || store === undefined) return []
@@ -74,7 +75,7 @@ const read = (scene: Scene, call: Plan.Read): Run<ReadonlyArray<Read>> =>
     const reads = new Map<number, Read>(
       call.keys.map((key) => [
         key,
-        { life, store: at, key, namespace, isInTransaction, began: moment(), ended: Infinity }
+        { life, store: at, key, namespace, isInTransaction, isUntracked, began: moment(), ended: Infinity }
       ])
     )
     history.reads.push(...reads.values())
@@ -160,10 +161,10 @@ const writing = (
 const transaction = (scene: Scene, plan: Plan.Transaction) =>
   writing(scene, { isTransaction: true, waits: transactionsWait(planOf(scene)) }, (mark) =>
     Effect.gen(function* () {
-      const { actions, rollsBack, takes, until = 0 } = plan
+      const { actions, isUntracked, rollsBack, takes, until = 0 } = plan
       const body = Effect.gen(function* () {
         scene.say(scene.mark === undefined ? "begins a transaction" : "sets a savepoint")
-        for (const call of actions) yield* run({ ...scene, mark }, call)
+        for (const call of actions) yield* run({ ...scene, mark, ...(isUntracked && { isUntracked }) }, call)
         yield* pause(takes)
         if (until > scene.moment()) yield* pause(until - scene.moment())
         if (rollsBack) yield* Effect.fail("it rolls back")

@@ -292,6 +292,18 @@ class Episode {
     this.step(recovery > 0 ? recovery + checked : 400, ...this.reads())
   }
 
+  /** A driver's own transaction writes and reads the subject, and may roll that back. V40 excludes rules. */
+  untracked(setting: Program, process: number): this {
+    const { random, subject, table } = this
+    if (sourcesOf(setting, subject.store).some(({ rule }) => rule)) return this
+    const put: Statement = { do: "put", table, id: subject.keys[0]! }
+    const inner: Transaction = { do: "transaction", actions: [put, subject], ...flag(random, 0.7, "rollsBack") }
+    const outer: Transaction = random.chance(0.5) ? inner : { do: "transaction", actions: [inner] }
+    this.step(400, { process, ...put }, { process, ...outer, isUntracked: true })
+    this.step(400, ...this.reads())
+    return this
+  }
+
   /** The rules for a part and for the value that is made of it are applied slowly, while others read that value. */
   ordered(store: number, source: Source): this {
     const { processes, random } = this
@@ -532,6 +544,11 @@ export const generate = (
     steps.push(...episode.steps)
   }
   const [processes, caches] = [deployed(setting, released), Random.make(seed, "caches")]
+  for (const [at, { hasDriver, isReleased }] of processes.entries()) {
+    if (!hasDriver || isReleased) continue
+    episodes.push(new Episode(incidents, setting, episodes.at(-1)!.now).untracked(setting, at))
+    steps.push(...episodes.at(-1)!.steps)
+  }
   // The processes of 0.9.0 hold no claim.
   const haveClaims = !processes.some(({ isReleased }) => isReleased)
   return {

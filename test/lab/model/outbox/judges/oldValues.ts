@@ -43,7 +43,9 @@ export const oldValues = (timeline: Timeline, read: Read): ReadonlyArray<Finding
   // R7: what a transaction loads by itself is right by definition.
   if (read.isInTransaction) {
     const hasLoaded = loads.some((load) => load.read === read)
-    return hasLoaded ? [] : [{ rule: "R7, a hit in a transaction", detail: `${shown(read)} has not loaded` }]
+    return hasLoaded || read.isUntracked
+      ? []
+      : [{ rule: "R7, a hit in a transaction", detail: `${shown(read)} has not loaded` }]
   }
   const schema = schemaOf(timeline.planOf(read.life.process))
   return sourcesOf(program, read.store).flatMap((source, at) =>
