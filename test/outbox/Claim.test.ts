@@ -9,7 +9,12 @@ const holdersAfter = (...checks: ReadonlyArray<Check>) => {
   let claim: Claim.Claim | undefined
   for (const [hour, id, ...caches] of checks) {
     const running = caches.map((cache) => ({ cache, seen: hour * 3.6e6 }))
-    claim = Claim.next({ claim, heir: null, running }, { id, address: id[0], owns: (one) => one === id }, hour * 3.6e6)
+    claim = Claim.next(
+      { claim, heir: null, running },
+      { id, address: id[0], owns: (one) => one === id },
+      hour * 3.6e6,
+      { claim, began: 0 }
+    )
   }
   return claim?.holders.map(({ cache }) => cache).join()
 }
@@ -19,6 +24,9 @@ it("a cache that has served for a week gets its claim back after a weekend", () 
 
 it("a laptop that came first for a moment does not get it back on the next day", () =>
   expect(holdersAfter([0, "laptop"], [1, "prod"], [24, "laptop", "prod"])).toBe("laptop,prod"))
+
+it("nor does it keep the claim if it then stands in for a restart", () =>
+  expect(holdersAfter([0, "laptop"], [1, "prod"], [24, "prod"], [24, "laptop"], [24, "prod", "laptop"])).toBe("prod"))
 
 it("a former stand-in has no right against the cache to which the service has moved", () =>
   expect(holdersAfter([0, "nodes"], [0, "laptop"], [0, "nodes", "laptop"], [0, "redis"], [0, "laptop", "redis"])).toBe(

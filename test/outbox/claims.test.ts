@@ -19,7 +19,8 @@ import {
   serverLayer,
   session,
   track,
-  value
+  value,
+  withSingleWrites
 } from "./support.js"
 import { withLimits } from "./timeLimits.js"
 
@@ -167,6 +168,26 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       yield* Effect.all([run(`truncate ${notes}_claims, ${notes}_layers`), set("admin"), guest(Outbox.awaitApplied)])
       expect(yield* first(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
       expect(yield* guest(Effect.all([latestRole, isCached()]))).toEqual(["admin", false])
+    })
+
+    test("it also gets it back from a cache that has started on the emptied claims", function* () {
+      const { first, other } = yield* setUp
+      yield* Effect.all([run(`truncate ${notes}_claims, ${notes}_layers`), set("admin"), processOf(other)])
+      expect([yield* count(), yield* first(latestRole), yield* first(isCached())]).toEqual([0, "admin", true])
+    })
+
+    test("a cache at the holder's address leaves it alone once it has seen it run", function* () {
+      yield* setUp
+      const guest = yield* processOf(yield* cacheAt("production"))
+      const check = guest(withSingleWrites(run("create table other ()")))
+      yield* Effect.zipRight(run(`update ${notes}_layers set seen = now()`), withLimits({ claim: 0 }, check))
+      expect(yield* guest(isCached())).toBe(false)
+    })
+
+    test("the owner of the notes can dump the claims that an administrator has installed", function* () {
+      yield* run("create role owner", Outbox.migration([]), `alter table ${notes} owner to owner`)
+      yield* migrated
+      expect(yield* value(`has_table_privilege('owner', '${notes}_claims', 'select')`)).toBe("true")
     })
 
     test("a process that starts while its cache is down waits for its answer, and loses no entry", function* () {

@@ -15,7 +15,7 @@ export interface Open {
   /** Whether the database waits for its next statement. */
   readonly isIdle: boolean
   /** Whether a helper of `Transactions` runs its body in it. */
-  isClaimed: boolean
+  isOfHelper: boolean
   /** Waits for its end, and tells whether all its writes are committed. */
   readonly outcome: Effect.Effect<boolean>
   /**
@@ -59,14 +59,14 @@ export const haveCommitted = (all: ReadonlySet<Open>): Effect.Effect<boolean> =>
  * helper's body. Its transaction is then new and idle. If another is too, neither counts as tracked, which can only
  * cost a load.
  */
-export const claimNext = (): (<A>(body: () => Promise<A>) => Promise<A>) => {
+export const trackNext = (): (<A>(body: () => Promise<A>) => Promise<A>) => {
   const earlier = new Set(open)
   return (body) => {
-    const [own, other] = [...open].filter((one) => one.isIdle && !one.isClaimed && !earlier.has(one))
+    const [own, other] = [...open].filter((one) => one.isIdle && !one.isOfHelper && !earlier.has(one))
     if (own === undefined || other !== undefined) return body()
-    own.isClaimed = true
+    own.isOfHelper = true
     return body().finally(() => {
-      own.isClaimed = false
+      own.isOfHelper = false
     })
   }
 }

@@ -23,11 +23,11 @@ export const run = <Tx, A, E, R>(
         const { signal } = interruption
         let ofBody: Promise<Exit.Exit<A, E>> | undefined
         let rollBack: Error | undefined
-        const claiming = DriverTransactions.claimNext()
+        const tracking = DriverTransactions.trackNext()
         const callback = async (tx: Tx) => {
           signal.throwIfAborted()
           const effect = Effect.suspend(() => misuse.effect("a transaction's body returns an effect", body(tx)))
-          ofBody = claiming(() => runPromiseExit(restore(effect), { signal }))
+          ofBody = tracking(() => runPromiseExit(restore(effect), { signal }))
           const exit = await ofBody
           if (Exit.isFailure(exit)) {
             rollBack ??= new Error("the transaction's effect has failed")

@@ -1,7 +1,8 @@
 /**
- * Keeps a layer from deleting or changing the notes of another cache, even if it has lost its claim while it was
+ * Keeps a layer from deleting or postponing the notes of another cache, even if it has lost its claim while it was
  * paused. The query itself compares the claims' epoch. If that is the same, the notes were committed before any other
- * cache got the claim, and that cache invalidates the whole table when it does.
+ * cache got the claim, and this one has recorded that it takes notes, so the next holder invalidates their table.
+ * A lease needs no fence: one that crosses a change of the claim only delays the new holder.
  */
 import * as Effect from "effect/Effect"
 import type { Watch } from "../check/Watch.js"

@@ -18,6 +18,7 @@ export interface Holder {
 }
 
 export interface Claim {
+  readonly created: number
   /** The last one holds the claim. It stands in for those before it, who get the claim back when they return. */
   readonly holders: ReadonlyArray<Holder>
   /** Whether the earlier holders have got new marks. Until then the holder deletes no note, so they lose no entry. */
@@ -33,6 +34,14 @@ export interface Found {
   readonly running: ReadonlyArray<Pick<Holder, "cache" | "seen">>
 }
 
+/** What a layer knows from its earlier checks. */
+export interface Memory {
+  /** The claim after the last one. */
+  readonly claim: Claim | undefined
+  /** The time of the first. */
+  readonly began: number
+}
+
 /** A layer's cache. */
 export interface Claimant {
   /** The id under which it takes a claim that it has not held before. */
@@ -42,7 +51,10 @@ export interface Claimant {
   readonly owns: (id: string) => boolean | undefined
 }
 
-/** The id of all caches that live in a process. They never count as running, so they give way to any other. */
+/**
+ * The id of all caches that live in a process. It is listed as a holder only to record that they take notes. They never
+ * count as running, so they give way to any other cache.
+ */
 export const inProcess = "in-process"
 
 const seenInterval = 3_600_000
@@ -57,43 +69,63 @@ const hasLeft = ({ cache, seen, since }: Holder, now: number) =>
 /** The most earlier holders that a claim lists. Those in the middle go, since a burst of test runs may add many. */
 const maxEarlier = 7
 
-const heldBy = (holder: Holder, earlier: ReadonlyArray<Holder>): Claim => ({
-  holders: [...earlier.toSpliced(maxEarlier - 1, earlier.length - maxEarlier), holder],
-  isTaking: earlier.length === 0
-})
+const withNewMarks = (holders: ReadonlyArray<Holder>) => holders.map((holder) => ({ ...holder, mark: TagIds.random() }))
+
+/**
+ * A crash or a failover empties the unlogged table, so a layer puts back the claim that it remembers. Its holder also
+ * does so if another cache has made a new one meanwhile.
+ */
+const restored = (stored: Claim | undefined, remembered: Claim | undefined, owns: Claimant["owns"]) => {
+  if (stored === undefined || remembered === undefined || stored.created <= remembered.created)
+    return stored ?? remembered
+  const wasHolder = remembered.holders.slice(-1).some(({ cache }) => owns(cache))
+  const isForeign = !stored.holders.some(({ cache }) => owns(cache))
+  return wasHolder && isForeign ? { ...remembered, holders: withNewMarks(remembered.holders) } : stored
+}
 
 /** The claim after a layer's check. It is the same object if nothing changes. */
-export const next = ({ claim, heir, running }: Found, { address, id, owns }: Claimant, now: number): Claim => {
+export const next = (found: Found, { address, id, owns }: Claimant, now: number, memory: Memory): Claim => {
+  const { heir, running } = found
   const newcomer = { cache: id, address, since: now, seen: now }
+  const claim = restored(found.claim, memory.claim, owns)
   // The first holder has no mark, so the entries from before there were claims stay valid.
-  if (claim === undefined) return heldBy(newcomer, [])
-  const { holders } = claim
-  const isRunning = ({ cache }: Holder) => running.some((layer) => layer.cache === cache)
+  if (claim === undefined) return { created: now, holders: [newcomer], isTaking: true }
+  const { created, holders } = claim
+  const heldBy = (holder: Holder, earlier: ReadonlyArray<Holder>): Claim => ({
+    created,
+    holders: [...earlier.toSpliced(maxEarlier - 1, earlier.length - maxEarlier), holder],
+    isTaking: earlier.length === 0
+  })
+
   const at = holders.findLastIndex(({ cache }) => owns(cache))
   const own = holders[at]
   const self = own === undefined ? { ...newcomer, mark: TagIds.random() } : { ...own, address, seen: now }
   if (heir !== null && owns(heir)) return heldBy({ ...self, cache: heir }, [])
   if (own !== undefined && at === holders.length - 1)
     return now - own.seen < seenInterval ? claim : { ...claim, holders: holders.with(at, self) }
-
-  const isFree = !holders.slice(-1).some(isRunning)
-  if (own !== undefined) return isFree || !hasLeft(own, now) ? heldBy(self, holders.slice(0, at)) : claim
+  if (own !== undefined && !hasLeft(own, now)) return heldBy(self, holders.slice(0, at))
   if (holders.some(({ cache }) => owns(cache) === undefined)) return claim
+
+  const hasRunSince = ({ cache }: Holder, time: number) => running.some((one) => one.cache === cache && one.seen > time)
+  const isFree = !holders.slice(-1).some((holder) => hasRunSince(holder, -Infinity))
   if (id === inProcess) return isFree ? heldBy(self, holders) : claim
 
   // A cache that was emptied while none of its layers ran has lost its id. It succeeds the holder at its address,
-  // and does not wait for the long `pollInterval` of a layer that may have been killed.
-  const remembered = holders.filter((holder) => isRunning(holder) || !hasLeft(holder, now))
-  const place = remembered.findLastIndex((holder) => address !== undefined && holder.address === address)
-  const former = remembered[place]
-  const isActive = running.some(({ cache, seen }) => cache === former?.cache && now - seen < timeLimits.claim)
-  if (former !== undefined && !isActive) return heldBy({ ...self, since: former.since }, remembered.slice(0, place + 1))
-  return isFree ? heldBy(self, remembered) : claim
+  // and does not wait for the long `pollInterval` of a layer that may have been killed before this one began.
+  const others = holders.filter((holder) => holder !== own && (hasRunSince(holder, -Infinity) || !hasLeft(holder, now)))
+  const place = others.findLastIndex((holder) => address !== undefined && holder.address === address)
+  const former = others[place]
+  if (former !== undefined && !hasRunSince(former, Math.min(now - timeLimits.claim, memory.began)))
+    return heldBy({ ...self, since: former.since }, others.slice(0, place + 1))
+  return isFree ? heldBy({ ...self, since: now }, others) : claim
 }
 
 /** The claim once its holder is about to delete notes. */
 export const taking = (claim: Claim): Claim => {
   if (claim.isTaking) return claim
-  const earlier = claim.holders.slice(0, -1).map((holder) => ({ ...holder, mark: TagIds.random() }))
-  return { holders: [...earlier, ...claim.holders.slice(-1)], isTaking: true }
+  return {
+    ...claim,
+    holders: [...withNewMarks(claim.holders.slice(0, -1)), ...claim.holders.slice(-1)],
+    isTaking: true
+  }
 }

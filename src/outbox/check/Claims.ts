@@ -37,6 +37,8 @@ export interface Claims {
   readonly standing: () => Standing.Standing
   /** Brings the standing up to date, and records that the layer takes notes of the queues in `taken`. */
   readonly update: (installation: Installation, taken: ReadonlyArray<string>) => Query<void>
+  /** For how many milliseconds the last update has waited for the cache. */
+  readonly waited: () => number
   /** Waits until the cache has said whether it is the holder. */
   readonly decided: Effect.Effect<void>
   /** Keeps the cache's ids in it until it is interrupted, and runs `check` when the cache tells something new. */
@@ -50,15 +52,17 @@ interface Answer {
   readonly queues: Readonly<Record<string, Claim.Found>> | null
 }
 
+const unclaimed: Claim.Found = { claim: undefined, heir: null, running: [] }
+
 const idsIn = (found: Iterable<Claim.Found>) => {
   const all = [...found].flatMap(({ claim, heir }) => [...(claim?.holders ?? []).map(({ cache }) => cache), heir])
   return [...new Set(all)].filter((id): id is string => id !== null && id !== Claim.inProcess)
 }
 
 /** Waits for some work for a moment, and lets it go on. Neither a start nor a stop may hang with a server. */
-const briefly = <E>(work: Effect.Effect<unknown, E>, deadline: number) =>
+const briefly = <E>(work: Effect.Effect<unknown, E>, millis: number) =>
   Effect.flatMap(Effect.forkDaemon(Effect.exit(Effect.interruptible(work))), (fiber) =>
-    RealTime.joinWithin(fiber, Math.max(Math.ceil(deadline - RealTime.now()), 0))
+    RealTime.joinWithin(fiber, Math.max(Math.ceil(millis), 0))
   )
 
 const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
@@ -77,6 +81,9 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
     /** The standing when the last update ended. During one, the layer is a guest until its cache has answered. */
     let published = standing
     let found: ReadonlyMap<string, Claim.Found> = new Map()
+    let agreed: ReadonlyMap<string, Claim.Claim> = new Map()
+    let began = Infinity
+    let waited = 0
     /** What the cache had said of the ids in `found` when the standing was worked out. */
     let answers = ""
     /** Where and when the layer last said that it holds claims. It is undefined after a failure. */
@@ -96,9 +103,17 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
         Effect.map(([row]): Answer | null => {
           if (Object.keys(request.held).length > 0) reported = { schema, at: Fibers.now(clock) }
           return JSON.parse(row?.answer ?? "null")
-        })
+        }),
+        Effect.uninterruptible
       )
     }
+
+    /** Asks the cache, until an update has waited for it as long as a start may. */
+    const askCache = Effect.fnUntraced(function* (work: Effect.Effect<void>) {
+      const askedAt = RealTime.now()
+      yield* briefly(work, timeLimits.startup - waited)
+      waited += RealTime.now() - askedAt
+    })
 
     /** Reads the claims and proposes changes, until the database has all that the layer wants. */
     const negotiate = Effect.fnUntraced(function* (
@@ -107,32 +122,33 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
       taken: ReadonlyArray<string>
     ) {
       let proposal: { held: object; epoch?: string; changes?: object } = { held: heldIds(standing) }
-      let deadline: number | undefined
       while (true) {
         const answer = yield* send(schema, { ...proposal, queues })
         if (answer === null) return Standing.withoutClaims
         const { epoch, now } = answer
-        // A crash or a failover empties the unlogged table, so the layers put back what they have last seen.
-        const lastSeen = (queue: string) => ({ claim: found.get(queue)?.claim, heir: null, running: [] })
-        found = new Map(queues.map((queue) => [queue, answer.queues?.[queue] ?? lastSeen(queue)]))
-        const stored = new Map(queues.map((queue) => [queue, answer.queues?.[queue]?.claim]))
+        began = Math.min(began, now)
+        found = new Map(queues.map((queue) => [queue, answer.queues?.[queue] ?? unclaimed]))
+        const stored = new Map([...found].map(([queue, { claim }]) => [queue, claim]))
         standing = Standing.of(epoch, stored, ids)
-        if (standing.guests.length > 0) {
-          deadline ??= RealTime.now() + timeLimits.startup
-          yield* briefly(ids.exchange(idsIn(found.values())), deadline)
-        }
+        const holdsAll = standing.guests.length === 0
+        if (!holdsAll) yield* askCache(ids.exchange(idsIn(found.values())))
 
         answers = currentAnswers()
-        const claims = new Map([...found].map(([queue, one]) => [queue, Claim.next(one, ids, now)]))
+        const claims = new Map(
+          [...found].map(([queue, one]) => [queue, Claim.next(one, ids, now, { claim: agreed.get(queue), began })])
+        )
         const wanted = Standing.of(epoch, claims, ids)
         for (const [queue, claim] of claims)
           if (wanted.held.has(queue) && taken.includes(queue)) claims.set(queue, Claim.taking(claim))
         const held = heldIds(wanted)
         // The id that the warning names is stored too, so that the cache's other processes know it.
         const named = [...new Set([...Object.values(held), ...(wanted.guests.length > 0 ? [ids.id] : [])])]
-        if (deadline !== undefined) yield* briefly(ids.store(named), deadline)
+        if (!holdsAll) yield* askCache(ids.store(named))
         const changes = [...claims].filter(([queue, claim]) => claim !== stored.get(queue))
-        if (changes.length === 0 && JSON.stringify(held) === JSON.stringify(proposal.held)) return wanted
+        if (changes.length === 0 && JSON.stringify(held) === JSON.stringify(proposal.held)) {
+          agreed = claims
+          return wanted
+        }
         proposal = { held, epoch, changes: Object.fromEntries(changes) }
       }
     })
@@ -156,6 +172,7 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
     const update = Effect.fnUntraced(function* (installation: Installation, taken: ReadonlyArray<string>) {
       const foreign = SharedQueues.foreign(installation)
       const queues = [...new Set(tables.map(({ name }) => Names.queue(name)))].filter((one) => !foreign.includes(one))
+      waited = 0
       const { hasClaims, schema } = installation
       if (hasClaims && standing.epoch === undefined) standing = Standing.unknown(queues)
       standing = hasClaims ? yield* negotiate(schema, queues, taken) : Standing.withoutClaims
@@ -167,7 +184,7 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
       if (reported === undefined) return Effect.void
       const isAwake = Fibers.now(clock) - reported.at < timeLimits.check
       const steps = [ids.store(idsIn(found.values())), isAwake ? send(reported.schema, { held: {} }) : Effect.void]
-      return briefly(Effect.all(steps, { concurrency: "unbounded" }), RealTime.now() + timeLimits.startup)
+      return briefly(Effect.all(steps, { concurrency: "unbounded" }), timeLimits.startup)
     })
 
     const pause = Effect.race(
@@ -181,7 +198,7 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
         yield* ids.exchange(standing.guests.length > 0 ? wanted : wanted.filter(ids.owns))
         if (standing.guests.length > 0 && currentAnswers() !== answers) yield* check
       }).pipe(
-        Effect.catchAllCause((cause) => health.failed("its triggers cannot be checked", cause)),
+        Effect.catchAllCause((cause) => health.failed("its claims cannot be checked", cause)),
         Effect.forever
       )
 
@@ -191,6 +208,7 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
     return {
       standing: () => published,
       update: (installation, taken) => mutex.withPermits(1)(Effect.ensuring(update(installation, taken), publish)),
+      waited: () => waited,
       decided: isDecided.await,
       run: tables.length === 0 || ids.id === Claim.inProcess ? () => Effect.never : run
     }

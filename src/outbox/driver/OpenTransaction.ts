@@ -19,7 +19,7 @@ export const isCallerTracked = (): boolean => {
 }
 
 export class OpenTransaction implements DriverTransactions.Open {
-  isClaimed = false
+  isOfHelper = false
   /** True if a commit that succeeds may still lack some writes, as after an error or the rollback of a savepoint. */
   mayLoseWrites = false
   #isCommitted = false
@@ -38,7 +38,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   }
 
   get isTracked(): boolean {
-    return this.#hasTrackedCaller || this.isClaimed
+    return this.#hasTrackedCaller || this.isOfHelper
   }
 
   get isIdle(): boolean {

@@ -73,13 +73,13 @@ end`
 const restrict = (schema: string, table: string) => {
   const grantees = (name: string) =>
     `select distinct case grantee when 0 then 'public' else grantee::regrole::text end as name
-        from pg_class, aclexplode(relacl) where oid = ${literal(name)}::regclass and grantee <> relowner`
+        from pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) where oid = ${literal(name)}::regclass`
   return `
-      for step in ${grantees(table)} loop
+      for step in ${grantees(table)} and grantee <> relowner loop
         execute ${literal(`revoke all on ${table} from `)} || step.name;
       end loop;
       for step in ${grantees(Names.notes(schema))} and privilege_type = 'SELECT'
-          and (not relrowsecurity or grantee in (select oid from pg_roles where rolbypassrls)) loop
+          and (not relrowsecurity or grantee = relowner or grantee in (select oid from pg_roles where rolbypassrls)) loop
         execute ${literal(`grant select on ${table} to `)} || step.name;
       end loop;`
 }
@@ -93,7 +93,9 @@ export const create = (schema: string): string => {
   ]
   const epochBody = `begin return (select coalesce(max(epoch), 0) from ${tables[0]}); end`
   return `
-  if num_nulls(${found.join(", ")}) > 0 then
+  if num_nulls(${found.join(", ")}) > 0
+    and (select pg_has_role(relowner, 'member') from pg_class where oid = ${literal(Names.notes(schema))}::regclass)
+  then
     begin
       create unlogged table if not exists ${tables[0]} (
         queue text primary key, state jsonb not null, heir text, epoch bigint not null) with (vacuum_truncate = false);
