@@ -22,7 +22,11 @@ export const watch = (joined: ReadonlyArray<Joined>): (() => boolean) | undefine
   if (joined.every(({ flight, since }) => flight.kind === "lookup" || since === "start")) return undefined
   const { reports, waits } = shared
   const end = () => {
-    for (const { flight } of joined) if (FlightState.isRunning(flight.state)) wake(owned(flight), "hung")
+    for (const { flight } of joined.filter(({ flight }) => FlightState.isRunning(flight.state))) {
+      // The transactions that get the connections next would otherwise join the load, and stand still again.
+      owned(flight).isHung = true
+      wake(owned(flight), "hung")
+    }
   }
   waits.add(end)
   return () => {

@@ -96,6 +96,18 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool that is full", () => {
       )
     }
 
+    it.effect("does not let later transactions wait for the same load again", () =>
+      withTimer(onPg, async (service) => {
+        const all = await fill(service.db.transaction)
+        const { result } = await lead(service, load(service.db, 1))
+        await outcomes(service, [service.read(all[0], 1)])
+        // No time passes for this read.
+        const later = await service.read(all[1], 1)
+        await commitAll(all)
+        assert.deepStrictEqual([later, await result], ["old", "old"])
+      })
+    )
+
     it.effect("does not deadlock a transaction that reads a store between the rows of a cursor", () =>
       withTimer(onPostgresJs, async (service) => {
         const other = await begin(tracked[0].track(service))
