@@ -210,6 +210,34 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         expect(yield* former(Effect.all([latestRole, isCached()]))).toEqual(["admin", false])
     })
 
+    test("a guest that declares a further table first only stands in for the cache whose guest it is", function* () {
+      const [production, preview] = [yield* cacheAt("production"), yield* cacheAt("preview")]
+      const users = Outbox.table("users", { id: "integer" })
+      yield* Effect.all([migrated, run(Outbox.migration([users])), processOf(production, [users])])
+      const guest = yield* processOf(preview, [users, members])
+      expect(yield* guest(isCached())).toBe(true)
+      expect(yield* (yield* processOf(production, [users, members]))(isCached())).toBe(true)
+    })
+
+    test("a guest that only reads goes on checking, since its loads keep the database awake", function* () {
+      const { first, other } = yield* setUp
+      const guest = yield* processOf(other)
+      // One check follows its start. The missing column shows when that is over.
+      yield* Effect.zipRight(run("alter table members rename id to key"), guest.checks.open)
+      yield* until(() => guest.log().includes("not recorded"))
+      yield* Effect.all([run("alter table members rename key to id"), first.stop])
+      yield* guest(until(isCached()))
+    })
+
+    test("a holder's check does not fail while the database is read-only", function* () {
+      yield* migrated
+      const on = yield* session()
+      const holder = yield* on(processOf(yield* cacheAt("production")))
+      yield* on(run("set default_transaction_read_only = on"))
+      yield* holder(withSingleWrites(run("create table other ()")))
+      expect([yield* holder(isCached()), holder.log()]).toEqual([true, ""])
+    })
+
     test("parallel tests all cache, and take notes", function* () {
       yield* migrated
       const all = yield* Effect.forEach([1, 2, 3], () => processOf({ layer: Layer.fresh(GhostDBTest) }))

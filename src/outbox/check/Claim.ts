@@ -34,11 +34,13 @@ export interface Found {
   readonly running: ReadonlyArray<Pick<Holder, "cache" | "seen">>
 }
 
-/** What a layer knows from its earlier checks. */
+/** What a layer knows beyond one queue's row. */
 export interface Memory {
-  /** The claim after the last one. */
+  /** The running holder of another of its queues, whose guest it is. */
+  readonly host?: Holder | undefined
+  /** The claim after its last check. */
   readonly claim: Claim | undefined
-  /** The time of the first. */
+  /** The time of its first check. */
   readonly began: number
 }
 
@@ -88,8 +90,10 @@ export const next = (found: Found, { address, id, owns }: Claimant, now: number,
   const { heir, running } = found
   const newcomer = { cache: id, address, since: now, seen: now }
   const claim = restored(found.claim, memory.claim, owns)
-  // The first holder has no mark, so the entries from before there were claims stay valid.
-  if (claim === undefined) return { created: now, holders: [newcomer], isTaking: true }
+  // The first holder has no mark, so the entries from before there were claims stay valid. A preview declares a new
+  // table before production does, so a guest only stands in for its host.
+  const hosts = memory.host === undefined ? [] : [memory.host]
+  if (claim === undefined) return { created: now, holders: [...withNewMarks(hosts), newcomer], isTaking: true }
   const { created, holders } = claim
   const heldBy = (holder: Holder, earlier: ReadonlyArray<Holder>): Claim => ({
     created,
@@ -119,6 +123,14 @@ export const next = (found: Found, { address, id, owns }: Claimant, now: number,
     return heldBy({ ...self, since: former.since }, others.slice(0, place + 1))
   return isFree ? heldBy({ ...self, since: now }, others) : claim
 }
+
+/** The first of these queues' holders that runs, and is known to be another cache. */
+export const hostIn = (all: Iterable<Found>, { owns }: Claimant): Holder | undefined =>
+  [...all].flatMap(({ claim, running }) =>
+    (claim?.holders.slice(-1) ?? []).filter(
+      ({ cache }) => owns(cache) === false && running.some((one) => one.cache === cache)
+    )
+  )[0]
 
 /** The claim once its holder is about to delete notes. */
 export const taking = (claim: Claim): Claim => {

@@ -134,8 +134,12 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
         if (!holdsAll) yield* askCache(ids.exchange(idsIn(found.values())))
 
         answers = currentAnswers()
+        const host = Claim.hostIn(found.values(), ids)
         const claims = new Map(
-          [...found].map(([queue, one]) => [queue, Claim.next(one, ids, now, { claim: agreed.get(queue), began })])
+          [...found].map(([queue, one]) => [
+            queue,
+            Claim.next(one, ids, now, { claim: agreed.get(queue), began, host })
+          ])
         )
         const wanted = Standing.of(epoch, claims, ids)
         for (const [queue, claim] of claims)

@@ -47,6 +47,8 @@ export interface Watch {
    * Reports that the layer has used the database, which is therefore awake. Periodic checks run only after such a use.
    */
   readonly used: Effect.Effect<unknown>
+  /** Reports a load of a declared table. A guest's loads keep the database awake, so they count as a use. */
+  readonly onLoad: () => void
   /** Runs the periodic checks until it is interrupted. */
   readonly run: Effect.Effect<never>
 }
@@ -105,6 +107,9 @@ export const make = ({
       checkEpoch: (epoch) => (epoch === current.standing.epoch ? Effect.void : check),
       checkIfChanged,
       used: isUsed.open,
+      onLoad: () => {
+        if (current.standing.guests.length > 0) isUsed.unsafeOpen()
+      },
       run
     }
   })

@@ -51,7 +51,8 @@ begin
       set state = excluded.state, epoch = excluded.epoch, heir = nullif(claim.heir, excluded.state #>> '{holders,0,cache}');
     end if;
   end if;
-  if $1 -> 'held' = '{}' then
+  if current_setting('transaction_read_only')::boolean then null;
+  elsif $1 -> 'held' = '{}' then
     delete from ${layers} where id = $1 ->> 'layer';
   else
     insert into ${layers} values ($1 ->> 'layer', $1 -> 'held', here, now(), now() + ($1 ->> 'lease')::interval)
