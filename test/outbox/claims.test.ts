@@ -31,6 +31,9 @@ const latestRole = Effect.zipRight(Outbox.awaitApplied, role)
 
 const becomesCached = until(Effect.zipRight(Outbox.awaitApplied, isCached()))
 
+/** A writer checks the installation after such a statement. */
+const check = withSingleWrites(run("drop table if exists other"))
+
 /** Lets the claims of all layers lapse, as a pause or a kill does. */
 const lapse = run(`update ${notes}_layers set until = '-infinity'`)
 
@@ -179,8 +182,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     test("a cache at the holder's address leaves it alone once it has seen it run", function* () {
       yield* setUp
       const guest = yield* processOf(yield* cacheAt("production"))
-      const check = guest(withSingleWrites(run("create table other ()")))
-      yield* Effect.zipRight(run(`update ${notes}_layers set seen = now()`), withLimits({ claim: 0 }, check))
+      yield* Effect.zipRight(run(`update ${notes}_layers set seen = now()`), withLimits({ claim: 0 }, guest(check)))
       expect(yield* guest(isCached())).toBe(false)
     })
 
@@ -234,7 +236,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       const on = yield* session()
       const holder = yield* on(processOf(yield* cacheAt("production")))
       yield* on(run("set default_transaction_read_only = on"))
-      yield* holder(withSingleWrites(run("create table other ()")))
+      yield* holder(check)
       expect([yield* holder(isCached()), holder.log()]).toEqual([true, ""])
     })
 
