@@ -115,6 +115,8 @@ export class OwnedFlight implements Flight {
   slowAt = Infinity
   hungAt = Infinity
   isHung = false
+  /** The value of `StuckPools.reports` when the load began. */
+  reports = 0
   overtakenBy: Set<string | undefined> | undefined = undefined
   load: Load | undefined = undefined
   /** Set if the first caller's read through a wrapper has not shown which entry the key stands for. */

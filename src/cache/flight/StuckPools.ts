@@ -9,6 +9,12 @@ import * as FlightState from "./FlightState.js"
 
 const shared = /* @__PURE__ */ perProcess("Flight/1/stuckPools", () => ({ reports: 0, waits: new Set<() => void>() }))
 
+/**
+ * How often a pool has been stuck. No caller joins a load from before the last time, since the transactions that get
+ * the connections next would stand still again.
+ */
+export const reports = (): number => shared.reports
+
 export const report = (): void => {
   shared.reports++
   for (const end of [...shared.waits]) end()
@@ -20,10 +26,10 @@ export const report = (): void => {
  */
 export const watch = (joined: ReadonlyArray<Joined>): (() => boolean) | undefined => {
   if (joined.every(({ flight, since }) => flight.kind === "lookup" || since === "start")) return undefined
-  const { reports, waits } = shared
+  const { reports: before, waits } = shared
   const end = () => {
     for (const { flight } of joined.filter(({ flight }) => FlightState.isRunning(flight.state))) {
-      // The transactions that get the connections next would otherwise join the load, and stand still again.
+      // Beside a hung load, later callers ask the cache before they join the loads of those who give up here.
       owned(flight).isHung = true
       wake(owned(flight), "hung")
     }
@@ -31,6 +37,6 @@ export const watch = (joined: ReadonlyArray<Joined>): (() => boolean) | undefine
   waits.add(end)
   return () => {
     waits.delete(end)
-    return shared.reports > reports
+    return shared.reports > before
   }
 }

@@ -108,6 +108,17 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool that is full", () => {
       })
     )
 
+    it.effect("nor for a load that had no waiter when the pool stood still", () =>
+      withTimer(onPg, async (service) => {
+        const all = await fill(service.db.transaction)
+        const { result } = await lead(service, load(service.db, 1))
+        vi.advanceTimersByTime(600)
+        const later = await service.read(all[1], 1)
+        await commitAll(all)
+        assert.deepStrictEqual([later, await result], ["old", "old"])
+      })
+    )
+
     it.effect("does not deadlock a transaction that reads a store between the rows of a cursor", () =>
       withTimer(onPostgresJs, async (service) => {
         const other = await begin(tracked[0].track(service))
