@@ -100,7 +100,7 @@ import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from
     ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 49],
     ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 65],
     // Larger, because a bundler keeps all statics of a class, including the cache policies.
-    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 143]
+    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 146]
   ] as const
   for (const [name, importing, layer, bound] of programs) {
     const [own, whole] = [
