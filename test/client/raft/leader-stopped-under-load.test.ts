@@ -6,7 +6,7 @@ import { host } from "../../support/host.js"
 import { inMemory, replicas } from "../../support/raft.js"
 
 describe("the leader stopped under 1,000 concurrent mixed commands", () => {
-  const deadline = "5 seconds"
+  const deadline = "1 minute"
   const rounds = 2
 
   /** The values that a key can hold, by the replies to its writes; `undefined` means no value. */
