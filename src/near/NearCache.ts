@@ -7,6 +7,8 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
+import * as PendingRemovals from "../cache/flight/PendingRemovals.js"
+import * as LocalPath from "../cache/load/LocalPath.js"
 import { HeldVersion } from "../cache/tags/TagState.js"
 import * as TagVersions from "../cache/tags/TagVersions.js"
 import type { Backend } from "../core/backend/Backend.js"
@@ -27,6 +29,7 @@ import * as ClientMetrics from "../core/telemetry/ClientMetrics.js"
 import { GhostDB } from "../GhostDB.js"
 import { Admission } from "./Admission.js"
 import * as Confirmations from "./Confirmations.js"
+import * as LocalValues from "./local/LocalValues.js"
 import * as NearCommands from "./NearCommands.js"
 import * as NearEntries from "./NearEntries.js"
 import type { ConsistentNearCacheOptions, NearCacheLayerOptions } from "./NearOptions.js"
@@ -186,7 +189,7 @@ const makeTier = (
     JsonValue.freeze(read.value)
     const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
     const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
-    const decoded = settings.shareValues ? entries.slotFor(key) : undefined
+    const decoded = slotFor?.(key)
     const held = Object.assign(new Hit(read.value), { decoded, kept: undefined, isHeld: true as const })
     holdEntry(key, held, Math.min(holdFor, onServer, byItself))
   }
@@ -194,9 +197,27 @@ const makeTier = (
     hits += keys
     ClientMetrics.nearCacheHits.unsafeUpdate(keys, registry)
   }
-  const drop = (key: string) => {
+  const missed = (count: number) => {
+    // While writes go unreported, a read must not join an earlier request, whose reply may be from before a write.
+    if (!isNotified) requests.writeAll()
+    misses += count
+    ClientMetrics.nearCacheMisses.unsafeUpdate(count, registry)
+  }
+  const holdLocal: typeof entries.holdLocal = (...parts) => {
+    const fits = entries.holdLocal(...parts)
+    timer?.start()
+    return fits
+  }
+  const slotFor = settings.shareValues ? entries.slotFor : undefined
+  // The tags of a local value need not exist on a server, so the channel must report the first write of a key.
+  const local =
+    settings.consistent && holdsMisses
+      ? LocalValues.make({ context, now, drop: entries.drop, holdLocal, slotFor, missed, isNotified: () => isNotified })
+      : undefined
+  const drop = (key: string, isOwnWrite = false) => {
     requests.write(key)
     entries.drop(key)
+    local?.written(String(key), isOwnWrite)
   }
   /** Takes a key that the channel has reported. */
   const reported = (key: string) => {
@@ -211,6 +232,7 @@ const makeTier = (
   const dropAll = () => {
     requests.writeAll()
     entries.clear()
+    local?.allWritten()
   }
   /** While the near cache is not notified of other processes' writes, it holds nothing. */
   const setNotified = (notified: boolean) => {
@@ -236,7 +258,7 @@ const makeTier = (
     requests,
     hold,
     memory: { find: entries.find, watch: entries.watch, keep: entries.keep, now, served },
-    drop,
+    drop: (key: string) => drop(key),
     reported,
     setNotified,
     answerUntil: entries.answerUntil,
@@ -250,17 +272,13 @@ const makeTier = (
       // The hit carries its remaining time, so that a near cache above this one does not hold it any longer.
       return new Hit(found.value, entries.timeLeft(key))
     },
-    missed: (count: number) => {
-      // While writes go unreported, a read must not join an earlier request, whose reply may be from before a write.
-      if (!isNotified) requests.writeAll()
-      misses += count
-      ClientMetrics.nearCacheMisses.unsafeUpdate(count, registry)
-    },
+    missed,
+    local,
     /**
      * Drops a key after a write has ended. `result` is the node's answer; without one, a node may still carry it out.
      */
     written: (key: string, result: string | undefined, ttl: Ttl | undefined) => {
-      drop(key)
+      drop(key, true)
       if (result === undefined) entries.distrust(key, 2 * deadline)
       // A write that was not stored leaves the existing entry and its expiry unchanged.
       else if (["STORED", "REMOVED", "NOT_FOUND"].includes(result)) entries.willLive(key, millisOf(ttl))
@@ -295,6 +313,12 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     // answer differently.
     wrapper: backend.wrapper && { spreads: undefined }
   })
+  const [{ local }, memory] = [tier, near.peek?.memory]
+  if (local !== undefined && memory !== undefined) {
+    LocalPath.provide(memory, local.pathOn(memory))
+    // Another process may have made the write that a hidden tag has waited for, and its report may be on its way.
+    yield* PendingRemovals.onRelease(context, local.written)
+  }
   return { near, nearCache: tier.nearCache }
 })
 

@@ -26,6 +26,8 @@ export interface NearEntries {
   readonly timeLeft: (key: string) => number
   /** Holds a value for at most this time, unless the key is distrusted. Expired entries make room first. */
   readonly hold: (key: string, value: HeldRead, lifetime: number) => void
+  /** Holds a local value for this time, whatever the near cache's own lifetime, and says whether it fits. */
+  readonly holdLocal: (key: string, value: HeldRead, lifetime: number, extras: Extras) => boolean
   /** Holds a key for the near cache's lifetime again, but no longer than {@link hold} has allowed. */
   readonly renew: (key: string) => void
   /** Sets the member `kept` of a held hit, and counts its bytes, unless the entry would then not fit. */
@@ -50,6 +52,13 @@ export interface NearEntries {
   readonly bytes: number
 }
 
+/** What a local value takes besides its JSON. */
+interface Extras {
+  readonly bytes: number
+  /** Frees that memory when the value leaves, or does not fit. */
+  readonly onLeave: () => void
+}
+
 interface Held {
   /** It is cleared when the record leaves memory, since a watch may still point at the record. */
   value: HeldRead | undefined
@@ -63,6 +72,7 @@ interface Held {
   isWatched: boolean
   /** True if a watched record was used since it was last due for eviction. Noting that costs less than moving it up. */
   isUsed: boolean
+  readonly onLeave: Extras["onLeave"] | undefined
 }
 
 /** Notes the use of a record by a watch, and says whether memory still has it. */
@@ -115,6 +125,7 @@ export const make = (
     if (record.isWatched) changes++
     record.value = undefined
     expiries.delete(key, record.expiresAt)
+    record.onLeave?.()
   }
   const held = new Lru<string, Held>(
     capacity,
@@ -138,6 +149,19 @@ export const make = (
     record.bytes = bytes
     record.keptBytes = keptBytes
     return held.set(key, record)
+  }
+  const set = (key: string, value: HeldRead, expiresAt: number, endsAt: number, extras?: Extras): boolean => {
+    const jsonBytes = value._tag === "Hit" ? sizeOf(value.value) : 0
+    // Until a shared value is decoded, it is taken to be as large as its JSON.
+    const decodedBytes = value._tag === "Hit" && value.decoded !== undefined ? jsonBytes : 0
+    const bytes = overheadOf(key) + jsonBytes + decodedBytes
+    const [keptBytes, onLeave] = [extras?.bytes ?? 0, extras?.onLeave]
+    drop(key)
+    const record = { value, expiresAt, endsAt, bytes, jsonBytes, keptBytes, isWatched: false, isUsed: false, onLeave }
+    const fits = held.set(key, record)
+    if (fits) expiries.add(key, expiresAt)
+    else onLeave?.()
+    return fits
   }
   let allDistrustedUntil = -Infinity
   const distrustAllUntil = (time: number) => {
@@ -199,13 +223,13 @@ export const make = (
       if (end <= time) ends.delete(key)
       const endsAt = Math.min(time + holdFor, end > time ? end : Infinity)
       const expiresAt = Math.min(time + lifetime, endsAt)
-      const jsonBytes = value._tag === "Hit" ? sizeOf(value.value) : 0
-      // Until a shared value is decoded, it is taken to be as large as its JSON.
-      const decodedBytes = value._tag === "Hit" && value.decoded !== undefined ? jsonBytes : 0
-      const bytes = overheadOf(key) + jsonBytes + decodedBytes
-      drop(key)
-      const record = { value, expiresAt, endsAt, bytes, jsonBytes, keptBytes: 0, isWatched: false, isUsed: false }
-      if (expiresAt > time && held.set(key, record)) expiries.add(key, expiresAt)
+      if (expiresAt > time) set(key, value, expiresAt, endsAt)
+      else drop(key)
+    },
+    holdLocal: (key, value, holdFor, extras) => {
+      const time = now()
+      expiries.takeExpired(time, drop)
+      return set(key, value, time + holdFor, time + holdFor, extras)
     },
     renew: (key) => {
       const found = held.get(key)
@@ -240,7 +264,10 @@ export const make = (
     },
     sweep: () => expiries.takeExpired(now(), drop),
     clear: () => {
-      for (const [, record] of held) record.value = undefined
+      for (const [, record] of held) {
+        record.value = undefined
+        record.onLeave?.()
+      }
       changes++
       held.clear()
       expiries.clear()

@@ -3,6 +3,8 @@
  * so stores read neither. A read checks this list before it is sent, because a retry may succeed while the reply with
  * the old entry is on its way. The outbox also lists the tags of declared tables whose entries may be old.
  */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
 import type { ClientContext } from "../../core/backend/ClientContext.js"
 import { perOwner } from "../../core/model/perProcess.js"
 
@@ -19,6 +21,8 @@ export interface Sender {
 
 /** Makes a sender that only hides keys, as the outbox does. No write has its `place`, so no write ends that. */
 export const withoutRetries = (): Sender => ({ place: "\0outbox", cancel: () => {} })
+
+const listenersOf = /* @__PURE__ */ perOwner("Unsent/1/listeners", () => new Set<(key: string) => void>())
 
 export class Unsent {
   /** Failed removals are numbered in order, and this is the latest number. */
@@ -47,7 +51,9 @@ export class Unsent {
   delete(key: string, sender: Sender): void {
     const senders = this.#keys.get(key)
     if (senders?.delete(sender) === true) this.size--
-    if (senders?.size === 0) this.#keys.delete(key)
+    if (senders?.size !== 0) return
+    this.#keys.delete(key)
+    for (const tell of listenersOf(this)) tell(key)
   }
 
   /**
@@ -62,3 +68,13 @@ export class Unsent {
 }
 
 export const of: (context: ClientContext) => Unsent = /* @__PURE__ */ perOwner("Unsent/1", () => new Unsent())
+
+/** Tells a listener of each key that leaves the list, until the scope closes. */
+export const onRelease = (
+  context: ClientContext,
+  listener: (key: string) => void
+): Effect.Effect<void, never, Scope.Scope> =>
+  Effect.acquireRelease(
+    Effect.sync(() => void listenersOf(of(context)).add(listener)),
+    () => Effect.sync(() => listenersOf(of(context)).delete(listener))
+  )

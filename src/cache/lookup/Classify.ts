@@ -61,6 +61,12 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Me
   // The load does not get another database's value as the previous one either.
   if (databases !== undefined && Databases.isForeign(backend.context, databases, found.isInvalidated))
     return unusable(found, reasonOfEnded({ ...found, isInvalidated: true }))
+  // An entry from before a corrected declaration has missed the changes of the rows that it lacks.
+  if (
+    found.entry._tag === "Right" &&
+    settings.query?.isCovered(found.entry.right.tags, asked.idOf(found.key)) === false
+  )
+    return unusable(found, "version")
   const { way } = asked
   const reloads = way === "one" || way === "many"
   const now = caller.clock.unsafeCurrentTimeMillis()

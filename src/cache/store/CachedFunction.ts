@@ -142,12 +142,12 @@ export const arityOf = (f: unknown, args: unknown, prefix: unknown): number => {
   return rest.length > 0 ? Infinity : elements.length
 }
 
-export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
-  store: StoreOf<Self, A, never, R, "exact", G, Written, P, never>,
+/** Turns a use of a key and its load into a function of the arguments. */
+export const takingArguments = <P extends ReadonlyArray<unknown>, A, E, R>(
   f: (...args: P) => Effect.Effect<A, E, R>,
   arity: number,
   encode: (args: P) => Encoded<P>
-): CachedFunction<Self, P, A, E, R, G> => {
+) => {
   const copyOf = (args: P): P => {
     try {
       return args.some((arg) => typeof arg === "object") ? encode(args).copy : args
@@ -156,8 +156,7 @@ export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
       return args
     }
   }
-  const taking =
-    <B>(use: (key: P, result: Effect.Effect<A, E, R>) => B) =>
+  return <B>(use: (key: P, result: Effect.Effect<A, E, R>) => B) =>
     (...given: P): B => {
       // `Effect.forEach` also passes an index, which must not become part of the key.
       const args = given.slice(0, arity) as ReadonlyArray<unknown> as P
@@ -167,6 +166,15 @@ export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
       const result = Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...copyOf(key))))
       return use(key, result)
     }
+}
+
+export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
+  store: StoreOf<Self, A, never, R, "exact", G, Written, P, never>,
+  f: (...args: P) => Effect.Effect<A, E, R>,
+  arity: number,
+  encode: (args: P) => Encoded<P>
+): CachedFunction<Self, P, A, E, R, G> => {
+  const taking = takingArguments(f, arity, encode)
   return Object.assign(
     Internals.share(
       taking((key, result) => store.getOrElse(key, result)),

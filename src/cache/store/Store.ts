@@ -28,12 +28,13 @@ export const make = <Self, A, I, E, R, K>(
   tag: Context.Tag<Self, GhostDBService>,
   schema: Schema.Schema<A, I, R>,
   given: Options<A, E, R, K>,
-  isTransparent: boolean
+  isTransparent: boolean,
+  query?: Settings.QuerySettings
 ): Methods => {
   checkOptions(schema, given)
   const { expiry, key, prefix = "", version } = given
   const clearable = given.clearable === true ? [prefix] : []
-  const settings = Settings.resolve(given)
+  const settings = { ...Settings.resolve(given), query }
   const unversioned = expiry === "exact" ? EntryFormat.exact : EntryFormat.plain
   const format =
     version === undefined

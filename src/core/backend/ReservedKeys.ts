@@ -62,6 +62,9 @@ export const notices = "\u0001notices:"
  */
 export const tag = (tag: string): string => `${mark}tag:${tag}`.toWellFormed()
 
+/** The key of the tag version whose removal tells local values of a flush. `near/local/Marker.ts` explains it. */
+export const localMarker = "\u0001tag:outbox-local"
+
 /**
  * The key of the tag version that all entries of the store with this prefix depend on. Changing it clears the store.
  */

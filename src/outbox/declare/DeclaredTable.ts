@@ -52,7 +52,7 @@ export interface TableOptions {
 }
 
 /**
- * Rows of a table, for `Outbox.reads`.
+ * Rows of a table, for `Outbox.query` and `Outbox.reads`.
  *
  * @category models
  * @since 0.5.0
@@ -222,9 +222,21 @@ const warnInResolver = ({ backend, holder }: Dependencies) =>
     `GhostDB outbox: a load of the store ${shown(holder.name)} seems to call Outbox.reads in a resolver, which reaches only the first load of a batch, so the others stay outdated; wrap the resolver in Resolver.forCallers`
   )
 
+export const isRows = (given: unknown): given is Rows => Predicate.isTagged(given, "Rows")
+
+const noColumns: ReadonlySet<string> = /* @__PURE__ */ new Set()
+const allColumns: ReadonlySet<string> = /* @__PURE__ */ Object.assign(new Set<string>(), { has: () => true })
+
+/** Whether each change of these rows invalidates an entry with these tags. The whole table covers its rows. */
+export const areCovered = (all: ReadonlyArray<Rows>, tags: ReadonlyArray<string>): boolean => {
+  const recorded = new Set(tags)
+  const isRecorded = (tag: string) => recorded.has(tag.toWellFormed())
+  return all.every(({ tagsFor }) => tagsFor(noColumns).every(isRecorded) || tagsFor(allColumns).every(isRecorded))
+}
+
 /** Makes the enclosing loads depend on the rows. A load that nothing would invalidate is not stored. */
 export const reads = (all: ReadonlyArray<Rows>): Effect.Effect<void> => {
-  if (!all.every((rows) => Predicate.isTagged(rows, "Rows"))) {
+  if (!all.every(isRows)) {
     throw illegal("it takes table.all or table.where({ column: value }) for each table")
   }
   return Fibers.withCaller((fiber) => {

@@ -10,14 +10,22 @@ import { entryArgs } from "./Claims.js"
 /**
  * Wraps the callback of the `SET` of a tag's version, and writes the version by a script if the server is full. If the
  * script fails too, the version is removed, which invalidates the entries that have recorded it. The callback then
- * still gets the refusal, so the write is retried.
+ * still gets the refusal, so the write is retried. The removal of a missing version is not reported, so the `marker` of
+ * local values goes too, if there can be any.
  */
 export const withOomFallback =
-  (connection: ServerConnection, key: string, text: string | Buffer, seconds: number, onReply: OnReply): OnReply =>
+  (
+    connection: ServerConnection,
+    key: string,
+    text: string | Buffer,
+    seconds: number,
+    marker: string | undefined,
+    onReply: OnReply
+  ): OnReply =>
   (refusal, reply) => {
     if (refusal?.detail.startsWith("OOM") !== true) return onReply(refusal, reply)
     Scripts.replace.run(connection, key, ["", ...entryArgs(text, seconds)], (fault) => {
       if (fault === undefined) onReply(undefined, "OK")
-      else connection.send("unlink", [key], () => onReply(refusal, reply))
+      else connection.send("unlink", marker === undefined ? [key] : [key, marker], () => onReply(refusal, reply))
     })
   }

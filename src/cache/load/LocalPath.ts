@@ -1,0 +1,52 @@
+/**
+ * The local path keeps a store's values in this process. It takes the place of the servers in a read, and leaves the
+ * verdicts and the sharing of loads as they are. A consistent near cache provides it, in `near/local/`.
+ */
+import type * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+import type { Backend, Memory, Miss } from "../../core/backend/Backend.js"
+import { perProcess } from "../../core/model/perProcess.js"
+import type { Entries } from "../entry/Entries.js"
+import type { Found } from "../entry/EntryFormat.js"
+import type { Prepared } from "../entry/Prepare.js"
+import type { Flight } from "../flight/Flight.js"
+import type { NotStoredReason } from "../stats/Reasons.js"
+
+/** A store on one client. */
+export interface Use<A, R> {
+  readonly backend: Backend
+  readonly entries: Entries<A, R>
+}
+
+/** Follows the writes of tags from its start on. */
+export interface TagWatch {
+  /** Whether these tags are known to be unwritten, up to the last confirmation. */
+  isUnwritten(tagKeys: ReadonlyArray<string>): boolean
+  /** Lets the watch outlast one more {@link release}. */
+  retain(): void
+  release(): void
+}
+
+export interface LocalPath {
+  /**
+   * The one entrance. It gives true once every write from before the running fiber's read has been reported, and false
+   * if that read must take the shared path.
+   */
+  enter<A, R>(use: Use<A, R>, fiber: Fiber.RuntimeFiber<unknown, unknown>): Effect.Effect<boolean>
+  find<A, R>(use: Use<A, R>, key: string): Found | Miss
+  /**
+   * Starts the watch of a load. `known` has the keys of the tags that it has so far, and may grow. If this process
+   * writes one of them, no further caller joins the flight.
+   */
+  watch(known: ReadonlySet<string>, flight: Flight): TagWatch
+  /** Keeps an entry, which nobody else may refer to, or says why not. A watch must just have vouched for its tags. */
+  keep<A, R>(use: Use<A, R>, prepared: Prepared): NotStoredReason | undefined
+  remove<A, R>(use: Use<A, R>, key: string): void
+}
+
+const paths = /* @__PURE__ */ perProcess("LocalPath/1", () => new WeakMap<Memory, LocalPath>())
+
+export const provide = (memory: Memory, path: LocalPath): void => void paths.set(memory, path)
+
+/** The local path of a back end. There is none if a wrapper is above or beneath its near cache. */
+export const of = ({ peek }: Backend): LocalPath | undefined => peek?.memory && paths.get(peek.memory)

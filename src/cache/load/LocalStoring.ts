@@ -1,0 +1,50 @@
+/** Stores what a load on the local path has given. A watch of its tags stands in for the fence and the tag versions. */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as ClientContext from "../../core/backend/ClientContext.js"
+import * as JsonValue from "../../core/model/JsonValue.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import * as DriverTransactions from "../context/DriverTransactions.js"
+import * as LoadedEntries from "./LoadedEntries.js"
+import type { LocalPath, TagWatch } from "./LocalPath.js"
+import type { LoadCall, Loading } from "./Source.js"
+import { report, type Stored, withoutValue } from "./Storing.js"
+
+/** Stores the value or the failure of a load of one key. `watch` has begun before the load's effect. */
+export const run = <A, E, R>(
+  call: LoadCall<A, E, R>,
+  { local, one, watch }: { readonly local: LocalPath; readonly one: Loading; readonly watch: TagWatch },
+  load: LoadedEntries.Ran<A, E>
+): Effect.Effect<Stored, never, R> =>
+  Effect.flatMap(LoadedEntries.prepare(call, load), ({ unwritten, writes }) => {
+    const { flight, key } = one
+    const { gained, uncommitted } = load.dependencies
+    const write = writes.get(key)
+    const end = (notStored: Stored["notStored"]): Stored => {
+      if (notStored === undefined) call.flights.found(key)
+      // After a reload, an old value that nothing has replaced would go on being served.
+      else if (one.isServed === true && Exit.isSuccess(load.exit) && notStored !== "overtaken") local.remove(call, key)
+      report(call, load, one, { write, notStored })
+      return { write, notStored }
+    }
+
+    const tagKeys = write?.tagKeys ?? [...gained, ...call.tagKeysOf(key, LoadedEntries.valuesOf(load.exit, key))]
+    const isCurrent = watch.isUnwritten(tagKeys)
+    // Each late caller has entered with a confirmation, so the watch has heard of all writes that they may know of.
+    if (!isCurrent) call.flights.refuse(flight)
+    if (write === undefined) return Fibers.succeed(end(unwritten?.get(key) ?? withoutValue(call, load, key)))
+    if (!isCurrent) return Fibers.succeed(end("overtaken"))
+    // The JSON may share objects with the value, which its loader may change later.
+    const own = { ...write, json: JsonValue.copy(write.json) }
+    if (uncommitted === undefined) return Fibers.succeed(end(local.keep(call, own)))
+
+    // The caller does not wait for the transactions, since it may be inside one of them.
+    const later = Effect.map(DriverTransactions.haveCommitted(uncommitted), (haveCommitted) =>
+      end(!haveCommitted ? "inner" : watch.isUnwritten(tagKeys) ? local.keep(call, own) : "overtaken")
+    )
+    const forked = Effect.suspend(() => {
+      watch.retain()
+      return ClientContext.fork(call.backend.context, later, () => watch.release())
+    })
+    return Effect.as(Effect.uninterruptible(forked), { write, notStored: undefined })
+  })

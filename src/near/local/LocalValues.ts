@@ -1,0 +1,145 @@
+/**
+ * The values that only this process has. One is valid while the unbroken channel of a consistent near cache has reported
+ * none of its tags since its load began. So it records no tag versions, and no server stores it.
+ */
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import type { Found } from "../../cache/entry/EntryFormat.js"
+import * as PendingRemovals from "../../cache/flight/PendingRemovals.js"
+import * as SingleFlight from "../../cache/flight/SingleFlight.js"
+import type { LocalPath, Use } from "../../cache/load/LocalPath.js"
+import { noStates } from "../../cache/tags/Prefetched.js"
+import * as TagState from "../../cache/tags/TagState.js"
+import type { Memory } from "../../core/backend/Backend.js"
+import type { ClientContext } from "../../core/backend/ClientContext.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import { Hit, miss } from "../../core/model/Answer.js"
+import * as JsonValue from "../../core/model/JsonValue.js"
+import { Ttl } from "../../core/model/Ttl.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import type { NearEntries } from "../NearEntries.js"
+import { Marker } from "./Marker.js"
+import { type IndexedTags, TagIndex } from "./TagIndex.js"
+import { TagWatches } from "./TagWatches.js"
+
+/** What local values need of their near cache. */
+export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
+  readonly context: ClientContext
+  readonly now: Memory["now"]
+  /** It is undefined without `shareValues`. */
+  readonly slotFor: NearEntries["slotFor"] | undefined
+  /** False while the channel may miss the writes of other processes. */
+  readonly isNotified: () => boolean
+  readonly missed: (count: number) => void
+}
+
+export interface LocalValues {
+  /** The local path for the stores that read this memory. */
+  readonly pathOn: (memory: Memory) => LocalPath
+  /** Takes each key that is reported, or that this process has written itself. */
+  readonly written: (key: string, isOwn?: boolean) => void
+  readonly allWritten: () => void
+}
+
+class Local {
+  constructor(
+    readonly found: Found,
+    readonly tags: IndexedTags
+  ) {}
+}
+
+/** The bytes of the objects around a value, without its key, its JSON and its tags. */
+const bytesOfLocal = 1200
+
+const noRecords: ReadonlyArray<string> = []
+
+/** A value's key in the near cache. It is of a kind that the near cache never holds for a server. */
+const placeOf = <A, R>({ entries }: Use<A, R>, key: string) =>
+  ReservedKeys.ofOutbox(`${entries.format.version?.()}\0${key}`)
+
+export const make = (host: Host): LocalValues => {
+  const { context } = host
+  const hidden = PendingRemovals.of(context)
+  const index = new TagIndex()
+  const watches = new TagWatches((tagKeys) => hidden.among(tagKeys) !== undefined)
+  // Only a client of Redis has a channel of its own. A node reports a flush as such.
+  const marker = context.channel && new Marker(host.now)
+
+  const allWritten = () => {
+    marker?.reported()
+    index.allWritten()
+    watches.allWritten()
+  }
+  const written = (key: string, isOwn = false) => {
+    if (key === ReservedKeys.localMarker) return allWritten()
+    if (!ReservedKeys.isTagVersion(key)) return
+    index.written(key)
+    watches.written(key, isOwn)
+  }
+
+  const pathOn = (memory: Memory): LocalPath => ({
+    enter: ({ backend, entries }, fiber) => {
+      const access = memory.accessOf(fiber)
+      if (access === "closed" || !host.isNotified()) return Fibers.succeed(false)
+      const confirm = () => memory.confirm(entries.settings.readTimeout)
+      const marked = () => marker?.ensure(backend, confirm) ?? Fibers.succeed(true)
+      if (access === "open") return marked()
+      // A miss waits too, since the late report of an earlier write would end the value that it is about to load.
+      return Effect.flatMap(confirm(), (isConfirmed) => (isConfirmed ? marked() : Fibers.succeed(false)))
+    },
+
+    find: (use, key) => {
+      const held = memory.find(placeOf(use, key), memory.now())
+      const local = held?._tag === "Hit" && held.kept instanceof Local ? held.kept : undefined
+      const inDoubt = local && hidden.among(local.tags.keys)
+      if (local !== undefined && inDoubt === undefined && !local.tags.isWritten()) {
+        memory.served(1)
+        return local.found
+      }
+      host.missed(1)
+      if (local === undefined) return miss
+      // The ended value stays, so that the statistics can tell why it is loaded again.
+      const states = new Map(Array.from(inDoubt ?? [], (tagKey) => [tagKey, TagState.unknown]))
+      return { ...local.found, isInvalidated: true, compared: { ...local.found.compared, states } }
+    },
+
+    watch: (known, flight) =>
+      watches.start(known, host.isNotified() && marker?.isThere !== false, () =>
+        SingleFlight.of(context).retire(flight)
+      ),
+
+    keep: (use, { entry: { key, ttl, value }, json, loadedAt, tagKeys }) => {
+      const [place, tags] = [placeOf(use, key), index.add(tagKeys)]
+      JsonValue.freeze(json)
+      const entry = Either.map(use.entries.format.read(value), ({ _tag, expiresAt, isKept, took }) => ({
+        _tag,
+        expiresAt,
+        isKept,
+        json,
+        loadedAt,
+        took,
+        seen: noRecords,
+        tags: tags.names
+      }))
+      const compared = { entry: { loadedAt, seen: noRecords, tagKeys: tags.keys }, states: noStates }
+      const decoded = host.slotFor?.(place)
+      const found = {
+        _tag: "Found",
+        key,
+        json,
+        entry,
+        decoded,
+        compared,
+        isInvalidated: false,
+        staleSince: Infinity
+      } as const
+      const held = Object.assign(new Hit(json), { decoded, kept: new Local(found, tags) })
+      const extras = { bytes: bytesOfLocal + tags.bytes, onLeave: tags.release }
+      return host.holdLocal(place, held, Ttl.toMillis(ttl), extras) ? undefined : "too_large"
+    },
+
+    remove: (use, key) => host.drop(placeOf(use, key))
+  })
+
+  return { pathOn, written, allWritten }
+}

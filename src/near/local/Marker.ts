@@ -1,0 +1,68 @@
+/**
+ * Makes a flush of Redis heard. A flush removes the keys under a prefix, and Redis reports only those that it had, which
+ * may be none of a local value's tags. So local values are kept only while one further tag version is known to exist.
+ */
+import * as Effect from "effect/Effect"
+import * as TagVersions from "../../cache/tags/TagVersions.js"
+import type { Backend, Memory } from "../../core/backend/Backend.js"
+import * as ClientContext from "../../core/backend/ClientContext.js"
+import { localMarker } from "../../core/backend/ReservedKeys.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+
+/** Times are in milliseconds. The marker's expiry is reported too, and ends all local values. */
+const making = { lifetime: 30 * 86_400_000, skipsProbation: () => true }
+
+/**
+ * The marker is read this often while it is in use, so that a full server does not evict it as idle. After a server has
+ * refused it, it is not written for as long.
+ */
+const interval = 1000
+
+export class Marker {
+  /** True if a read has found the marker, and no report of it has come since that read was sent. */
+  isThere = false
+  #reports = 0
+  #readAt = -Infinity
+  #refusedAt = -Infinity
+
+  constructor(private readonly now: Memory["now"]) {}
+
+  reported(): void {
+    this.isThere = false
+    this.#reports++
+  }
+
+  /** Makes the marker if it is missing, and says whether it is there. `confirm` waits for a confirmation. */
+  ensure(backend: Backend, confirm: () => Effect.Effect<boolean>): Effect.Effect<boolean> {
+    const now = this.now()
+    if (!this.isThere) return now - this.#refusedAt < interval ? Fibers.succeed(false) : this.#make(backend, confirm)
+    if (now - this.#readAt < interval) return Fibers.succeed(true)
+    this.#readAt = now
+    return Effect.as(ClientContext.fork(backend.context, Effect.withTracerEnabled(read(backend), false)), true)
+  }
+
+  #make(backend: Backend, confirm: () => Effect.Effect<boolean>): Effect.Effect<boolean> {
+    return Effect.gen(this, function* () {
+      for (let attempt = 0; attempt < TagVersions.attempts && !this.isThere; attempt++) {
+        const reports = this.#reports
+        const states = yield* read(backend)
+        const state = states.get(localMarker)?._tag
+        if (state === "Unknown") return false
+        if (state === "Missing") {
+          const made = yield* TagVersions.makeMissing(backend, states, making)
+          if (made.get(localMarker)?._tag !== "Version") {
+            this.#refusedAt = this.now()
+            return false
+          }
+        }
+        // Whoever has just made the marker, the report of that would end the first values.
+        if (!(yield* confirm())) return false
+        this.isThere ||= state === "Version" && reports === this.#reports
+        this.#readAt = this.now()
+      }
+      return this.isThere
+    })
+  }
+}
+
+const read = (backend: Backend) => TagVersions.read(backend, [localMarker], true)

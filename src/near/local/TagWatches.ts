@@ -1,0 +1,62 @@
+/**
+ * Tells running loads whether their tags were written. A load may learn a tag only after its query, so all reported
+ * tags are listed while any load runs.
+ */
+import type { TagWatch } from "../../cache/load/LocalPath.js"
+
+/** The list is emptied when it has this many tags, since a load may hang for ever. */
+const maxReports = 10_000
+
+interface Watching {
+  /** The number of reports before the load began. */
+  readonly since: number
+  readonly known: ReadonlySet<string>
+  readonly onOwnWrite: () => void
+  /** Once reports are lost, only these tags can still be judged. They were known, and unwritten until then. */
+  judgeable: ReadonlySet<string> | undefined
+}
+
+const none: ReadonlySet<string> = /* @__PURE__ */ new Set()
+
+export class TagWatches {
+  readonly #running = new Set<Watching>()
+  /** The number of each tag's last report. */
+  readonly #reports = new Map<string, number>()
+  #count = 0
+
+  /** `isHidden` says whether one of some tags is in doubt, although no write of it may have been reported. */
+  constructor(private readonly isHidden: (tagKeys: ReadonlyArray<string>) => boolean) {}
+
+  /** Starts a watch. Unless `hearsAll`, a write may go unreported, so it vouches for no tag. */
+  start(known: ReadonlySet<string>, hearsAll: boolean, onOwnWrite: () => void): TagWatch {
+    const watching = { since: this.#count, known, onOwnWrite, judgeable: hearsAll ? undefined : none }
+    this.#running.add(watching)
+    let users = 1
+    return {
+      isUnwritten: (tagKeys) => tagKeys.every((key) => this.#isUnwritten(watching, key)) && !this.isHidden(tagKeys),
+      retain: () => void users++,
+      release: () => {
+        if (--users === 0) this.#running.delete(watching)
+        if (this.#running.size === 0 && this.#reports.size > 0) this.#reports.clear()
+      }
+    }
+  }
+
+  written(tagKey: string, isOwn: boolean): void {
+    if (this.#running.size === 0) return
+    this.#reports.set(tagKey, ++this.#count)
+    if (isOwn) for (const { known, onOwnWrite } of this.#running) if (known.has(tagKey)) onOwnWrite()
+    if (this.#reports.size < maxReports) return
+    for (const one of this.#running)
+      one.judgeable = new Set([...one.known].filter((key) => this.#isUnwritten(one, key)))
+    this.#reports.clear()
+  }
+
+  allWritten(): void {
+    for (const one of this.#running) one.judgeable = none
+  }
+
+  #isUnwritten({ judgeable, since }: Watching, tagKey: string): boolean {
+    return (this.#reports.get(tagKey) ?? 0) <= since && judgeable?.has(tagKey) !== false
+  }
+}

@@ -1,0 +1,62 @@
+/** The types of `Outbox.query`. */
+import type * as Effect from "effect/Effect"
+import type { LockOptions } from "../../cache/flight/Lock.js"
+import type { Rows } from "./DeclaredTable.js"
+
+/**
+ * A function of `Outbox.query`. Only changes of its rows invalidate its results, so it has no method that writes. `Self`
+ * is `GhostDB` unless it is {@link Query.bound}.
+ *
+ * @category models
+ * @since 0.10.0
+ */
+export interface Query<Self, P extends ReadonlyArray<unknown>, A, E = never, R = never> {
+  /** The cached result for these arguments; if there is none, the function runs, once for all callers. */
+  (...args: P): Effect.Effect<A, E, Self | R>
+  /** The function with its client, so that a service can offer it without requiring `GhostDB`. */
+  readonly bound: Effect.Effect<Query<never, P, A, E, R>, never, Self>
+}
+
+/**
+ * The parameters of a query whose option `args` has the type `K`: the elements of a tuple, or else one argument.
+ *
+ * @category types
+ * @since 0.10.0
+ */
+export type QueryArguments<K> = Uninferred<ListOf<K>>
+
+/** Keeps the function's parameters from deciding `K`. With `NoInfer`, error messages would not show them one by one. */
+type Uninferred<P> = P extends infer List extends ReadonlyArray<unknown> ? List : never
+
+type ListOf<K, Whole = K> = [K] extends [ReadonlyArray<unknown>]
+  ? number extends K["length"]
+    ? readonly [K]
+    : // A union of tuples is one argument too.
+      (K extends unknown ? ([Whole] extends [K] ? never : K) : never) extends never
+      ? K
+      : readonly [K]
+  : readonly [K]
+
+/**
+ * The options that `Outbox.query` has besides those of `GhostDB.memoize`.
+ *
+ * @category options
+ * @since 0.10.0
+ */
+export interface QueryOptions<P extends ReadonlyArray<unknown>, L extends boolean | undefined = boolean | undefined> {
+  /**
+   * The rows that the function reads for these arguments, as `[todos.where({ org_id }), users.all]`. It must depend on
+   * the arguments alone. For rows that are known only after the query, also call `Outbox.reads` in the function.
+   */
+  readonly reads: (...args: P) => readonly [Rows, ...ReadonlyArray<Rows>]
+  /**
+   * Whether the values stay in this process's consistent near cache, so that the servers carry only invalidations. That
+   * is faster for cheap queries, but each process loads for itself and starts cold. Without such a near cache, on a
+   * Redis Cluster and inside another load, the values are shared as usual. Default `false`.
+   */
+  readonly local?: L
+  /** Whether processes take turns to load, as in a store. It cannot be combined with `local`. Default `false`. */
+  readonly lock?:
+    | (true extends L ? false | { readonly "lock cannot be combined with local": never } : boolean | LockOptions)
+    | undefined
+}

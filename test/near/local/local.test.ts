@@ -1,0 +1,136 @@
+/** Local queries on a node whose long polls never return, so that only confirmations report writes. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Exit, Fiber, Option, Schema, TestClock } from "effect"
+import { GhostDB, NearCache } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as PendingRemovals from "../../../src/cache/flight/PendingRemovals.js"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
+import * as Service from "../../../src/core/backend/Service.js"
+import { start } from "../../cache/tables/scenes.js"
+import { all, settle } from "../../support/cache.js"
+import { consistent, onConfirmations, twoProcesses } from "../confirming.js"
+import { type NearOptions, noAnswer } from "../processes.js"
+import { localContract, withQuery } from "./local.contract.js"
+import { options, todos, write } from "./todos.js"
+
+const processes = (near: NearOptions = {}) => twoProcesses({ ...consistent, ...near }, { keyspaceSize: 100 })
+const setUp = (own?: object, near?: NearOptions) => withQuery(processes(near), own)
+
+describe("a local query", () => {
+  localContract(processes())
+
+  it.scoped("sends one confirmation for a miss, and one for the hits of a request", () =>
+    Effect.gen(function* () {
+      const { query, requestsOf } = yield* setUp()
+      for (const reads of [query(1), query(2), NearCache.together(Effect.all([query(1), query(2)]))])
+        expect(yield* requestsOf(reads)).toEqual({ confirmations: 1, gets: 0 })
+    })
+  )
+
+  it.scoped("lives for its own TTL and staleFor, and says why it loads", () =>
+    Effect.gen(function* () {
+      const { read, reader, writer } = yield* setUp({ ttl: "10 seconds", staleFor: "10 seconds" }, { ttl: "1 second" })
+      const after = (seconds: number) =>
+        Effect.zipRight(TestClock.adjust(1000 * seconds), Effect.zipLeft(read(1), settle))
+      expect(yield* Effect.forEach([0, 9, 2, 0, 21], after)).toEqual([1, 1, 1, 2, 3])
+      yield* writer(write(1))
+      expect(yield* read(1)).toBe(4)
+      const [stats] = yield* reader(GhostDB.storeStats)
+      expect(stats).toMatchObject({ hits: 3, misses: 3, missReasons: { absent: 1, expired: 1, invalidated: 1 } })
+    })
+  )
+
+  it.scoped("caches a failure until its row is written, if it is told to", () =>
+    Effect.gen(function* () {
+      const { reader, source, writer } = yield* setUp()
+      const failure = { schema: Schema.Number, ttl: "1 minute" } as const
+      const query = Outbox.query("failing", () => Effect.flip(source.effect), { ...options, failure })
+      const read = reader(Effect.flip(query(1)))
+      expect(yield* Effect.all([read, read, Effect.zipRight(writer(write(1)), read)])).toEqual([1, 1, 2])
+    })
+  )
+
+  it.scoped("lets the callers of a hung load start another after a minute", () =>
+    Effect.gen(function* () {
+      const { reader } = yield* setUp()
+      const loads = [Effect.never, Effect.succeed(2)]
+      const read = reader(Outbox.query("hung", () => loads.shift() ?? Effect.succeed(3), options)(1))
+      const [, waiting] = [yield* start(read), yield* start(Effect.all([read, read], all))]
+      yield* TestClock.adjust("61 seconds")
+      expect([...(yield* Fiber.join(waiting)), yield* read]).toEqual([2, 2, 2])
+    })
+  )
+
+  it.scoped("serves and keeps nothing of a hidden table, also from before it was shown again", () =>
+    Effect.gen(function* () {
+      const { near, read, reader, source } = yield* setUp()
+      const hidden = PendingRemovals.of(Service.backendOf(near.db).context)
+      const [key, sender] = [ReservedKeys.tag("outbox-table:todos/"), PendingRemovals.withoutRetries()]
+      yield* read(1)
+      hidden.add(key, sender)
+      expect(yield* Effect.all([read(1), read(1)])).toEqual([2, 3])
+      expect((yield* reader(GhostDB.storeStats))[0]?.missReasons?.unapplied).toBe(2)
+      yield* source.close
+      const running = yield* start(read(1))
+      hidden.delete(key, sender)
+      yield* source.open
+      expect(yield* Effect.all([Fiber.join(running), read(1), read(1)])).toEqual([4, 5, 5])
+    })
+  )
+
+  it.scoped("shares its loads and values through the server while it gets no confirmation", () =>
+    Effect.gen(function* () {
+      const { network, read, writer } = yield* setUp()
+      yield* Effect.all([read(1), writer(write(1)), TestClock.adjust(5)])
+      const crowd = Effect.all(Effect.replicate(read(1), 20), all)
+      const unconfirmed = onConfirmations(() => noAnswer)
+      expect(new Set((yield* network.during(unconfirmed, Effect.all([crowd, crowd]))).flat())).toEqual(new Set([2]))
+    })
+  )
+
+  it.scoped("takes the shared path behind a near cache that is not consistent", () =>
+    Effect.gen(function* () {
+      const { read, writer } = yield* setUp({}, { consistent: false })
+      yield* read(1)
+      expect(Option.isSome(yield* writer(GhostDB.get("todos:1")))).toBe(true)
+    })
+  )
+
+  it.scoped.each([false, true])("gives callers one value only with shareValues: %s", (shareValues) =>
+    Effect.gen(function* () {
+      const { reader } = yield* setUp({}, { shareValues })
+      const rows = [1]
+      const schema = Schema.Array(Schema.Number)
+      const read = reader(Outbox.query("rows", () => Effect.succeed(rows), { ...options, schema })(1))
+      yield* read
+      rows.push(2)
+      const [one, other] = yield* Effect.all([read, read])
+      expect([one, one === other, Object.isFrozen(one)]).toEqual([[1], shareValues, shareValues])
+    })
+  )
+
+  it.scoped("counts towards the near cache's limits with its tags, and leaves after its TTL", () =>
+    Effect.gen(function* () {
+      const { near, read, reader, source } = yield* setUp({}, { capacity: 5, maxBytes: 50_000 })
+      for (let id = 0; id < 10; id++) yield* read(id)
+      expect((yield* near.stats).size).toBe(5)
+      const reads = (length: number) => [todos.where({ id: Array.from({ length }, (_, at) => at) })] as const
+      const list = Outbox.query("list", () => source.effect, { ...options, reads })
+      expect(yield* reader(Effect.forEach([200, 200, 201, 200, 500, 500], list))).toEqual([11, 11, 12, 13, 14, 15])
+      yield* TestClock.adjust("62 minutes")
+      expect(yield* near.bytes).toBe(0)
+    })
+  )
+
+  it.scoped("has its hits audited, and loses a value that is outdated", () =>
+    Effect.gen(function* () {
+      const { reader } = yield* setUp()
+      let row = 1
+      const read = Outbox.query("row", () => Effect.sync(() => row), options)(1)
+      expect(yield* reader(GhostDB.auditAll(Effect.all([read, read])))).toEqual([1, 1])
+      row = 2
+      expect(Exit.isFailure(yield* Effect.exit(reader(GhostDB.auditAll(read))))).toBe(true)
+      expect(yield* reader(read)).toBe(2)
+    })
+  )
+})
