@@ -25,10 +25,14 @@ export const labelIn = (build: string, label: string): string => (build === ownB
 const ofPackage: ReadonlyArray<Kind> = [
   { name: "plain", label: "plain layer", cache: "plain" },
   { name: "near", label: "near cache", cache: "near" },
+  { name: "query", label: "shared queries", cache: "query" },
+  { name: "local", label: "local queries", cache: "local" },
   ...Arr.range(1, 8).flatMap((nodes): ReadonlyArray<Kind> => {
     const where = nodes === 1 ? "1 node" : `${nodes} nodes`
     return [
       { name: `nodes-${nodes}`, label: `near cache, ${where}`, cache: "near", nodes },
+      { name: `query-nodes-${nodes}`, label: `shared queries, ${where}`, cache: "query", nodes },
+      { name: `local-nodes-${nodes}`, label: `local queries, ${where}`, cache: "local", nodes },
       { name: `plain-nodes-${nodes}`, label: `plain layer, ${where}`, cache: "plain", nodes }
     ]
   })
@@ -71,7 +75,7 @@ export interface Mix {
    * clubs and the size of a block.
    */
   readonly rate?: number
-  /** The processes of each contender. With two, reads race writes. */
+  /** The processes of each contender. With several, reads race writes. */
   readonly processes: number
 }
 
@@ -97,7 +101,7 @@ const mixesOf = (text: string): ReadonlyArray<Mix> => {
         )
     )
   const isValid = ({ callers, delay, processes, rate = Infinity, writes }: Mix) =>
-    writes <= 50 && delay <= 1 && callers >= 1 && callers <= 64 && rate >= 10 && [1, 2].includes(processes)
+    writes <= 50 && delay <= 1 && callers >= 1 && callers <= 64 && rate >= 10 && [1, 2, 4].includes(processes)
   return mixes.every(isValid) ? mixes : []
 }
 
@@ -130,7 +134,7 @@ export const of = ({ contender, mix }: Args, others: ReadonlyArray<string>) => {
   const mixes = mix.length > 0 ? mix : usual.mixes
   const invalid = mixes.find((text) => mixesOf(text).length === 0)
   if (invalid !== undefined) {
-    return `no mix ${invalid}; give writes (0 to 50), delay (0 or 1), callers (1 to 64) or a rate (from 10rps), and optionally processes (1 or 2)`
+    return `no mix ${invalid}; give writes (0 to 50), delay (0 or 1), callers (1 to 64) or a rate (from 10rps), and optionally processes (1, 2 or 4)`
   }
   return {
     contenders: names.flatMap((name) => contendersOf(name, others)),

@@ -22,7 +22,7 @@ export interface Request {
   /** The numbers of its user, and of the event that its path may name. */
   readonly user: number
   readonly event: number
-  /** Which of two processes gets it. */
+  /** Which process gets it, modulo their number. */
   readonly process: number
   readonly change?: Change
   readonly method: "GET" | "PUT" | "POST"
@@ -107,7 +107,7 @@ const requestOf = (route: Route, choice: Choice): Request => {
     club,
     user: userIn(choice),
     event: eventIn(choice),
-    process: number % 2,
+    process: number % 4,
     ...(change && { change }),
     method,
     path: `/clubs/${idOf("club", club)}/${path}`,

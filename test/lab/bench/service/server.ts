@@ -22,6 +22,8 @@ const caches = {
   map: async () => (await import("./caches/map.js")).make,
   plain: async () => (await import("./caches/ghostdb.js")).plain,
   near: async () => (await import("./caches/ghostdb.js")).near,
+  query: async () => (await import("./caches/ghostdb.js")).query,
+  local: async () => (await import("./caches/ghostdb.js")).local,
   ioredis: async () => (await import("./caches/ioredis.js")).make,
   bentocache: async () => (await import("./caches/bentocache.js")).make
 }

@@ -71,9 +71,15 @@ const counts: ReadonlyArray<Column> = [
   ]
 ]
 
-/** The near cache on Redis of the same checkout, for a contender on nodes. */
-const onRedis = ({ contender: { build, nodes } }: Result, all: ReadonlyArray<Result>) =>
-  all.find(({ contender }) => nodes !== undefined && contender.build === build && /^near(@|$)/.test(contender.name))
+/** The same kind of near cache on Redis of the same checkout, for a contender on nodes. */
+const onRedis = ({ contender: { build, cache, nodes } }: Result, all: ReadonlyArray<Result>) =>
+  all.find(
+    ({ contender }) =>
+      nodes !== undefined &&
+      contender.build === build &&
+      contender.nodes === undefined &&
+      contender.cache === (cache === "plain" ? "near" : cache)
+  )
 
 const comparisons: ReadonlyArray<Column> = [
   ["requests a second", ({ figures }) => shown(figures.rate)],

@@ -52,19 +52,20 @@ export const make = (sql: SqlClient.SqlClient, cache: Cache, onLoad: () => void)
   }
 
   const cached = <A, I, K extends Key>(name: string, { found, joined, named, row, text }: Read<A, I, K>) => {
-    const store = cache.store(name, Schema.Array(row))
     const find = query(row, text)
-    const load = (key: K) =>
+    const load = (...key: K) =>
       Effect.gen(function* () {
         onLoad()
-        yield* cache.reads(Effect.sync(() => named(...key)))
+        if (cache.query === undefined) yield* cache.reads(Effect.sync(() => named(...key)))
         const rows = yield* find(...key)
         if (joined !== undefined) yield* cache.reads(Effect.sync(() => joined(rows)))
         if (found !== undefined) yield* cache.reads(Effect.suspend(() => found(...key)))
         return rows
       })
     const entry = (...key: K): Entry => [name, key.join(":")]
-    return Object.assign((...key: K) => store(key.join(":"), load(key)), { entry })
+    if (cache.query !== undefined) return Object.assign(cache.query(name, Schema.Array(row), named, load), { entry })
+    const store = cache.store(name, Schema.Array(row))
+    return Object.assign((...key: K) => store(key.join(":"), load(...key)), { entry })
   }
 
   const usersOfClub = ids("select user_id as id from members where club_id = $1::uuid")

@@ -1,19 +1,21 @@
 /** This package as its guide teaches: declared tables and writes that wait, with or without a consistent near cache. */
 import * as SqlClient from "@effect/sql/SqlClient"
 import * as Effect from "effect/Effect"
+import { flow } from "effect/Function"
 import * as Layer from "effect/Layer"
-import type * as Schema from "effect/Schema"
+import * as Schema from "effect/Schema"
 import { Client, GhostDB, NearCache, SocketTransport, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import { host, optionsOfRedis, type Place } from "../../calls/Place.js"
-import { type Cache, ignored, ttlMillis } from "../app/Cache.js"
+import { type Cache, ignored, type Query, ttlMillis } from "../app/Cache.js"
 import { ignoredColumns, type Rows, tables } from "../app/tables.js"
 import type { Inspectable } from "../server.js"
 import { database } from "./none.js"
 import { taught } from "./taught.js"
 
-const ttl = `${ttlMillis} millis` as const
+/** A read may wait longer than by default, in case the machine is busy. */
+const options = { ttl: `${ttlMillis} millis`, readTimeout: "10 seconds" } as const
 
 /** A checkout of an earlier release warns of this option, and goes on without it. */
 const optionsOf = (table: string) => (table in ignoredColumns ? { ignoredColumns: ignoredColumns[table] } : {})
@@ -42,8 +44,7 @@ const on = <E>(place: Place, client: Layer.Layer<GhostDB, E>): Cache => {
       Layer.provideMerge(client)
     ),
     store: (name, schema) => {
-      // A read may wait longer than by default, in case the machine is busy.
-      const store = GhostDB.store(name, schema as Schema.Schema.AnyNoContext, { ttl, readTimeout: "10 seconds" })
+      const store = GhostDB.store(name, schema as Schema.Schema.AnyNoContext, options)
       return (key, load) => provided(store.getOrElse(key, load))
     },
     reads: (rows) => Effect.flatMap(rows, (rows) => Outbox.reads(...rows.map(rowsOf))),
@@ -70,3 +71,16 @@ export const near = (place: Place): Inspectable => ({
   middleware: NearCache.together,
   held: provided(held)
 })
+
+const queryOf =
+  (local: boolean): Query =>
+  (name, schema, named, load) => {
+    const args = named.length === 1 ? Schema.String : Schema.Tuple(Schema.String, Schema.String)
+    const reads = flow(named, (all) => all.map(rowsOf))
+    // The types of `Outbox.query` check schemas, which they cannot do for type variables.
+    return Outbox.query(name, load as never, { ...options, args, schema, reads, local } as never) as never
+  }
+
+export const query = (place: Place): Inspectable => ({ ...near(place), query: queryOf(false) })
+
+export const local = (place: Place): Inspectable => ({ ...near(place), query: queryOf(true) })
