@@ -1,9 +1,12 @@
 /** The keys of a store, as texts in the cluster. Equal keys have one text, and different keys never do. */
 
 import * as Schema from "effect/Schema"
+import type { AST } from "effect/SchemaAST"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import { illegal, kindOf } from "../../core/model/shown.js"
+import { shapeOf } from "../codec/shapeOf.js"
 import * as KeyContents from "./KeyContents.js"
+import * as KeyCopy from "./KeyCopy.js"
 import * as KeyEncoding from "./KeyEncoding.js"
 import * as KeyOrder from "./KeyOrder.js"
 import * as KeyText from "./KeyText.js"
@@ -50,6 +53,7 @@ export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
 export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K) => Fixed<K>) => {
   const encode = KeyEncoding.make(schema)
   const hasKinds = isUnion(schema.ast)
+  const isPlainList = isListOfPlain(schema.ast)
   const start = prefix.toWellFormed()
   const inCluster = (text: string) => ReservedKeys.ofUser(`${start}${text}`)
   let is: ((id: unknown) => boolean) | undefined
@@ -84,6 +88,9 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
 
   return (id) => {
     if (isPlain(id)) return { key: inCluster(textOfPlain(id)), id }
+    // The arguments of most cached functions are their own encoding, and checking that would cost more than a near hit.
+    if (isPlainList && Array.isArray(id) && id.every(isTextOrFinite) && fits(id))
+      return { key: inCluster(KeyText.json(id)), id: KeyCopy.plain(id) }
     const { copy, encoded, isDecodedFrom, text: given, withoutUndefined } = encode(id)
     const { hasSecret, sizes, undefinedMembers } = KeyContents.of(id)
     const defined = undefinedMembers.length > 0 && given.includes('":null') ? withoutUndefined() : encoded
@@ -96,5 +103,19 @@ export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K
 
 const isUnion = (ast: { readonly _tag: string }): boolean =>
   ast._tag === "Refinement" ? isUnion(Reflect.get(ast, "from")) : ast._tag === "Union"
+
+/** Whether a schema is a tuple of strings and numbers, and transforms none. Effect 4 has a transformation as `encoding`. */
+const isListOfPlain = (ast: AST): boolean => {
+  const is = (node: AST, tags: RegExp): boolean =>
+    String(node._tag) === "Refinement"
+      ? is(Reflect.get(node, "from"), tags)
+      : tags.test(node._tag) && Reflect.get(node, "encoding") === undefined
+  const shape = is(ast, /^(TupleType|Arrays)$/) ? shapeOf(ast) : undefined
+  return (
+    shape?._tag === "List" && [...shape.elements, ...shape.rest].every((one) => is(one, /^(String|Number)(Keyword)?$/))
+  )
+}
+
+const isTextOrFinite = (part: unknown) => typeof part === "string" || Number.isFinite(part)
 
 const isPlain = (key: unknown): key is string | number => typeof key === "string" || typeof key === "number"
