@@ -7,14 +7,17 @@ import { build } from "esbuild"
 import { root, snippets } from "../docs/snippets.js"
 import { bundling } from "../prebuilt.js"
 
+const ofReadme = {
+  page: "README.md",
+  read: "taught.countTodos",
+  write: "taught.addTodo",
+  query: "(text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"
+}
+
 /** Each set-up's page, and the expressions that count an organisation's todos, add one, and run a query on its pool. */
 const pages = {
-  "Effect SQL": {
-    page: "README.md",
-    read: "taught.countTodos",
-    write: "taught.addTodo",
-    query: "(text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"
-  },
+  "Effect SQL": ofReadme,
+  "local queries": ofReadme,
   Drizzle: {
     page: "examples/guide/with-postgresql.md",
     read: "(org) => Effect.map(taught.listTodos(org), (list) => list.length)",
@@ -24,7 +27,7 @@ const pages = {
 }
 
 export type SetUp = keyof typeof pages
-export const setUps: ReadonlyArray<SetUp> = ["Effect SQL", "Drizzle"]
+export const setUps: ReadonlyArray<SetUp> = ["Effect SQL", "Drizzle", "local queries"]
 
 export type BackEnd = "nodes" | "Redis"
 export const backEnds: ReadonlyArray<BackEnd> = ["nodes", "Redis"]
@@ -63,7 +66,8 @@ const textOf = (setUp: SetUp, backEnd: BackEnd) => {
   const { from, layer } = layers[backEnd]
   const probes = `import * as Probes from ${JSON.stringify(join(root, "test/drill/probes.ts"))}`
   const code = program.code.replace(layerOfLive, layer).replace(/Outbox(?=\.(layer|migration)\()/g, "Probes")
-  return [from, probes, code].join("\n")
+  if (!code.includes(" reads: ")) throw new Error(`${page} has no Outbox.query`)
+  return [from, probes, setUp === "local queries" ? code.replace(" reads: ", " local: true,$&") : code].join("\n")
 }
 
 export const serviceIn = (folder: string, setUp: SetUp, backEnd: BackEnd): string =>

@@ -24,6 +24,8 @@ export const forEachChange: ReadonlyArray<Case> = [
   { incident: Redis.killed, setUp: "Drizzle", backEnd: "Redis" },
   { incident: Redis.refusesWrites, setUp: "Effect SQL", backEnd: "Redis" },
   { incident: Nodes.killed, setUp: "Effect SQL", backEnd: "nodes" },
+  { incident: Redis.killed, setUp: "local queries", backEnd: "Redis" },
+  { incident: Nodes.killed, setUp: "local queries", backEnd: "nodes" },
   { incident: Processes.muchData, setUp: "Effect SQL", backEnd: "Redis" }
 ]
 

@@ -59,6 +59,15 @@ describe("a query", () => {
     }).pipe(Effect.provide(Watched))
   )
 
+  it.effect("stores a date whose schema takes a text or a date", () =>
+    Effect.gen(function* () {
+      const { effect } = yield* counter
+      const schema = Schema.Union(Schema.DateFromString, Schema.DateFromSelf)
+      const read = Outbox.query("q", () => Effect.map(effect, (run) => new Date(run)), { ...options, schema })(1)
+      expect(yield* Effect.all([read, read])).toEqual([new Date(1), new Date(1)])
+    }).pipe(Effect.provide(Watched))
+  )
+
   it.each([
     [{ reads: undefined }, "reads is required"],
     [{ args: undefined }, "args is the Schema of its argument"],

@@ -1,13 +1,14 @@
 /** Loads in and beside transactions that the application runs by itself on a wrapped driver. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
-import { Duration, Effect, Schema } from "effect"
-import { GhostDB, GhostDBTest, Transactions } from "effect-ghostdb"
+import { Duration, Effect, Layer, Schema } from "effect"
+import { GhostDB, GhostDBTest, NearCache, Transactions } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../../support/Clocks.js"
 import * as Postgres from "../../support/postgres.js"
 import { serverLayer } from "../support.js"
 import { rename } from "./kinds.js"
-import { ignore, isCached, names, pairs, promised } from "./support.js"
+import { ignore, isCached, items, names, pairs, promised } from "./support.js"
 import {
   begin,
   gate,
@@ -35,6 +36,28 @@ const isStoredBeside = async (service, id, meanwhile) => {
 
 describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
+    it.effect("reach a local query's memory only once they are committed, and only if they are still current", () =>
+      withService(
+        onPg,
+        async ({ db, run, settled }) => {
+          const options = { args: Schema.Number, schema: Schema.String, ttl: "1 hour", local: true }
+          const query = (f) => Outbox.query("local", f, { ...options, reads: (id) => [items.where({ id })] })
+          const cached = (id) => settled(query(() => Effect.succeed("a miss"))(id))
+          const renameAndRead = (written, id) => async (tx) => {
+            await tx.run(`update items set name = 'new' where id = ${written}`)
+            return run(query(() => load(tx, id))(id))
+          }
+          assert.strictEqual(await rolledBack(db, renameAndRead(1, 1)), "new")
+          assert.strictEqual(await cached(1), "a miss")
+          const name = await db.transaction(renameAndRead(1, 2))
+          assert.strictEqual(await cached(2), name)
+          await db.transaction(renameAndRead(1, 1))
+          assert.strictEqual(await cached(1), "a miss")
+        },
+        Layer.provide(NearCache.layer({ capacity: 100, consistent: true }), GhostDBTest)
+      )
+    )
+
     for (const one of pairs) {
       it.effect(`are not cached after the rollback of a transaction or a savepoint: ${one.name}`, () =>
         withService(one, async (service) => {
