@@ -1,4 +1,4 @@
-/** The table of products, and the queries on it. Each query that reads says which rows, and no write knows of the cache. */
+/** The table of products, and the queries on it. The loads of the store say which rows they read, and no write knows of the cache. */
 import { SqlClient } from "@effect/sql"
 import { Effect, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -15,10 +15,10 @@ export class Product extends Schema.Class<Product>("Product")({
 
 export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
 
-const products = Outbox.table("products", { id: "integer", category: "text" })
+export const productRows = Outbox.table("products", { id: "integer", category: "text" })
 
 /** Their triggers invalidate the readers of each changed row, also if another program writes, or a process dies. */
-export const tables = [products]
+export const tables = [productRows]
 
 const decode = Schema.decodeUnknown(Schema.Array(Product))
 
@@ -46,19 +46,15 @@ export class Database extends Effect.Service<Database>()("Database", {
     return {
       findById: (id: number) =>
         Effect.gen(function* () {
-          yield* Outbox.reads(products.where({ id }))
+          yield* Outbox.reads(productRows.where({ id }))
           return yield* one(id, sql`select * from products where id = ${id}`)
         }),
       findByIds: (ids: ReadonlyArray<number>) =>
         Effect.gen(function* () {
-          yield* Outbox.reads(products.where({ id: ids }))
+          yield* Outbox.reads(productRows.where({ id: ids }))
           return yield* all(sql`select * from products where id in ${sql.in(ids)}`)
         }),
-      findByCategory: (category: string) =>
-        Effect.gen(function* () {
-          yield* Outbox.reads(products.where({ category }))
-          return yield* all(sql`select * from products where category = ${category} order by id`)
-        }),
+      findByCategory: (category: string) => all(sql`select * from products where category = ${category} order by id`),
       save: ({ category, id, name, price }: Product) =>
         all(sql`insert into products values (${id}, ${name}, ${category}, ${price}) on conflict (id)
           do update set name = excluded.name, category = excluded.category, price = excluded.price returning *`),

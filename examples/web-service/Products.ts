@@ -2,10 +2,12 @@
 import { SqlClient } from "@effect/sql"
 import { Effect, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { Database, Product } from "./Database.js"
+import * as Outbox from "effect-ghostdb/Outbox"
+import { Database, Product, productRows } from "./Database.js"
 
 const ttl = "10 minutes"
 
+/** Single products are in a store, which can load many keys by one query. */
 const store = GhostDB.store("product", Product, { ttl, key: Schema.Number, absenceTtl: "1 minute" })
 
 export class Products extends Effect.Service<Products>()("Products", {
@@ -14,10 +16,13 @@ export class Products extends Effect.Service<Products>()("Products", {
     const db = yield* Database
     const products = yield* store.bound
 
-    const inCategory = yield* GhostDB.memoize("category", db.findByCategory, {
+    /** The query is cheap, so each process keeps its own result. */
+    const inCategory = yield* Outbox.query("category", db.findByCategory, {
       ttl,
-      args: Schema.Tuple(Schema.String),
-      schema: Schema.Array(Product)
+      args: Schema.String,
+      schema: Schema.Array(Product),
+      reads: (category) => [productRows.where({ category })],
+      local: true
     }).bound
 
     const byId = (id: number) => products.getOrElse(id, db.findById(id))

@@ -223,7 +223,7 @@ const hasOtherRows: typeof hasOtherMeans = ({ entries, settings, source }, keys,
 
 const describe = (store: string, tables: ReadonlyArray<string>): string =>
   `GhostDB audit: a load of the store ${shown(store)} reads the ${tables.length === 1 ? "table" : "tables"} ` +
-  `${tables.join(", ")} without declaring that, so a change there leaves its entry outdated. Name each table in the load's Outbox.reads. ` +
+  `${tables.join(", ")} without declaring that, so a change there leaves its entry outdated. Name each table in the load's Outbox.reads, or in its query's reads. ` +
   "If you invalidate for that by hand, or the rows never change, give the store audit: { tables: false }."
 
 const unseen = (store: string): string =>
