@@ -71,12 +71,13 @@ describe("a query", () => {
   it.each([
     [{ reads: undefined }, "reads is required"],
     [{ args: undefined }, "args is the Schema of its argument"],
+    [{ args: Schema.OptionFromSelf(Schema.Tuple(Schema.Number)) }, "put it into a Schema.Tuple"],
     [{ ttl: undefined }, "ttl is required"],
     [{ local: "yes" }, "local is true or false"],
     [{ lock: true }, "lock cannot be combined with local"],
     [{ prefix: "" }, "a prefix of its own"],
     [{ read: 1 }, "no such option: read"]
-  ])("refuses the options %o of untyped code", (wrong, message) => {
+  ])("refuses invalid options (%#)", (wrong, message) => {
     expect(() => Outbox.query("q", () => Effect.succeed(1), { ...options, ...wrong } as never)).toThrow(message)
   })
 

@@ -5,6 +5,7 @@ import * as ClientContext from "../../core/backend/ClientContext.js"
 import * as JsonValue from "../../core/model/JsonValue.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as DriverTransactions from "../context/DriverTransactions.js"
+import * as FlightState from "../flight/FlightState.js"
 import * as LoadedEntries from "./LoadedEntries.js"
 import type { LocalPath, TagWatch } from "./LocalPath.js"
 import type { LoadCall, Loading } from "./Source.js"
@@ -20,18 +21,19 @@ export const run = <A, E, R>(
     const { flight, key } = one
     const { gained, uncommitted } = load.dependencies
     const write = writes.get(key)
+    const tagKeys = write?.tagKeys ?? [...gained, ...call.tagKeysOf(key, LoadedEntries.valuesOf(load.exit, key))]
+    const isCurrent = FlightState.isWanted(flight.state) && watch.isUnwritten(tagKeys)
+    // Each late caller has entered with a confirmation, so the watch has heard of all writes that they may know of.
+    if (!isCurrent) call.flights.refuse(flight)
+
     const end = (notStored: Stored["notStored"]): Stored => {
       if (notStored === undefined) call.flights.found(key)
       // After a reload, an old value that nothing has replaced would go on being served.
-      else if (one.isServed === true && Exit.isSuccess(load.exit) && notStored !== "overtaken") local.remove(call, key)
+      else if (one.isServed === true && Exit.isSuccess(load.exit) && isCurrent) local.remove(call, key)
       report(call, load, one, { write, notStored })
       return { write, notStored }
     }
 
-    const tagKeys = write?.tagKeys ?? [...gained, ...call.tagKeysOf(key, LoadedEntries.valuesOf(load.exit, key))]
-    const isCurrent = watch.isUnwritten(tagKeys)
-    // Each late caller has entered with a confirmation, so the watch has heard of all writes that they may know of.
-    if (!isCurrent) call.flights.refuse(flight)
     if (write === undefined) return Fibers.succeed(end(unwritten?.get(key) ?? withoutValue(call, load, key)))
     if (!isCurrent) return Fibers.succeed(end("overtaken"))
     // The JSON may share objects with the value, which its loader may change later.

@@ -71,7 +71,8 @@ export const make = (host: Host): LocalValues => {
     watches.allWritten()
   }
   const written = (key: string, isOwn = false) => {
-    if (key === ReservedKeys.localMarker) return allWritten()
+    // Many callers may try to make the marker at once, and the channel reports the one write that succeeds.
+    if (key === ReservedKeys.localMarker && !isOwn) return allWritten()
     if (!ReservedKeys.isTagVersion(key)) return
     index.written(key)
     watches.written(key, isOwn)

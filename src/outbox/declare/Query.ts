@@ -1,6 +1,7 @@
 /** A cached function that declares its rows itself, so that no load can forget to. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import type { List, Shape } from "../../cache/codec/Shape.js"
 import { shapeOf } from "../../cache/codec/shapeOf.js"
 import * as KeyEncoding from "../../cache/keys/KeyEncoding.js"
 import * as Defaults from "../../cache/options/Defaults.js"
@@ -24,12 +25,17 @@ interface Store<Self> {
 /** The options, as untyped code may give them. */
 type Given = Readonly<Record<string, unknown>>
 
+const isTuple = (shape: Shape): shape is List => shape._tag === "List" && shape.rest.length === 0
+
 /** The schema of the list of arguments, and their number. Only a tuple without a rest stands for such a list. */
 const argumentsOf = (args: unknown) => {
   refuseOldSchema(args)
   if (!Schema.isSchema(args)) throw illegal("args is the Schema of its argument, or a Schema.Tuple of several")
   const shape = shapeOf(args.ast)
-  const isList = shape._tag === "List" && shape.rest.length === 0
+  // The type of `Schema.Data` around a tuple is that tuple, so the compiler would let several arguments pass.
+  if (shape._tag === "Declared" && shape.parameters.map(shapeOf).some(isTuple))
+    throw illegal("args wraps a tuple, and may mean one argument or several: for one, put it into a Schema.Tuple")
+  const isList = isTuple(shape)
   const list: unknown = isList ? args : Schema.Tuple(args)
   // The signature of `Outbox.query` lets the schema need no services.
   return { isList, arity: isList ? shape.elements.length : 1, list: list as Schema.Schema<Args, unknown> }

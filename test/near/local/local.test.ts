@@ -61,6 +61,18 @@ describe("a local query", () => {
     })
   )
 
+  it.scoped("keeps no value of a slow reload that a later load has replaced", () =>
+    Effect.gen(function* () {
+      const { reader, source } = yield* setUp()
+      const loads = [Effect.succeed(0), source.effect, Effect.succeed(2)]
+      const times = { ttl: "5 seconds", staleFor: "5 seconds" } as const
+      const read = reader(Outbox.query("slow", () => loads.shift() ?? Effect.succeed(3), { ...options, ...times })(1))
+      const later = Effect.all([read, settle, TestClock.adjust("6 seconds")])
+      yield* Effect.all([source.close, later, later, read, source.open, settle])
+      expect(yield* read).toBe(2)
+    })
+  )
+
   it.scoped("serves and keeps nothing of a hidden table, also from before it was shown again", () =>
     Effect.gen(function* () {
       const { near, read, reader, source } = yield* setUp()
