@@ -102,7 +102,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const owner = yield* start({ trustsRestarts: first })
         const [role, asRole] = [`${yield* value("current_database()")}_role`, yield* session()]
         yield* run(
-          `create role ${role} in role pg_read_all_data`,
+          `create role ${role}`,
+          `grant usage on schema ghostdb to ${role}`,
+          `grant select on all tables in schema ghostdb, public to ${role}`,
+          `grant select on all sequences in schema ghostdb to ${role}`,
           "revoke execute on function pg_postmaster_start_time, pg_control_system, pg_current_wal_lsn from public"
         )
         yield* asRole(run(`set role ${role}`))
