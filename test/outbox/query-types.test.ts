@@ -15,7 +15,7 @@ const todos = Outbox.table("todos", { id: "integer" })
 const find = (id: number) => Effect.succeed(id)
 const base = { args: Schema.Number, schema: Schema.Number, ttl: "1 hour" } as const
 const options = { ...base, reads: () => [todos.all] as const }
-const count = Outbox.query("count", find, options)
+export const count = Outbox.query("count", find, options)
 const Model = Schema.Struct({ days: Schema.Array(Schema.NullOr(${listOf("Union", `Schema.DateFromString, ${date}`)})) })
 `
 
@@ -80,7 +80,9 @@ let compiled: Compiled
 
 beforeAll(async () => {
   const modules = new Map(statements.map((statement, at) => [`${at}.ts`, prelude + statement]))
-  compiled = await compile(modules, { options: { noUnusedLocals: false } })
+  compiled = await compile(modules, {
+    options: { noUnusedLocals: false, noEmit: false, declaration: true, emitDeclarationOnly: true }
+  })
 })
 
 const messagesOf = (statement: string | undefined) =>
@@ -92,4 +94,9 @@ it.each(Object.entries(refused))("the compiler refuses a query if %s", (_, [stat
 
 it.each(Object.entries(accepted))("the compiler accepts %s", (_, statement) => {
   expect(messagesOf(statement)).toEqual([])
+})
+
+it("the declaration of an exported query names no module that its own may not have imported", () => {
+  const declaration = compiled.declarations.get(`${statements.length - 1}.d.ts`)
+  expect(declaration).toContain("count: Outbox.Query<readonly [number], number, never, never>")
 })

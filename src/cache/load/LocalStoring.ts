@@ -2,7 +2,6 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as ClientContext from "../../core/backend/ClientContext.js"
-import * as JsonValue from "../../core/model/JsonValue.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as DriverTransactions from "../context/DriverTransactions.js"
 import * as FlightState from "../flight/FlightState.js"
@@ -36,8 +35,9 @@ export const run = <A, E, R>(
 
     if (write === undefined) return Fibers.succeed(end(unwritten?.get(key) ?? withoutValue(call, load, key)))
     if (!isCurrent) return Fibers.succeed(end("overtaken"))
-    // The JSON may share objects with the value, which its loader may change later.
-    const own = { ...write, json: JsonValue.copy(write.json) }
+    // The JSON may share objects with the value, which its loader may change later. And a slice of a string
+    // would keep the whole string alive, so the copy goes through a text, as a server's does.
+    const own: LoadedEntries.Write = { ...write, json: JSON.parse(JSON.stringify(write.json)) }
     if (uncommitted === undefined) return Fibers.succeed(end(local.keep(call, own)))
 
     // The caller does not wait for the transactions, since it may be inside one of them.

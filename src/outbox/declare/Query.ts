@@ -74,7 +74,7 @@ export const make = <A, E, R>(
   name: string,
   f: (...args: Args) => Effect.Effect<A, E, R>,
   { args, local = false, reads, schema, ...others }: Given
-): Query<GhostDB, Args, A, E, R> => {
+): Query<Args, A, E, R> => {
   if (typeof f !== "function") throw illegal(`it takes a name, a function and its options, not ${shown(f)}`)
   const options = Defaults.ofNamedStore(name, { ...others, key: args })
   const [{ arity, isList, list }, rowsOf] = [argumentsOf(args), rowsBy(name, reads)]
@@ -86,16 +86,15 @@ export const make = <A, E, R>(
   // The key is the list of arguments, or the only one.
   const isCovered = coverageBy((key) => rowsOf(isList ? (key as Args) : [key]))
   // `Stores.make` checks the schema, and leaves the store's type to its caller.
-  const store = Stores.make(tag, schema as Schema.Schema<A>, options, true, { isCovered, isLocal: local })
+  const store = Stores.make(tag, schema as Schema.Schema<A>, options, true, {
+    isCovered,
+    isLocal: local
+  }) as Store<GhostDB>
   const load = (...args: Args) =>
     Effect.flatMap(DeclaredTable.reads(rowsOf(args)), () =>
       misuse.effect("a cached function returns an effect", f(...args))
     )
   const taking = CachedFunction.takingArguments(load, arity, KeyEncoding.make(list))
-  const on = <Self>(store: Store<Self>): Query<Self, Args, A, E, R> =>
-    Object.assign(
-      taking((args, result) => store.getOrElse(isList ? args : args[0], result)),
-      { bound: Effect.map(store.bound, on) }
-    )
-  return on(store as Store<GhostDB>)
+  const on = <Self>(store: Store<Self>) => taking((args, result) => store.getOrElse(isList ? args : args[0], result))
+  return Object.assign(on(store), { bound: Effect.map(store.bound, on) })
 }

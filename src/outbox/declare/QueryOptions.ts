@@ -1,20 +1,20 @@
 /** The types of `Outbox.query`. */
 import type * as Effect from "effect/Effect"
 import type { LockOptions } from "../../cache/flight/Lock.js"
+import type { GhostDB } from "../../GhostDB.js"
 import type { Rows } from "./DeclaredTable.js"
 
 /**
- * A function of `Outbox.query`. Only changes of its rows invalidate its results, so it has no method that writes. `Self`
- * is `GhostDB` unless it is {@link Query.bound}.
+ * A function of `Outbox.query`. Only changes of its rows invalidate its results, so it has no method that writes.
  *
  * @category models
  * @since 0.10.0
  */
-export interface Query<Self, P extends ReadonlyArray<unknown>, A, E = never, R = never> {
+export interface Query<P extends ReadonlyArray<unknown>, A, E = never, R = never> {
   /** The cached result for these arguments; if there is none, the function runs, once for all callers. */
-  (...args: P): Effect.Effect<A, E, Self | R>
+  (...args: P): Effect.Effect<A, E, GhostDB | R>
   /** The function with its client, so that a service can offer it without requiring `GhostDB`. */
-  readonly bound: Effect.Effect<Query<never, P, A, E, R>, never, Self>
+  readonly bound: Effect.Effect<(...args: P) => Effect.Effect<A, E, R>, never, GhostDB>
 }
 
 /**
@@ -46,7 +46,8 @@ type ListOf<K, Whole = K> = [K] extends [ReadonlyArray<unknown>]
 export interface QueryOptions<P extends ReadonlyArray<unknown>, L extends boolean | undefined = boolean | undefined> {
   /**
    * The rows that the function reads for these arguments, as `[todos.where({ org_id }), users.all]`. It must depend on
-   * the arguments alone. For rows that are known only after the query, also call `Outbox.reads` in the function.
+   * the arguments alone. A list of ids goes into one `where({ id: ids })`.
+   * For rows that are known only after the query, also call `Outbox.reads` in the function.
    */
   readonly reads: (...args: P) => readonly [Rows, ...ReadonlyArray<Rows>]
   /**
