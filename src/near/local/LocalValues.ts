@@ -65,7 +65,9 @@ export const make = (host: Host): LocalValues => {
   // Only a client of Redis has a channel of its own. A node reports a flush as such.
   const marker = context.channel && new Marker(host.now)
 
+  let resets = 0
   const allWritten = () => {
+    resets++
     marker?.reported()
     index.allWritten()
     watches.allWritten()
@@ -78,11 +80,19 @@ export const make = (host: Host): LocalValues => {
     watches.written(key, isOwn)
   }
 
+  /** The report of a flush ends all waits. They ask once more, since a value that they shared would be loaded twice. */
+  const confirmOn = (memory: Memory, readTimeout: number) => {
+    const before = resets
+    return Effect.flatMap(memory.confirm(readTimeout), (isConfirmed) =>
+      !isConfirmed && resets > before && host.isNotified() ? memory.confirm(readTimeout) : Fibers.succeed(isConfirmed)
+    )
+  }
+
   const pathOn = (memory: Memory): LocalPath => ({
     enter: ({ backend, entries }, fiber) => {
       const access = memory.accessOf(fiber)
       if (access === "closed" || !host.isNotified()) return Fibers.succeed(false)
-      const confirm = () => memory.confirm(entries.settings.readTimeout)
+      const confirm = () => confirmOn(memory, entries.settings.readTimeout)
       const marked = () => marker?.ensure(backend, confirm) ?? Fibers.succeed(true)
       if (access === "open") return marked()
       // A miss waits too, since the late report of an earlier write would end the value that it is about to load.

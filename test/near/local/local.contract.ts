@@ -57,18 +57,14 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     "a flush": Effect.asVoid(GhostDB.flush)
   }
   for (const [name, end] of Object.entries(ends)) {
-    it.scoped(`loads again after ${name}, in any process`, () =>
+    it.scoped(`loads once after ${name}, in any process`, () =>
       Effect.gen(function* () {
         const { near, read, writer } = yield* setUp
         yield* read(1)
         for (const by of [writer, near.run, writer]) {
           const before = yield* read(1)
           yield* by(end)
-          // The report of a node's flush sends the reads that wait for a confirmation to the servers.
-          if (name === "a flush") expect(yield* read(1)).toBeGreaterThan(before)
-          const after = yield* read(1)
-          if (name !== "a flush") expect(after).toBe(before + 1)
-          expect(yield* read(1)).toBe(after)
+          expect(yield* Effect.all([read(1), read(1)])).toEqual([before + 1, before + 1])
         }
       })
     )
@@ -80,7 +76,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
         const late = yield* join
         yield* source.open
         expect(yield* Effect.all([Fiber.join(first), Fiber.join(late)])).toEqual([1, 2])
-        expect(yield* read(1)).toBeGreaterThan(1)
+        expect(yield* read(1)).toBe(2)
       })
     )
   }
