@@ -1,8 +1,8 @@
 /** The short run of the outbox's model, which `lab/model/README.md` describes. */
 import { readFileSync } from "node:fs"
 import { describe, expect, it } from "vitest"
-import { firstCrowdedSeed } from "./lab/model/outbox/generate.js"
-import { crowdedSeeds, outboxSeeds } from "./lab/model/shortRun.js"
+import { firstCrowdedSeed, seedsOfQueries } from "./lab/model/outbox/generate.js"
+import { crowdedSeeds, outboxSeeds, querySeeds } from "./lab/model/shortRun.js"
 import * as Redis from "./redis/programs.js"
 import { model, timeout } from "./support/model.js"
 import * as Postgres from "./support/postgres.js"
@@ -19,16 +19,15 @@ describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("with the outbox", 
     ])
   })
 
-  it("nor do crowds of writers, layers with their own SQL client, and processes of the previous release", async () => {
-    const output = await model(
-      "--outbox",
-      "--from",
-      `${firstCrowdedSeed}`,
-      "--seeds",
-      `${crowdedSeeds}`,
-      "--stories",
-      "0"
-    )
+  it.each([
+    [
+      "crowds of writers, layers with their own SQL client, and processes of the previous release",
+      firstCrowdedSeed,
+      crowdedSeeds
+    ],
+    ["shared and local queries", seedsOfQueries.first, querySeeds]
+  ])("nor do %s", async (_, first, seeds) => {
+    const output = await model("--outbox", "--from", `${first}`, "--seeds", `${seeds}`, "--stories", "0")
     expect(output.trim()).toMatch(/^\d+ programs, .*: no finding$/)
   })
 })

@@ -12,3 +12,6 @@ export const outboxSeeds = 16
 
 /** So many of its seeds with crowds of writers run too. */
 export const crowdedSeeds = 4
+
+/** So many of its seeds with `Outbox.query` run too. */
+export const querySeeds = 7

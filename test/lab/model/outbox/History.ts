@@ -61,6 +61,9 @@ export interface Read extends Span {
   readonly isInTransaction: boolean
   /** Its transaction is untracked, so it may hit. */
   readonly isUntracked: boolean
+  readonly isInLoad: boolean
+  /** Its query names the wrong rows, so it may get an old value. */
+  readonly isMisdeclared: boolean
   /** For each source of the store, the text of its rows. */
   got?: ReadonlyArray<string>
   /** The load that it has got the value of, unless that is an absence. */
@@ -85,6 +88,8 @@ export interface History {
   readonly loads: Array<Load>
   /** The calls of `Outbox.awaitApplied` outside a transaction. */
   readonly waits: Array<Span & { readonly process: number; readonly hasSucceeded: boolean }>
+  /** A flush that has not succeeded has no end. */
+  readonly flushes: Array<Span>
   readonly troubles: Array<Trouble>
   /** Calls that have died or hang. */
   readonly mishaps: Array<string>

@@ -58,6 +58,12 @@ export interface StorePlan {
   /** It is read only by `getOrElseMany`, and a key without rows is cached as an absence. */
   readonly hasAbsences?: true
   readonly lock?: true
+  /** It is an `Outbox.query`, which has no batches, absences or rules. A released process has a store of its name. */
+  readonly query?: {
+    readonly isLocal?: true
+    /** Its option `reads` names only the first source. The load declares each other one before or after its query. */
+    readonly declaresRest?: "before" | "after"
+  }
 }
 
 export interface ProcessPlan {
@@ -80,7 +86,7 @@ export interface ProcessPlan {
   /** It runs the code of the previous release. */
   readonly isReleased?: true
   readonly failOpen?: true
-  readonly near?: { readonly listens?: true }
+  readonly near?: { readonly listens?: true; readonly consistent?: true; readonly shareValues?: true }
   /** It is another service, with a cache in its memory, whose `search_path` finds other tables of the same names. */
   readonly isNeighbour?: true
   /** A neighbour that declares its tables with their `schema` does not share their notes. */
@@ -102,6 +108,7 @@ export type Call =
   | Transaction
   | Alteration
   | { readonly do: "awaitApplied" }
+  | { readonly do: "flush" }
   | { readonly do: "drop query function" }
 
 /**
@@ -125,6 +132,8 @@ export interface Read {
   readonly takes?: number
   /** How often it is made in a row. */
   readonly times?: number
+  /** It calls a query of the same name whose `reads` names too few rows or the wrong ones, as before a correction. */
+  readonly isMisdeclared?: true
 }
 
 /** Changes the rows with this id. `put` inserts a row if there is none, and `merge` is an update by `MERGE`. */
@@ -165,15 +174,18 @@ export interface Alteration {
 /**
  * An outage is one of the cache's server. A cut parts a process from the cache, a lag delays the cache's replies to it,
  * and a reset breaks its connections to the database. A backlog makes its searches for notes last until the trouble
- * ends. In a refusal, Redis answers reads and refuses writes.
+ * ends. In a refusal, Redis answers reads and refuses writes. A stall holds back what the channel of a process's near
+ * cache gets, while its commands work as before.
  */
 export interface Trouble {
-  readonly is: "outage" | "cut" | "lag" | "pause" | "reset" | "backlog" | "refusal"
+  readonly is: "outage" | "cut" | "lag" | "pause" | "reset" | "backlog" | "refusal" | "stall"
   readonly at: number
   readonly lasts: number
   readonly process: number
   /** After an outage, Redis starts from a snapshot of this time. */
   readonly snapshotAt?: number
+  /** A stall only delays each message by so long. */
+  readonly delay?: number
 }
 
 export const usualPollInterval = 200
@@ -208,6 +220,10 @@ export const sourcesOf = (program: Program, store: number): ReadonlyArray<Source
   const { hasPart, sources = [] } = program.stores[store] ?? {}
   return hasPart ? [...sources, ...sourcesOf(program, store + 1)] : sources
 }
+
+/** The sources that the option `reads` of a query names. */
+export const namedSources = ({ query, sources }: StorePlan): ReadonlyArray<Source> =>
+  query?.declaresRest ? sources.slice(0, 1) : sources
 
 /** Whether a tracked transaction applies its own notes. Otherwise it waits as a single write does. */
 export const appliesOwnNotes = ({ hasDriver, isReleased, ownClient }: ProcessPlan): boolean =>

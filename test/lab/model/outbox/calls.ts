@@ -6,8 +6,8 @@ import type { Database } from "./Database.js"
 import * as Driver from "./driver.js"
 import { type History, type Life, type Load, type Read, textOf, type Version, type Write } from "./History.js"
 import type * as Plan from "./Program.js"
-import { appliesOwnNotes, type Call, isSelected, type Source, selectionOf, sourcesOf } from "./Program.js"
-import { type Service, sources, tagOf, type Value } from "./service.js"
+import { appliesOwnNotes, type Call, isSelected, namedSources, type Source, selectionOf, sourcesOf } from "./Program.js"
+import { Loader, type Service, sources, tagOf, type Value } from "./service.js"
 import * as Sql from "./sql.js"
 
 /** Where a call is made. */
@@ -23,6 +23,7 @@ export interface Scene {
   /** In a transaction, the mark of its statements. */
   readonly mark?: string
   readonly isUntracked?: true
+  readonly isInLoad?: true
 }
 
 type Run<A> = Effect.Effect<A, unknown, GhostDB | SqlClient.SqlClient>
@@ -62,34 +63,35 @@ const inTransaction = (scene: Scene, call: Plan.Transaction, body: Run<unknown>)
 const pause = (millis: number | undefined) => (millis === undefined ? Effect.void : Effect.sleep(millis))
 
 /** Reads some keys of a store, and gives the record of each. */
-const read = (scene: Scene, call: Plan.Read): Run<ReadonlyArray<Read>> =>
+const read = (scene: Scene, { isMisdeclared, ...call }: Plan.Read): Run<ReadonlyArray<Read>> =>
   Effect.gen(function* () {
-    const { history, isUntracked = false, mark, moment, process, say } = scene
+    const { history, isInLoad = false, isUntracked = false, mark, moment, process, say } = scene
     const { namespace, store: at } = call
     const [plan, store] = [history.program.stores[at], process?.service.stores[at]]
     if (process === undefined || plan === undefined || store === undefined) return []
     const { life, service } = process
     const { GhostDB, Outbox } = service.code
     const name = (keys: ReadonlyArray<number>) => `${namespace ? `${namespace}/` : ""}s${at}:${keys.join()}`
-    const isInTransaction = mark !== undefined
+    const query = service.queries[at]?.[isMisdeclared ? "misdeclared" : "correct"]
+    const how = { isInTransaction: mark !== undefined, isUntracked, isInLoad, isMisdeclared: isMisdeclared === true }
     const reads = new Map<number, Read>(
-      call.keys.map((key) => [
-        key,
-        { life, store: at, key, namespace, isInTransaction, isUntracked, began: moment(), ended: Infinity }
-      ])
+      call.keys.map((key) => [key, { life, store: at, key, namespace, ...how, began: moment(), ended: Infinity }])
     )
     history.reads.push(...reads.values())
 
     const declare = (sources: ReadonlyArray<Source>, keys: ReadonlyArray<number>) => {
-      const rowsOf = (source: Source) =>
-        source.by
-          ? keys.map((key) => service.where(source.table, selectionOf(source, key, namespace)))
-          : [service.declared(source.table).all]
+      const rowsOf = (source: Source) => keys.map((key) => service.rowsOf(source, key))
       const tags = sources.flatMap((source) => (source.rule === "tags" ? keys.map((key) => tagOf(source, key)) : []))
       return Effect.zipRight(
         Outbox.reads(...sources.filter(({ rule }) => !rule).flatMap(rowsOf)),
         tags.length > 0 ? GhostDB.dependsOn(tags) : Effect.void
       )
+    }
+
+    /** When a load declares the source at this place, if it does so beside that source's query. */
+    const timeOf = (place: number) => {
+      if (query === undefined) return plan.declaresEach && "before"
+      return place < namedSources(plan).length ? undefined : plan.query?.declaresRest
     }
 
     const load = (batch: ReadonlyArray<number>) =>
@@ -101,14 +103,16 @@ const read = (scene: Scene, call: Plan.Read): Run<ReadonlyArray<Read>> =>
         )
         const first = history.loads.push(...loads) - loads.length
         const texts = batch.map((): Array<string> => [])
-        if (!plan.declaresEach) yield* declare(plan.sources, batch)
-        for (const source of plan.sources) {
-          if (plan.declaresEach) yield* declare([source], batch)
+        if (query === undefined && !plan.declaresEach) yield* declare(plan.sources, batch)
+        for (const [place, source] of plan.sources.entries()) {
+          if (timeOf(place) === "before") yield* declare([source], batch)
           const selections = batch.map((key) => selectionOf(source, key, namespace))
           const rows = yield* send(Sql.query(source.table, selections))
           for (const [at, one] of selections.entries()) texts[at]!.push(textOf(rows.filter(isSelected(one))))
+          if (timeOf(place) === "after") yield* Effect.zipRight(pause(call.takes), declare([source], batch))
         }
-        if (plan.hasPart) parts.push(...(yield* read(scene, { ...call, store: at + 1, keys: batch })))
+        if (plan.hasPart)
+          parts.push(...(yield* read({ ...scene, isInLoad: true }, { ...call, store: at + 1, keys: batch })))
         yield* pause(call.takes)
         return loads.map((load, at): readonly [number, Value] => {
           load.ended = moment()
@@ -123,20 +127,17 @@ const read = (scene: Scene, call: Plan.Read): Run<ReadonlyArray<Read>> =>
     }
 
     const keys = [...reads.keys()]
-    if (call.isBatch || plan.hasAbsences) {
+    if (query === undefined && (call.isBatch || plan.hasAbsences)) {
       const isFound = ([, { rows }]: readonly [number, Value]) => !plan.hasAbsences || rows.some((text) => text !== "")
       const values = yield* store.getOrElseMany(keys, (missing) =>
         Effect.map(load(missing), (all) => all.filter(isFound))
       )
       for (const key of keys) answer(key, values.get(key))
     } else {
-      const one = (key: number) =>
-        store
-          .getOrElse(
-            key,
-            Effect.map(load([key]), ([loaded]) => loaded![1])
-          )
-          .pipe(Effect.map((value) => answer(key, value)))
+      const loadOne = (key: number) => Effect.map(load([key]), ([loaded]) => loaded![1])
+      const get = (key: number): Run<Value> =>
+        query ? Effect.provideService(query(key), Loader, loadOne) : store.getOrElse(key, loadOne(key))
+      const one = (key: number) => Effect.map(get(key), (value) => answer(key, value))
       yield* Effect.forEach(keys, one, { concurrency: "unbounded" })
     }
     return [...reads.values()]
@@ -200,6 +201,15 @@ const awaitApplied = ({ history, mark, moment, process, say }: Scene) =>
     say(`awaitApplied has ${hasSucceeded ? "succeeded" : "failed"}`)
   })
 
+const flush = (scene: Scene) =>
+  Effect.gen(function* () {
+    const span = { began: scene.moment(), ended: Infinity }
+    scene.history.flushes.push(span)
+    const result = yield* (yield* codeOf(scene).GhostDB).flush
+    if (result === "FLUSHED") span.ended = scene.moment()
+    scene.say(`flush -> ${result}`)
+  })
+
 /** It fails if the database refuses a statement, or if a transaction rolls back. */
 export const run = (scene: Scene, call: Call): Run<unknown> =>
   Effect.suspend(() => {
@@ -217,6 +227,8 @@ export const run = (scene: Scene, call: Call): Run<unknown> =>
         return transaction(scene, call)
       case "awaitApplied":
         return awaitApplied(scene)
+      case "flush":
+        return flush(scene)
       case "drop query function":
         return statement(scene, Sql.dropQueryFunction)
       default:

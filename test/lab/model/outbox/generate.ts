@@ -77,6 +77,8 @@ class Episode {
   private readonly processes: ReadonlyArray<number>
   /** The processes that have a pool behind `Outbox.driver`. */
   private readonly hooked: ReadonlyArray<number>
+  /** The processes that have a consistent near cache. */
+  private readonly consistent: ReadonlyArray<number>
   private readonly updates: Draw
 
   constructor(
@@ -94,6 +96,7 @@ class Episode {
     this.stores = [...setting.stores.keys()]
     this.processes = [...setting.processes.keys()]
     this.hooked = this.processes.filter((at) => setting.processes[at]!.hasDriver)
+    this.consistent = this.processes.filter((at) => setting.processes[at]!.near?.consistent)
     this.updates = Random.make(setting.seed, `updates from ${now}`)
   }
 
@@ -444,6 +447,67 @@ class Episode {
     return this
   }
 
+  /** A statement that gives the subject's key a row, or a new stamp. */
+  private put(): Statement {
+    return { do: "put", table: this.table, id: this.subject.keys[0]! }
+  }
+
+  /** Callers come to a slow load before and after a write, whose report may be late. */
+  private joined(): void {
+    const { random, subject } = this
+    const read = { process: random.pick(this.consistent), ...subject }
+    this.step(100, this.by(this.put()))
+    if (random.chance(0.4))
+      this.troubles.push({ is: "stall", at: this.now + 100, lasts: 300, process: read.process, delay: 20 })
+    this.step(100, { ...read, takes: random.pick([40, 80, 120]) })
+    this.step(random.int(0, 30), read)
+    this.step(random.int(5, 30), ...this.write(this.put()), read, ...this.reads())
+    this.step(600, ...this.reads())
+  }
+
+  /** A process reads after a write of which its channel tells it late, or never. */
+  private stalled(): void {
+    const { random, subject } = this
+    const [process, lasts] = [random.pick(this.consistent), random.pick([200, 200, 1500])]
+    const delay = maybe(random, 0.6, () => ({ delay: 20 }))
+    this.step(100, ...this.reads())
+    this.troubles.push({ is: "stall", at: this.now + 99, lasts, process, ...delay })
+    this.step(100, ...this.write(this.put()), { process, ...subject }, ...this.reads())
+    this.step(lasts + 200, ...this.reads())
+  }
+
+  /** A flush follows a change without a note. After an earlier flush, Redis may have no tag of a local value to report. */
+  private flushed(): void {
+    const flush = () => this.by({ do: "flush" } as const)
+    if (this.random.chance(0.7)) this.step(100, flush(), ...this.reads())
+    this.step(100, ...this.reads(), ...this.unnoted(), flush(), ...this.reads())
+    this.step(400, ...this.reads())
+  }
+
+  /** An entry is stored under a wrong declaration, and its rows change before the corrected query reads it. */
+  private corrected(): void {
+    const misdeclared = this.by({ ...this.subject, isMisdeclared: true } as const)
+    this.step(400, this.by(this.put()), misdeclared, ...this.write(this.put()), ...this.reads())
+    this.step(400, ...this.reads())
+  }
+
+  /** An episode of a program with queries. The second reads show whether the first have stored their values. */
+  drawForQueries(): this {
+    this.step(400, ...this.readsOfAllStores(), ...this.reads())
+    this.step(400, ...this.reads())
+    this.random
+      .weighted([
+        [6, this.draw],
+        [3, this.joined],
+        [2, this.stalled],
+        [1.5, this.flushed],
+        [1.5, this.corrected],
+        [1, this.troubled]
+      ])
+      .call(this)
+    return this
+  }
+
   draw(): this {
     this.step(400, ...this.reads())
     this.random
@@ -482,11 +546,64 @@ const deployed = ({ processes, seed }: Program, released: Choices["released"]): 
   }))
 }
 
+/** The seeds whose programs have queries. The range has an end, since the seeds that go by the date lie above it. */
+export const seedsOfQueries = { first: 2_000_001, last: 3_000_000 }
+
+const queryPlan = (random: Draw, isLast: boolean): StorePlan => {
+  const isLocal = random.chance(0.65)
+  return {
+    sources: several(random.pick([1, 1, 2, 2, 3]), () => source(random, 0)),
+    ...flag(random, isLast ? 0 : 0.4, "hasPart"),
+    ...flag(random, isLocal ? 0 : 0.2, "lock"),
+    query: {
+      ...(isLocal && { isLocal }),
+      ...maybe(random, 0.5, () => ({ declaresRest: random.pick(["before", "after"] as const) }))
+    }
+  }
+}
+
+/** A short program, most of whose stores are queries. Its first process has a consistent near cache. */
+const withQueries = (seed: number, server: Program["server"], released: Choices["released"]): Program => {
+  const random = Random.make(seed, "queries")
+  const stores = several(3, (at) => (random.chance(0.8) ? queryPlan(random, at === 2) : storePlan(random, 0, at === 2)))
+  const plans = several(
+    random.pick([1, 2, 2, 2, 3]),
+    (at): ProcessPlan => ({
+      ...(random.chance(0.4) && processPlan(random, stores)),
+      pollInterval: 1000,
+      ...maybe(random, at === 0 ? 1 : 0.7, () => ({
+        near: { listens: true, consistent: true, ...flag(random, 0.5, "shareValues") } as const
+      })),
+      ...flag(random, 0.45, "hasDriver"),
+      ...flag(random, 0.6, "hasOwnPool")
+    })
+  )
+  const setting: Program = { seed, server, stores, processes: plans, steps: [], troubles: [] }
+  const processes = deployed(setting, released === "some" && random.chance(0.6) ? "none" : released)
+  const episodes: Array<Episode> = []
+  const end = () => episodes.at(-1)?.now ?? 0
+  const next = () => new Episode(random, setting, end())
+  while (end() < 6000) episodes.push(next().drawForQueries())
+  for (const [at, { hasDriver, isReleased }] of processes.entries())
+    if (hasDriver && !isReleased) episodes.push(next().untracked(setting, at))
+  const ofRedis = server.kind === "redis" ? (["refused", "rewound"] as const) : []
+  if (random.chance(0.2)) episodes.push(next()[random.pick(["restarted", "slowStart", ...ofRedis] as const)]())
+  return {
+    ...setting,
+    processes,
+    ...maybe(random, processes.some(({ isReleased }) => isReleased) ? 0 : 0.1, () => ({ secondCache: { at: 400 } })),
+    steps: episodes.flatMap(({ steps }) => steps),
+    troubles: episodes.flatMap(({ troubles }) => troubles)
+  }
+}
+
 export const generate = (
   seed: number,
   servers: ReadonlyArray<Program["server"]["kind"]>,
   released: Choices["released"]
 ): Program => {
+  const server = { kind: Random.make(seed, "server").pick(servers) }
+  if (seedsOfQueries.first <= seed && seed <= seedsOfQueries.last) return withQueries(seed, server, released)
   const random = Random.make(seed, "outbox")
   const shareOfRules = random.pick([0, 0, 0.3, 0.8])
   const stores = several(3, (at) => storePlan(random, shareOfRules, at === 2))
@@ -498,7 +615,7 @@ export const generate = (
   const shareOfSecrets = kinds.pick([0, 0.5, 0.5, 1])
   const setting: Program = {
     seed,
-    server: { kind: Random.make(seed, "server").pick(servers) },
+    server,
     stores,
     processes: [
       ...several(random.pick([1, 2, 2, 2, 3]), () => ({

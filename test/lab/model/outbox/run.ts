@@ -160,19 +160,20 @@ class Run {
   /** Cuts and backlogs are left to `start`, since they outlast a restart of their process. */
   schedule(trouble: Trouble): void {
     const { database, history, loop, running, servers } = this
-    const { snapshotAt } = trouble
+    const { at, delay, lasts, snapshotAt } = trouble
     if (snapshotAt !== undefined) loop.at(snapshotAt, () => servers.save?.())
-    loop.at(trouble.at, () => {
+    loop.at(at, () => {
       teller(history, loop)("world")(JSON.stringify(trouble))
       const process = running.get(trouble.process)?.process
-      if (trouble.is === "pause") process?.stall(trouble.lasts)
+      if (trouble.is === "pause") process?.stall(lasts)
       if (trouble.is === "reset" && process !== undefined) database.reset(process)
-      if (trouble.is === "lag" && process !== undefined)
-        loop.at(trouble.at + trouble.lasts, servers.lag(process, undefined, lag))
-      if (trouble.is === "refusal" && servers.refuseWrites) loop.at(trouble.at + trouble.lasts, servers.refuseWrites())
+      if (trouble.is === "lag" && process !== undefined) loop.at(at + lasts, servers.lag(process, undefined, lag))
+      if (trouble.is === "stall" && process !== undefined)
+        servers.channels.stalls.push({ process, node: undefined, from: at, until: at + lasts, delay })
+      if (trouble.is === "refusal" && servers.refuseWrites) loop.at(at + lasts, servers.refuseWrites())
       if (trouble.is !== "outage") return
       servers.stop(undefined)
-      loop.at(trouble.at + trouble.lasts, () => servers.start(undefined, snapshotAt !== undefined))
+      loop.at(at + lasts, () => servers.start(undefined, snapshotAt !== undefined))
     })
   }
 }
@@ -214,6 +215,7 @@ export const run = async (program: Program, equipment: Equipment, isTraced = fal
     reads: [],
     loads: [],
     waits: [],
+    flushes: [],
     mishaps: [],
     lines: []
   }

@@ -2,7 +2,7 @@
 import type { Duplex } from "node:stream"
 import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
-import { Effect, Layer, Redacted, Schema } from "effect"
+import { Context, Effect, Layer, Redacted, Schema } from "effect"
 import * as Package from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -11,12 +11,15 @@ import type { Cache, Code as CacheCode } from "../Servers.js"
 import * as Driver from "./driver.js"
 import {
   columnOfRule,
+  keys,
+  namedSources,
   nearTtl,
   type ProcessPlan,
   type Program,
   type Selection,
   type Source,
   schemaOf,
+  selectionOf,
   sourcesOf,
   type Table,
   tables
@@ -30,6 +33,12 @@ export const sources: Code = { ...Package, Outbox, Redis }
 /** The text of the rows of each source, and the number of the load that has read them. */
 const Value = Schema.Struct({ rows: Schema.Array(Schema.String), load: Schema.Number })
 export type Value = typeof Value.Type
+
+/** The load of a query. Its caller provides it, since the history records each load with its read. */
+export class Loader extends Context.Tag("model/Loader")<
+  Loader,
+  (key: number) => Effect.Effect<Value, unknown, Package.GhostDB | SqlClient.SqlClient>
+>() {}
 
 export const tagOf = (source: Source, key: unknown): string => `${source.table}.${columnOfRule(source)}:${key}`
 
@@ -59,6 +68,27 @@ export const make = (program: Program, plan: ProcessPlan, released: Code | undef
       ...(team && { team: team.map((name) => (plan.hasSecret && name !== null ? Redacted.make(name) : name)) })
     })
 
+  const rowsOf = (source: Source, key: number) =>
+    source.by ? where(source.table, selectionOf(source, key, undefined)) : declared(source.table).all
+
+  const queries = program.stores.map((store, at) => {
+    const [{ lock, query }, [first, ...rest]] = [store, namedSources(store)]
+    if (query === undefined || first === undefined || plan.isReleased) return undefined
+    const load = (key: number) => Effect.flatMap(Loader, (load) => load(key))
+    const reading = (reads: Outbox.QueryOptions<[number]>["reads"]) => {
+      const options = { args: Schema.Number, schema: Value, ttl: "1 hour", namespace: "optional", reads } as const
+      return query.isLocal
+        ? Outbox.query(`s${at}`, load, { ...options, local: true })
+        : Outbox.query(`s${at}`, load, { ...options, lock })
+    }
+    return {
+      correct: reading((key) => [rowsOf(first, key), ...rest.map((source) => rowsOf(source, key))]),
+      misdeclared: reading((key) => [
+        rest.length > 0 ? rowsOf(first, key) : where(first.table, { id: [(key % keys.length) + 1] })
+      ])
+    }
+  })
+
   const rulesOf = (store: (typeof stores)[number], at: number) =>
     sourcesOf(program, at).flatMap((source, place) => {
       const column = columnOfRule(source)
@@ -87,7 +117,7 @@ export const make = (program: Program, plan: ProcessPlan, released: Code | undef
     ...tables.filter((table) => isDeclared(table) && table !== plan.lacks).map(declared),
     ...stores.map(rulesOf).reverse().flat()
   ]
-  return { code, stores, declared, where, rules, trustRestarts: program.trustsRestarts }
+  return { code, stores, queries, rowsOf, rules, trustRestarts: program.trustsRestarts }
 }
 
 export type Service = ReturnType<typeof make>
@@ -104,6 +134,8 @@ export const layer = (plan: ProcessPlan, service: Service, cache: Cache, stream:
   const nearCache = NearCache.layer({
     capacity: 100,
     ttl: near?.listens ? "1 hour" : `${nearTtl} millis`,
+    shareValues: near?.shareValues,
+    ...(near?.listens && near.consistent && { consistent: true }),
     invalidations: near?.listens && cache.invalidations(code)
   })
   const Cache = isNeighbour ? GhostDBMemory() : near ? Layer.provide(nearCache, client) : client

@@ -58,16 +58,20 @@ export const nameOf = ({ schema, table }: Watched): string => `${schema}.${table
 export class Timeline {
   /** R13: the troubles, each until its clients have recovered. */
   readonly #troubles: ReadonlyArray<Window>
+  /** The stalls in which a channel gets nothing. They are kept apart, since they excuse no old value. */
+  readonly #silences: ReadonlyArray<Window>
   /** L20: the times in which a process may take notes and not finish them. */
   readonly #hitches: ReadonlyArray<Window>
 
   constructor(readonly history: History) {
-    this.#troubles = history.troubles.map(({ at, is, lasts, process }) => ({
+    const windowOf = ({ at, is, lasts, process }: Trouble): Window => ({
       from: at,
       until: at + lasts + (lasts < 1000 ? 1000 : recoveryTime),
       process: is === "outage" || is === "refusal" ? undefined : process,
       is
-    }))
+    })
+    this.#troubles = history.troubles.filter(({ is }) => is !== "stall").map(windowOf)
+    this.#silences = history.troubles.filter(({ delay, is }) => is === "stall" && delay === undefined).map(windowOf)
     const stops = history.lives.map(({ ended, gone }) => ({ from: ended, until: gone + lease }))
     this.#hitches = [...this.#troubles, ...stops.filter(({ from }) => from < Infinity)]
   }
@@ -82,6 +86,23 @@ export class Timeline {
     return !troubles.some((one) => !except.includes(one.is) && (one.process ?? process) === process)
   }
 
+  /** Whether the channel of a process may have been lost between these times, or have given no confirmation. */
+  mayBeDeaf(process: number, from: number, until: number): boolean {
+    const isSilent = this.#silences.filter(overlaps(from, until)).some((one) => one.process === process)
+    return isSilent || !this.isCalm(process, from, until, ["backlog", "lag", "refusal", "reset"])
+  }
+
+  /** R1: when the first flush that began after that time had succeeded. */
+  flushedBy(time: number): number {
+    return Math.min(...this.history.flushes.flatMap(({ began, ended }) => (time < began ? [ended] : [])))
+  }
+
+  /** V7: whether a process has a near cache that is not consistent. */
+  #hearsLate(process: number): boolean {
+    const { isNeighbour, near } = this.planOf(process)
+    return near !== undefined && !isNeighbour && !(near.listens && near.consistent)
+  }
+
   /** Whether the layer of a process applies the notes of a source. */
   watches(process: number | undefined, { rule, schema, table }: Watched): boolean {
     if (process === undefined) return false
@@ -91,9 +112,8 @@ export class Timeline {
 
   /** V7: by when the near cache of a process knows of an invalidation at that time. */
   heardBy(process: number, time: number): number {
-    const { isNeighbour, near } = this.planOf(process)
-    if (near === undefined || isNeighbour) return time
-    if (!near.listens) return time + nearTtl + channelDelay.calm
+    if (!this.#hearsLate(process)) return time
+    if (!this.planOf(process).near?.listens) return time + nearTtl + channelDelay.calm
     const isCalm = this.isCalm(process, time - channelDelay.troubled, time + channelDelay.calm)
     return time + (isCalm ? channelDelay.calm : channelDelay.troubled)
   }
@@ -172,14 +192,14 @@ export class Timeline {
    */
   knownSince(commit: Commit, source: Watched, { ended, life }: Read): number {
     const { at, write } = commit
-    const { isNeighbour, near, pollInterval = usualPollInterval } = this.planOf(life.process)
+    const { isNeighbour, pollInterval = usualPollInterval } = this.planOf(life.process)
     const isWatched = source.rule === undefined && this.watches(life.process, source) && life.started < at
     if (!isWatched || isNeighbour || !this.isNoted(commit, nameOf(source))) return Infinity
     const isRefused = this.history.troubles.some(
       (one) => one.is === "refusal" && one.at < at && ended < one.at + one.lasts
     )
     // V7: another process may have applied the notes.
-    if (near !== undefined && !isRefused) return Infinity
+    if (this.#hearsLate(life.process) && !isRefused) return Infinity
     if (typeof write !== "string" && write.waits && write.process === life.process) return write.ended
     // The notes may wait for another process's attempt, and for an earlier rule's.
     const polled = at + pollInterval + 3 * attemptTimeout + margin
@@ -220,19 +240,17 @@ export class Timeline {
     })
   }
 
-  /** L30: whether a process may take itself for a guest, because it has started while Redis lacked the cache's id. */
+  /** L30: whether a process may take itself for a guest, because it has started while the cache lacked its id. */
   mayBeGuest({ began }: Life, time: number): boolean {
-    const { lives, program } = this.history
-    return this.#troubles.some(({ from, is, until }) => {
+    const { flushes, lives, program } = this.history
+    const losses = [
+      ...this.#troubles.filter(({ is }) => is === "outage" && program.server.kind === "redis"),
+      ...flushes.map((flush) => ({ from: flush.began, until: flush.ended }))
+    ]
+    return losses.some(({ from, until }) => {
       const hasEnded = lives.some(({ ended }) => from - claimLease < ended && ended < until + checkInterval)
       const end = Math.max(began, until) + 2 * checkInterval + (hasEnded ? claimLease : 0)
-      return (
-        is === "outage" &&
-        program.server.kind === "redis" &&
-        from < began &&
-        began < until + checkInterval &&
-        time < end
-      )
+      return from < began && began < until + checkInterval && time < end
     })
   }
 
@@ -253,6 +271,15 @@ export class Timeline {
         ...lives.flatMap((life) => (life.process === process ? [this.#noticedBy(life, time, checkInterval)] : []))
       )
     return Math.max(...lives.map(({ process }) => noticed(process)))
+  }
+
+  /** L25: until when the first start after a flush, if it has begun by `now`, may invalidate a table for its lost mark. */
+  lastUnmarked(source: Watched, now: number): number {
+    const ends = this.history.flushes.flatMap(({ began }) => {
+      const starts = this.#livesOf(source).filter((life) => began < life.started && life.began < now)
+      return starts.length > 0 ? [Math.min(...starts.map((life) => this.#noticedBy(life, began, checkInterval)))] : []
+    })
+    return Math.max(...ends)
   }
 
   /** By when a process has seen a restart of the database and compared its marks, by a poll or a wait. */

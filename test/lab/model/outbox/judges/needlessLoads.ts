@@ -3,6 +3,7 @@ import type { Finding } from "../../judges/Finding.js"
 import type { Commit, Load, Read, Touch } from "../History.js"
 import { isSelected, type Row, type Selection, schemaOf, selectionOf } from "../Program.js"
 import { shown } from "./oldValues.js"
+import { declaresMore, mayMeet, pathOf, settling } from "./queries.js"
 import { nameOf, type Timeline, type Watched } from "./Timeline.js"
 
 /** L23: a write with more values in a column invalidates all loads that name the column. */
@@ -21,7 +22,8 @@ const loadsOf = (timeline: Timeline, read: Read, before: number) => {
       began < before &&
       !other.isInTransaction &&
       cacheOf(other) === cacheOf(read) &&
-      (["store", "key", "namespace"] as const).every((member) => other[member] === read[member])
+      (["store", "key", "namespace"] as const).every((member) => other[member] === read[member]) &&
+      mayMeet(timeline, read, other)
   )
 }
 
@@ -82,9 +84,31 @@ const reachOf = (timeline: Timeline, commit: Commit, dependency: Dependency): nu
   return Math.max(applied, mended === undefined ? Infinity : timeline.lastChecked(source, mended.at))
 }
 
+/**
+ * What may have ended a local value by that time, and would have left a shared entry alone: a lost channel, a tag that
+ * was hidden for stuck notes, or a shared load that has created or renewed the version of a tag.
+ */
+const endOfLocal = (timeline: Timeline, load: Load, until: number): string | undefined => {
+  const { commits, loads } = timeline.history
+  const { began: from, life } = load.read
+  if (timeline.mayBeDeaf(life.process, from, until)) return "a lost channel"
+  const sources = dependenciesOf(timeline, load).map(({ source }) => source)
+  const mayBeStuck = (commit: Commit) =>
+    commit.at < until && sources.some((source) => from < timeline.lastApplied(commit, source))
+  if (!timeline.isCalm(life.process, from, until) && commits.some(mayBeStuck)) return "a hidden tag"
+  // The declarations of one table have tags in common, whichever rows they name.
+  const writesVersions = (other: Load) =>
+    other.read.began < until &&
+    from < Math.min(other.read.ended, other.read.life.gone) + settling &&
+    (!other.read.isInTransaction || other.read.isUntracked) &&
+    pathOf(timeline, other.read) !== "local" &&
+    dependenciesOf(timeline, other).some(({ source }) => sources.some(({ table }) => table === source.table))
+  return loads.some(writesVersions) ? "a version's write" : undefined
+}
+
 /** {@link excuseOf}, if these `earlier` loads are those that may have been stored. */
 const excuseAfter = (timeline: Timeline, { began, read }: Load, earlier: ReadonlyArray<Load>): string | Load => {
-  const { commits, program, restarts, troubles } = timeline.history
+  const { commits, flushes, program, restarts, troubles } = timeline.history
   const { process } = read.life
   if (read.isInTransaction) return "R7"
   const last = earlier.at(-1)
@@ -98,6 +122,9 @@ const excuseAfter = (timeline: Timeline, { began, read }: Load, earlier: Readonl
   if (!timeline.isCalm(process, read.began, began, ["refusal"])) return "L12"
   const hasRestarted = troubles.some(({ at, is }) => is === "outage" && from < at && at < began)
   if (hasRestarted && program.server.kind === "redis") return "L13"
+  if (flushes.some((flush) => flush.began < began && from < timeline.heardBy(loader, flush.ended))) return "R1"
+  if (declaresMore(timeline, read, last.read)) return "another declaration"
+  if ([read, last.read].some((one) => pathOf(timeline, one) === "either")) return "either path"
   const dependencies = dependenciesOf(timeline, last)
   const declared = dependencies.filter(({ source }) => source.rule === undefined)
   if (declared.some(({ source }) => !timeline.watches(loader, source))) return "L23"
@@ -117,14 +144,16 @@ const excuseAfter = (timeline: Timeline, { began, read }: Load, earlier: Readonl
     from < timeline.sawRestart(last.read.life, at) ||
     declared.some(({ source }) => timeline.heardBy(loader, timeline.lastRestarted(source, at, began)) > from)
   if (!program.trustsRestarts && declared.length > 0 && restarts.some((at) => at < began && isLost(at))) return "L25"
+  if (declared.some(({ source }) => timeline.heardBy(loader, timeline.lastUnmarked(source, began)) > from)) return "L25"
   // L2 and L7: an invalidation may come during the load, and the loader's near cache may hear of it later.
   const invalidates = (commit: Commit) =>
     commit.at < began && dependencies.some((one) => timeline.heardBy(loader, reachOf(timeline, commit, one)) > from)
-  return commits.some(invalidates) ? "R8" : last
+  if (commits.some(invalidates)) return "R8"
+  return pathOf(timeline, read) === "local" ? (endOfLocal(timeline, last, began) ?? last) : last
 }
 
 /**
- * The number of the rule or exception that allows a load, or else the earlier load whose value should have been served.
+ * The rule or exception that allows a load, or else the earlier load whose value should have been served.
  * A process with a backlog or in a refusal may store nothing, but must not spoil what others have stored.
  */
 export const excuseOf = (timeline: Timeline, load: Load): string | Load => {

@@ -17,7 +17,8 @@ const ofSource = (timeline: Timeline, read: Read, source: Watched, got: string):
   if (last < 0) return [{ rule: "R7, rows that were never committed", detail }]
   const heardBy = (commit: Commit) => {
     if (timeline.isUndone(commit, source, read)) return Infinity
-    const applied = timeline.heardBy(read.life.process, timeline.due(commit, source, read.life))
+    const due = Math.min(timeline.due(commit, source, read.life), timeline.flushedBy(commit.at))
+    const applied = timeline.heardBy(read.life.process, due)
     return Math.min(applied, timeline.knownSince(commit, source, read))
   }
   // R8: whoever stores the values that a row already has must read them too, unless their note is missing (V17).
@@ -39,7 +40,7 @@ const ofSource = (timeline: Timeline, read: Read, source: Watched, got: string):
 
 export const oldValues = (timeline: Timeline, read: Read): ReadonlyArray<Finding> => {
   const { loads, program } = timeline.history
-  if (read.got === undefined) return []
+  if (read.got === undefined || read.isMisdeclared) return []
   // R7: what a transaction loads by itself is right by definition.
   if (read.isInTransaction) {
     const hasLoaded = loads.some((load) => load.read === read)
