@@ -71,7 +71,7 @@ describe("a query", () => {
   it.each([
     [{ reads: undefined }, "reads is required"],
     [{ args: undefined }, "args is the Schema of its argument"],
-    [{ args: Schema.OptionFromSelf(Schema.Tuple(Schema.Number)) }, "put it into a Schema.Tuple"],
+    [{ args: Schema.Option(Schema.Tuple(Schema.Number)) }, "put it into a Schema.Tuple"],
     [{ ttl: undefined }, "ttl is required"],
     [{ local: "yes" }, "local is true or false"],
     [{ lock: true }, "lock cannot be combined with local"],
