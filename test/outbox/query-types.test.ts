@@ -54,7 +54,7 @@ const refused = {
     "lock cannot be combined with local"
   ],
   ...(isEffect3 && {
-    "a date has no text": [
+    "a date has no text, and has to encode to JSON by itself": [
       `GhostDB.store("s", Schema.Struct({ ...Model.fields, at: Schema.NullOr(${date}) }), { ttl: "1 hour" })`,
       `NotJsonEncoded<"encoded.at is a Date, which JSON cannot hold: let the schema encode it, as Schema.Date does">`
     ]
