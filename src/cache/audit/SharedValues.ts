@@ -8,7 +8,6 @@ import * as Either from "effect/Either"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import type { Json } from "../../core/model/Json.js"
-import * as JsonLosses from "../../core/model/JsonLosses.js"
 import * as JsonValue from "../../core/model/JsonValue.js"
 import { perOwner } from "../../core/model/perProcess.js"
 import { shown } from "../../core/model/shown.js"
@@ -102,21 +101,18 @@ const atOnce = <A, R>(run: () => Effect.Effect<A, unknown, R>): A | undefined =>
 }
 
 /**
- * Records a value, and gives the function that finds the paths at which it has changed since. A snapshot shows members
- * that the schema lacks, and the encoded form shows data that a class hides. A part counts only if `original`, which no
- * caller has, and the `others` agree with the record. That leaves out a part that is encrypted anew each time.
+ * Records a value, and gives the function that finds the paths at which it has changed since. A snapshot shows the members
+ * of plain objects that the schema lacks, and the encoded form shows the data of instances. A part counts only if
+ * `original`, which no caller has, and the `others` agree with the record. That leaves out a part that is encrypted anew
+ * each time.
  */
 const changesOf = <A, R>(entries: Entries<A, R>, value: A, original: A) => {
   const encoded = (one: A): Json => JsonValue.copy(atOnce(() => entries.encode("", one)) ?? null)
-  const classMembers = new Set<string>()
-  const snapshot = (one: A): Json => Snapshot.of(one, classMembers)
-  // A name that is neither a class's nor the schema's may be data, such as a record's key, so a report hides it.
-  const isShown = (name: string | symbol) => classMembers.has(String(name)) || !entries.showPath([name]).includes("*")
-  const records = [snapshot, encoded].map((formOf) => ({ formOf, before: formOf(value) }))
+  const records = [Snapshot.of, encoded].map((formOf) => ({ formOf, before: formOf(value) }))
   return (...others: ReadonlyArray<A>): ReadonlyArray<string> => {
     for (const { before, formOf } of records) {
       const paths = Compare.differences(formOf(value), [before, ...[original, ...others].map(formOf)])
-      if (paths.length > 0) return paths.map((path) => JsonLosses.showPath(path, isShown))
+      if (paths.length > 0) return paths.map((path) => entries.showPath(path))
     }
     return []
   }

@@ -8,10 +8,8 @@ import * as Equal from "effect/Equal"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import type { Json } from "../../core/model/Json.js"
-import * as ClassMembers from "./ClassMembers.js"
 
-/** Takes a snapshot, and adds the names of its instances' members to `classMembers`. */
-export const of = (value: unknown, classMembers: Set<string>): Json => {
+export const of = (value: unknown): Json => {
   const visited = new Set<object>()
   const copy = (part: unknown): Json => {
     if (typeof part !== "object" || part === null) return `${typeof part} ${String(part)}`
@@ -20,23 +18,20 @@ export const of = (value: unknown, classMembers: Set<string>): Json => {
     if (part instanceof Date) return `date ${part.getTime()}`
     if (ArrayBuffer.isView(part)) return new Uint8Array(part.buffer, part.byteOffset, part.byteLength).join()
     if (isCollection(part)) return Array.from(part, copy)
-    const prototype: object | null = Object.getPrototypeOf(part)
-    const isPlain = prototype === null || prototype === Object.prototype || isWrapper(part)
-    const mayChange = isPlain ? undefined : ClassMembers.of(prototype)
-    if (!isPlain && mayChange === undefined && !isDataStruct(part)) return {}
-    const members = Object.keys(part).flatMap((name): Array<[string, Json]> => {
-      const byItself = mayChange?.(name)
-      if (byItself === "all") return []
-      if (mayChange !== undefined) classMembers.add(name)
-      // A descriptor gives the value without running a getter.
-      const member: unknown = Object.getOwnPropertyDescriptor(part, name)?.value
-      return [
-        [name, byItself === "contents" && typeof member === "object" && member !== null ? "object" : copy(member)]
-      ]
-    })
-    return Object.fromEntries(members)
+    // A descriptor gives the value without running a getter.
+    const member = (name: string) => [name, copy(Object.getOwnPropertyDescriptor(part, name)?.value)]
+    return Object.fromEntries(dataMembers(part).map(member))
   }
   return copy(value)
+}
+
+/** The names of an object's data. Any member of an instance may be a cache, except for the fields of a `Schema.Class`. */
+const dataMembers = (part: object): ReadonlyArray<string> => {
+  const prototype: object | null = Object.getPrototypeOf(part)
+  if (prototype === null || prototype === Object.prototype || isWrapper(part)) return Object.keys(part)
+  const ownClass: unknown = prototype.constructor
+  if (Predicate.hasProperty(ownClass, "fields")) return Object.keys(Object(ownClass.fields))
+  return ownClass === Object && isDataStruct(part) ? Object.keys(part) : []
 }
 
 /** Whether an object is a collection of JavaScript or of Effect. Effects are iterable too, but have no items. */

@@ -257,82 +257,36 @@ describe("the kinds of value", () => {
     [(user) => Object.assign(user, { name: 7 }), "$.name"],
     [(user) => asList(user.roles).push("admin"), "$.roles"],
     [(user) => asList(user.roles).sort(), "$.roles[0], $.roles[1]"],
-    [addMember, "$.locale"]
+    [addMember, "passes"]
   )
-  class Post extends Schema.Class<Post>("Post")({ author: Schema.Number }) {
-    viewer?: number
-    declare session?: object
-    get isMine() {
-      return this.viewer === this.author || this.session !== undefined
+  class Point {
+    declare memo?: number
+    constructor(public x: number) {}
+    get square() {
+      this.memo ??= this.x ** 2
+      return this.memo
     }
   }
   kind(
-    "a class with members that it only reads",
-    Post,
-    () => new Post({ author: 1 }),
-    (post) => post.isMine,
-    [(post) => Object.assign(post, { viewer: 1 }), "$.viewer"],
-    [(post) => Object.assign(post, { session: {} }), "$.session"]
+    "a class of the program's own, with a cache",
+    Schema.transform(Schema.Number, Schema.instanceOf(Point), { decode: (x) => new Point(x), encode: ({ x }) => x }),
+    () => new Point(2),
+    (point) => point.square,
+    [(point) => point.x++, "$"],
+    [(point) => Object.assign(point, { x: "cannot be encoded" }), "$"]
   )
-
-  class Lazy {
-    declare memo?: number
-    get value(): unknown {
-      return 0
-    }
-  }
-  const fill = (target: object, name = "memo") => Reflect.set(target, name, 1)
-  const key = "memo"
-  class Decorated extends Lazy {}
-  Object.defineProperty(Decorated.prototype, "value", {
-    get() {
-      return fill(this)
-    }
+  const salted = Schema.transform(Schema.String, Schema.String, {
+    decode: (text) => text.replace(/ .*/, ""),
+    encode: (text) => `${text} ${crypto.randomUUID()}`
   })
-  const lazy: Record<string, typeof Lazy> = {
-    "a helper": class extends Lazy {
-      override get value() {
-        return fill(this)
-      }
-    },
-    "a helper that gets its name": class extends Lazy {
-      override get value() {
-        return fill(this, "other")
-      }
-    },
-    "an alias": class extends Lazy {
-      override get value() {
-        const self: Lazy = this ?? new Lazy()
-        self.memo ??= 1
-        return self.memo
-      }
-    },
-    "a computed name": class extends Lazy {
-      override get value() {
-        this[key] ??= 1
-        return this.memo
-      }
-    },
-    destructuring: class extends Lazy {
-      override get value() {
-        ;[this.memo] = [1]
-        return this.memo
-      }
-    },
-    "an increment": class extends Lazy {
-      override get value() {
-        return ++this.memo!
-      }
-    },
-    "an inherited decorator": class extends Decorated {}
-  }
-  for (const [way, Class] of Object.entries(lazy))
-    kind(
-      `a class that fills in a member by ${way}`,
-      Schema.transform(Schema.Number, Schema.instanceOf(Class), { decode: () => new Class(), encode: () => 1 }),
-      () => new Class(),
-      (instance) => instance.value
-    )
+  class Account extends Schema.Class<Account>("Account")({ token: salted }) {}
+  kind(
+    "a Schema.Class with a field that is encoded differently each time",
+    Account,
+    () => new Account({ token: "a" }),
+    (account) => account.token,
+    [(account) => Object.assign(account, { token: "b" }), "$.token"]
+  )
   kind(
     "a class with private fields",
     Schema.transform(Schema.Number, Schema.instanceOf(Money), {
@@ -341,8 +295,7 @@ describe("the kinds of value", () => {
     }),
     () => new Money(1),
     (money) => money.add(0),
-    [(money) => money.add(1), "$"],
-    [addMember, "$.locale"]
+    [(money) => money.add(1), "$"]
   )
   kind(
     "a Map",
@@ -378,7 +331,7 @@ describe("the kinds of value", () => {
     Schema.Option(User),
     () => Option.some(newUser()),
     (user) => Option.getOrThrow(user).letter,
-    [(user) => addMember(Option.getOrThrow(user)), "$.value.locale"]
+    [(user) => Object.assign(Option.getOrThrow(user), { name: "Bob" }), "$.value.name"]
   )
   kind(
     "a Chunk",
@@ -399,7 +352,7 @@ describe("the kinds of value", () => {
     hashSetOf(User as AnySchema),
     () => HashSet.make(newUser()),
     (set) => HashSet.add(set, newUser()),
-    [(set) => addMember(firstOf(set)), "$[0].locale"]
+    [(set) => Object.assign(firstOf(set), { name: "Bob" }), "$[0].name"]
   )
   kind("a Redacted", redacted(Row as AnySchema), () => Redacted.make({ id: 1 }), Redacted.value, [
     (secret) => Redacted.value(secret).id++,
