@@ -5,7 +5,7 @@ import * as Exit from "effect/Exit"
 import type { Backend, EveryCommand, KeyResult, Read, WriteOptions } from "../core/backend/Backend.js"
 import { type AroundWrite, aroundWrites, withMiddleware } from "../core/backend/Middleware.js"
 import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import { logWarnings } from "../core/model/misuse.js"
+import * as WarningLog from "../core/backend/WarningLog.js"
 import type { Ttl } from "../core/model/Ttl.js"
 import * as Fibers from "../core/runtime/Fibers.js"
 import * as NearReads from "./NearReads.js"
@@ -127,15 +127,12 @@ const onWrapper = (backend: Backend, tier: Tier): Commands => {
     }
   })
 
-  let needsWarning = true
+  let hasReachedClient = false
   const hasRead = () => {
-    needsWarning = false
+    hasReachedClient = true
   }
-  const warnOf = (read: Read | undefined) => {
-    if (!needsWarning || read?._tag !== "Hit") return Effect.void
-    needsWarning = false
-    return logWarnings([holdsNothing])
-  }
+  const warnOf = (read: Read | undefined) =>
+    hasReachedClient || read?._tag !== "Hit" ? Effect.void : WarningLog.warnOnce(backend.context, holdsNothing)
   const reads: NearReads.Reads = {
     get: (key, options) => Effect.tap(backend.get(key, beneath(options, hasRead)), warnOf),
     getMany: (keys, options) =>

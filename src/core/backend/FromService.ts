@@ -15,7 +15,6 @@ import { Hit, Miss } from "../model/Answer.js"
 import * as Fence from "../model/Fence.js"
 import type { GhostDBService } from "../model/GhostDBService.js"
 import type { Json, Storable } from "../model/Json.js"
-import { logWarnings } from "../model/misuse.js"
 import { perOwner } from "../model/perProcess.js"
 import * as Ring from "../ring/Ring.js"
 import type {
@@ -37,6 +36,7 @@ import { announce, announcingWrites } from "./Middleware.js"
 import { isElsewhere, originOf, withOrigin } from "./Origins.js"
 import { isOutage } from "./Outage.js"
 import * as ReadGroups from "./ReadGroups.js"
+import * as WarningLog from "./WarningLog.js"
 
 /** A place is a back end and a key in it, which a wrapper's read has reached. */
 type Place = Origin["places"][number]
@@ -364,17 +364,10 @@ const store = Effect.fnUntraced(function* (
   // keys that the wrapper has read but not written are released here.
   if (isRefused || answer === "STORED") yield* releaseAt(fence?.places?.filter((place) => !reached.has(place)) ?? [])
   if (isRefused) return "REFUSED"
-  if (answer === "STORED" && fence !== undefined && reached.size === 0) yield* warnOnce(context)
+  if (answer === "STORED" && fence !== undefined && reached.size === 0) yield* WarningLog.warnOnce(context, unfenced)
   return answer !== "STORED" && isTooLarge ? "TOO_LARGE" : answer
 })
 
-const warned = new WeakSet<ClientContext.ClientContext>()
-
-const warnOnce = (context: ClientContext.ClientContext): Effect.Effect<void> => {
-  if (warned.has(context)) return Effect.void
-  warned.add(context)
-  return logWarnings([
-    "GhostDB: a service of your own stores loaded values without reaching a client of this package in the same " +
-      "fiber, or under another key than it reads. A slow load may then replace what another process has written."
-  ])
-}
+const unfenced =
+  "GhostDB: a service of your own stores loaded values without reaching a client of this package in the same " +
+  "fiber, or under another key than it reads. A slow load may then replace what another process has written."

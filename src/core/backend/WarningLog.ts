@@ -2,20 +2,11 @@
 import * as Effect from "effect/Effect"
 import { escaped } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
+import { keptMessages, LogThrottle } from "../runtime/LogThrottle.js"
 import { Lru } from "../runtime/Lru.js"
 import * as ClientContext from "./ClientContext.js"
 
-const interval = 60_000
-
-/** A client remembers this many messages. Some messages name a store, and a program may make a store for each user. */
-const keptMessages = 2000
-
-interface LoggedWarning {
-  readonly loggedAt: number
-  readonly suppressed: number
-}
-
-const warnings = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, LoggedWarning>(keptMessages))
+const throttleOf = /* @__PURE__ */ ClientContext.slot(() => new LogThrottle())
 
 /**
  * Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the
@@ -28,15 +19,8 @@ export const warn = (
   log = Effect.logWarning
 ): Effect.Effect<void> =>
   Effect.flatMap(Effect.clock, (clock) => {
-    const now = Fibers.now(clock)
-    const known = warnings(context)
-    const last = known.get(message)
-    if (last !== undefined && now - last.loggedAt < interval) {
-      known.set(message, { ...last, suppressed: last.suppressed + 1 })
-      return Effect.void
-    }
-    known.set(message, { loggedAt: now, suppressed: 0 })
-    return log(message).pipe(Effect.annotateLogs({ reason: escaped(reason), suppressed: last?.suppressed ?? 0 }))
+    const admitted = throttleOf(context).admit(message, Fibers.now(clock))
+    return admitted ? Effect.annotateLogs(log(message), { reason: escaped(reason), ...admitted }) : Effect.void
   })
 
 const logged = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, true>(keptMessages))

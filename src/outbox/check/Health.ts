@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Instrument from "../../core/runtime/Instrument.js"
+import { LogThrottle } from "../../core/runtime/LogThrottle.js"
 import { timeLimits } from "../connection/TimeLimits.js"
 import * as Names from "../declare/Names.js"
 import { describe, named, type Rule } from "../declare/Rule.js"
@@ -70,14 +71,9 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     let isUnhealthy = () => false
     let reportedLoss: number | undefined
 
-    const nextLog = new Map<string, number>()
-    /** Logs each message at most once a minute. */
+    const throttle = new LogThrottle()
     const throttled = (log: typeof Effect.logWarning) => (message: string, detail: unknown) =>
-      Effect.suspend(() => {
-        if (now() < (nextLog.get(message) ?? -Infinity)) return Effect.void
-        nextLog.set(message, now() + 60_000)
-        return log(`GhostDB outbox: ${message}:`, detail)
-      })
+      Effect.suspend(() => (throttle.admit(message, now()) ? log(`GhostDB outbox: ${message}:`, detail) : Effect.void))
     const [warn, alarm] = [throttled(Effect.logWarning), throttled(Effect.logError)]
     const raise = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
 

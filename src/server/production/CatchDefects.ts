@@ -4,6 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { LogThrottle } from "../../core/runtime/LogThrottle.js"
 import { refusal } from "../node/Requests.js"
 import type { NodeReply } from "../node/ServerDialect.js"
 
@@ -12,8 +14,7 @@ export type OnDefect = (defect: unknown) => NodeReply
 
 const failed = refusal(500, "This node has failed to answer the request: see its log")
 
-/** The least time between two logged defects, in milliseconds, since a client can repeat its request without end. */
-const logInterval = 60_000
+const report = "a request has met a defect: please report it"
 
 /** The kind of an error and where it arose. Its message is left out, since it may quote the request. */
 const traceOf = (defect: unknown): string => {
@@ -26,12 +27,11 @@ const traceOf = (defect: unknown): string => {
 export const make: Effect.Effect<OnDefect> = Effect.gen(function* () {
   const run = Runtime.runFork(yield* Effect.runtime<never>())
   const clock = yield* Effect.clock
-  let loggedAt = -Infinity
+  // A client can repeat its request without end.
+  const throttle = new LogThrottle()
   return (defect) => {
-    const now = clock.unsafeCurrentTimeMillis()
-    if (Math.abs(now - loggedAt) < logInterval) return failed
-    loggedAt = now
-    run(Effect.annotateLogs(Effect.logError("a request has met a defect: please report it"), "defect", traceOf(defect)))
+    if (throttle.admit(report, Fibers.now(clock)))
+      run(Effect.annotateLogs(Effect.logError(report), "defect", traceOf(defect)))
     return failed
   }
 })
