@@ -6,6 +6,7 @@ export const printed: Readonly<Record<string, ReadonlyArray<string>>> = {
   production: ["0 live, 3 dead", "wrote 97, and read 97\n", "wrote 96, and read 96\n"],
   redis: ["tea costs 4, from the cache", "tea costs 5 after the write"],
   invalidations: ["the shop has been told, and reads 5"],
+  "http-client": ["public page get the responses 1 and 1", "private page get the responses 2 and 3"],
   opentelemetry: ["span    prices", "span    ghostdb getOrElse", "event failover", "db.client.operation.duration s"],
   // A Worker only exports its handler.
   "edge-worker": []

@@ -1,0 +1,102 @@
+/**
+ * An `HttpClient` that caches the responses to `GET` requests as their `Cache-Control` allows, and shares them among
+ * all your processes. It is not a complete HTTP cache: the guide's page "Recipes" lists its limits.
+ */
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
+import { FetchHttpClient, HttpClient, HttpClientRequest, HttpClientResponse } from "@effect/platform"
+import { Console, Data, Effect, Layer, Option, Redacted, Schema } from "effect"
+import { GhostDB, GhostDBTest } from "effect-ghostdb"
+
+const Reply = Schema.Struct({
+  status: Schema.Number,
+  headers: Schema.Record({ key: Schema.String, value: Schema.String }),
+  body: Schema.Uint8ArrayFromBase64
+})
+type Reply = typeof Reply.Type
+
+/** A TTL of 0 stores nothing. It also removes the stale response, as it should after a 404. */
+const secondsToKeep = ({ headers, status }: Reply) => {
+  const rules = headers["cache-control"] ?? ""
+  if (status !== 200 || /private|no-store|no-cache/i.test(rules)) return 0
+  if ("set-cookie" in headers || headers.vary === "*") return 0
+  const maxAge = Number(/max-age=(\d+)/i.exec(rules)?.[1] ?? 0)
+  return Math.max(maxAge - (Number(headers.age) || 0), 0)
+}
+
+const replies = GhostDB.store("http", Reply, {
+  key: Schema.Redacted(Schema.String), // The key is hashed, since headers can hold secrets.
+  ttl: secondsToKeep,
+  staleFor: "1 day", // An expired response is kept for its ETag, and is served while the web server is down.
+  timeout: { soft: "5 seconds" } // Callers wait this long before they take the stale one.
+})
+
+/** Fails the load on a status such as 503, so that the stale response stays cached. */
+class Unavailable extends Data.TaggedError("Unavailable")<{ message: string }> {}
+
+const makeClient = Effect.gen(function* () {
+  const client = yield* HttpClient.HttpClient
+  const cache = yield* replies.bound
+
+  const get = Effect.fnUntraced(function* (request: HttpClientRequest.HttpClientRequest) {
+    let own: HttpClientResponse.HttpClientResponse | undefined
+
+    // In place of an effect, `getOrElse` takes a function that receives the previous value.
+    const download = Effect.fnUntraced(function* (previous: Option.Option<Reply>) {
+      const old = Option.getOrUndefined(previous)
+      const etag = old?.headers.etag
+      const response = yield* client.execute(
+        etag ? HttpClientRequest.setHeader(request, "if-none-match", etag) : request
+      )
+      const { status } = response
+      const headers = Object.fromEntries(Object.entries(response.headers))
+      if (status === 304 && old) {
+        return { ...old, headers: { ...old.headers, age: "0", ...headers } }
+      }
+      own = response
+      if (status >= 500 || status === 429) {
+        return yield* new Unavailable({ message: `status ${status}` })
+      }
+      const head = { status, headers, body: new Uint8Array() }
+      if (secondsToKeep(head) === 0) return head
+      return { ...head, body: new Uint8Array(yield* response.arrayBuffer) }
+    })
+
+    const parts = [request.url, [...request.urlParams], Object.entries(request.headers)]
+    const reply = yield* cache
+      .getOrElse(Redacted.make(JSON.stringify(parts)), download)
+      .pipe(Effect.catchTag("Unavailable", () => Effect.succeed(undefined)))
+
+    // Concurrent callers share one download, but must not share a response that is private.
+    if (reply === undefined || secondsToKeep(reply) === 0) {
+      return own ?? (yield* client.execute(request))
+    }
+    return HttpClientResponse.fromWeb(request, new Response(reply.body.slice(), reply))
+  })
+
+  return HttpClient.transform(client, (send, request) => (request.method === "GET" ? get(request) : send))
+})
+
+const CachingClient = Layer.effect(HttpClient.HttpClient, makeClient).pipe(Layer.provide(FetchHttpClient.layer))
+
+// The rest tries the client against a small web server, which numbers its responses.
+
+let requests = 0
+const server = createServer(({ url }, response) => {
+  response.setHeader("cache-control", url === "/news" ? "max-age=60" : "private")
+  response.end(`${++requests}`)
+})
+await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve))
+const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+
+const read = (path: string) => Effect.flatMap(HttpClient.get(origin + path), (response) => response.text)
+
+const program = Effect.gen(function* () {
+  const news = [yield* read("/news"), yield* read("/news")]
+  yield* Console.log(`two readers of a public page get the responses ${news.join(" and ")}`)
+  const pages = yield* Effect.all([read("/me"), read("/me")], { concurrency: 2 })
+  yield* Console.log(`two readers of a private page get the responses ${pages.sort().join(" and ")}`)
+})
+
+await Effect.runPromise(Effect.provide(program, Layer.provide(CachingClient, GhostDBTest)))
+server.close()
