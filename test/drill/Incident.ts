@@ -29,7 +29,7 @@ export interface Scene<C> {
 }
 
 export interface Incident<C extends Cache = Cache> {
-  /** The first cell of its row in `examples/guide/outages.md`. */
+  /** `examples/guide/outages.md` has it in these words, apart from commas, in a row with its outcome. */
   readonly name: string
   readonly on: Partial<Record<BackEnd, Start<C>>>
   /** The settings of PostgreSQL that cause it. */
