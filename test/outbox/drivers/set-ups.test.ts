@@ -30,6 +30,8 @@ interface OnDrizzle extends SetUp<GhostDB> {
   readonly Db: Effect.Effect<NodePgDatabase & { readonly $client: pg.Pool }>
   readonly listTodos: (org: number) => Effect.Effect<unknown, unknown>
   readonly userWithTodos: (id: number) => Effect.Effect<unknown, unknown>
+  readonly inTransaction: <A, E>(body: Effect.Effect<A, E>) => Effect.Effect<A, unknown>
+  readonly addAndCount: (org: number, author: number, title: string) => Effect.Effect<number, unknown>
   readonly makeSql: Effect.Effect<postgres.Sql, never, Scope.Scope>
 }
 
@@ -103,6 +105,18 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
           yield* eventually(readsOwnWrite)
         }).pipe(Effect.provide(Layer.provide(setUp.Live, GhostDBTest)))
         yield* untilClosed
+      }).pipe(Effect.scoped)
+    )
+
+    it.effect("with Drizzle reads a transaction's own writes, and caches none that is rolled back", () =>
+      Effect.gen(function* () {
+        const { setUp } = yield* prepare<OnDrizzle>(page)
+        const { addAndCount, countTodos, inTransaction } = setUp
+        yield* Effect.gen(function* () {
+          assert.deepStrictEqual([yield* countTodos(1), yield* addAndCount(1, 1, "Tea")], [0, 1])
+          const undone = inTransaction(Effect.flatMap(addAndCount(1, 1, "Jam"), Effect.fail))
+          assert.deepStrictEqual([yield* Effect.flip(undone), yield* countTodos(1)], [2, 1])
+        }).pipe(Effect.provide(Layer.provide(setUp.Live, GhostDBTest)))
       }).pipe(Effect.scoped)
     )
 
