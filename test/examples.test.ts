@@ -15,8 +15,9 @@ import { environment, printed } from "./support/examples.js"
 const root = fileURLToPath(new URL("..", import.meta.url))
 const outdir = mkdtempSync(join(tmpdir(), "ghostdb-examples-"))
 
+/** `greeting.ts` needs nodes, so `with-nodes.ts` runs it. */
 const names = readdirSync(join(root, "examples"))
-  .filter((file) => file.endsWith(".ts"))
+  .filter((file) => file.endsWith(".ts") && file !== "greeting.ts")
   .map((file) => file.replace(/\.ts$/, ""))
 
 /** What a program prints. Rejects unless it ends with 0. */

@@ -15,6 +15,10 @@ it.each([3, 4] as const)("a reader with Effect %i pastes only imports of that ed
   expect(imports.filter((name) => name.includes("/v4") !== (edition === 4))).toEqual([])
 })
 
+it("the README's first program is the file that a clone runs", () => {
+  expect(/^```ts\n(.*?)^```$/ms.exec(text("README.md"))?.[1]).toBe(text("examples/greeting.ts"))
+})
+
 it("no page has TypeScript in a block that the tests do not run", () => {
   expect(published().filter((file) => text(file).includes("```typescript"))).toEqual([])
 })

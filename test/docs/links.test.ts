@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
-import { published, root } from "./snippets.js"
+import { root } from "./snippets.js"
 
 const below = (folder: string) =>
   readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((file) => join(folder, file))
@@ -26,11 +26,10 @@ const anchors = (file: string) =>
   )
 
 describe("the guide", () => {
-  it("has each page one click from the README", () => {
-    assert.deepStrictEqual(
-      published().filter((file) => file.startsWith("examples") && !text("README.md").includes(`](${file})`)),
-      []
-    )
+  it("lists each page once in its index, which the README links", () => {
+    const listed = [...text("examples/guide/README.md").matchAll(/^\| \[.*?\]\((.*?)\)/gm)].map(([, page]) => page)
+    assert.sameMembers([...listed, "README.md"], readdirSync(join(root, "examples/guide")))
+    assert.include(text("README.md"), "](examples/guide/README.md)")
   })
 })
 

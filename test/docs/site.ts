@@ -51,6 +51,11 @@ const searches = {
   "why is my value stale": "guide/stale-values.html",
   "uuid primary key": "guide/outbox.html#column-types",
   "cache not found 404": "guide/stores.html#negative-caching",
+  "clear all cache": "guide/invalidation.html#clear-all-of-the-cache",
+  "max value size": "guide/keys-and-values.html#max-value-size",
+  "bulk import": "guide/outbox.html#slow-writes-and-bulk-imports",
+  "sliding expiration": "guide/stores.html#sliding-expiration",
+  "staging preview": "guide/with-postgresql.html#staging-previews-and-laptops",
   NoMoreServers: "guide/errors.html",
   'Error: Dynamic require of "events" is not supported': "guide/errors.html#dynamic-require-of-events",
   "GhostDB has another ring than other clients": "guide/errors.html#another-program-misses-my-entries"

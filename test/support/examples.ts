@@ -3,6 +3,7 @@
 /** The programs that end by themselves, each with what it must print. `redis` needs `REDIS_URL`. */
 export const printed: Readonly<Record<string, ReadonlyArray<string>>> = {
   main: ["A warm cache", "all 3 nodes live", "The write wins"],
+  "with-nodes": ["hello\n"],
   production: ["0 live, 3 dead", "wrote 97, and read 97\n", "wrote 96, and read 96\n"],
   redis: ["tea costs 4, from the cache", "tea costs 5 after the write"],
   invalidations: ["the shop has been told, and reads 5"],

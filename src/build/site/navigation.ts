@@ -1,10 +1,7 @@
-/**
- * The site's menu. It takes the groups and the order of the guide's pages from the README's tables, so that there is no
- * second list.
- */
+/** The site's menu. It takes the groups and the order of the pages from the guide's index, so there is no second list. */
 import { readFileSync } from "node:fs"
 import { DefaultTheme, type NavigationElement, type ProjectReflection, ReflectionKind } from "typedoc"
-import { fileOf } from "./pages.js"
+import { fileOf, guideFolder, guideIndex } from "./pages.js"
 import { DescriptionFirst } from "./reference.js"
 
 /**
@@ -25,12 +22,13 @@ export class SiteTheme extends DefaultTheme {
       if (page === undefined) throw new Error(`The menu names ${file}, which is not in the site`)
       return { text: text.replaceAll("`", ""), path: this.router.getFullUrl(page), kind: page.kind }
     }
-    const [, guide = ""] = readFileSync("README.md", "utf8").split(/^## The guide$/m)
-    const [, ...groups] = guide.split(/^### /m)
+    const [, ...groups] = readFileSync(guideIndex, "utf8").split(/^## /m)
     return [
       ...groups.map((group) => ({
         text: group.slice(0, group.indexOf("\n")),
-        children: [...group.matchAll(/^\| \[(.*?)\]\((.*?)\)/gm)].map(([, text = "", file = ""]) => entry(text, file))
+        children: [...group.matchAll(/^\| \[(.*?)\]\((.*?)\)/gm)].map(([, text = "", file = ""]) =>
+          entry(text, guideFolder + file)
+        )
       })),
       {
         text: "API for Effect 4",

@@ -10,7 +10,14 @@ import { type Converter, DocumentReflection, MinimalSourceFile, normalizePath, t
 export const fileOf = (page: DocumentReflection): string =>
   normalizePath(relative(".", page.project.files.getReflectionPath(page) ?? page.name))
 
-export const isInGuide = (page: DocumentReflection): boolean => fileOf(page).startsWith("examples/guide/")
+export const guideFolder = "examples/guide/"
+
+/** The list of the guide's pages. */
+export const guideIndex = `${guideFolder}README.md`
+
+/** Whether a page explains a topic. The index does not count, since it names every topic and would match most searches. */
+export const isInGuide = (page: DocumentReflection): boolean =>
+  fileOf(page).startsWith(guideFolder) && fileOf(page) !== guideIndex
 
 export const markdownOf = (page: DocumentReflection): string => page.content.map(({ text }) => text).join("")
 

@@ -48,8 +48,7 @@ for (const { path } of files.filter(({ path }: { readonly path: string }) => pat
 }
 
 await install(alone, `./${filename}`)
-const [, withStore] = programsOf(readFileSync(join(target, "README.md"), "utf8"))
-const pasted = withStore?.blocks[0] ?? ""
+const pasted = support.firstProgram(4)
 writeFileSync(join(alone, "pasted.ts"), pasted)
 writeFileSync(join(alone, "root.ts"), importingRoot(pasted))
 await support.compile(alone, ["pasted.ts", "root.ts"])

@@ -12,21 +12,26 @@ import * as tools from "./tools.js"
 
 const readme = readFileSync(join(support.root, "README.md"), "utf8")
 
-/** The first group of a pattern in README. */
-const fromReadme = (pattern: RegExp): string => {
-  const text = pattern.exec(readme)?.[1]
-  ok(text !== undefined, `README lacks ${pattern}`)
+/** README sends the users of other package managers to this page. */
+const installing = readFileSync(join(support.root, "examples/guide/effect4.md"), "utf8")
+
+/** The first group of a pattern in a page. */
+const quoted = (page: string, pattern: RegExp): string => {
+  const text = pattern.exec(page)?.[1]
+  ok(text !== undefined, `the manual lacks ${pattern}`)
   return text
 }
 
 /** The commands of README's sessions, each with what it prints. */
 const session = [...readme.matchAll(/^\$ (.*)\n((?:[^$`].*\n)*)/gm)]
 
-/** The programs of README's first steps, each with the name of its file. The later sections need other packages. */
-const files = programsOf(fromReadme(/^(.*?)^## With PostgreSQL$/ms)).map(({ blocks }, at) => ({
-  file: [...readme.matchAll(/write `(\S+\.mts)`/g)][at]?.[1] ?? "",
-  code: blocks.join("\n")
-}))
+/** The programs of README's first steps, each with the name of its file. Those for PostgreSQL need a server. */
+const files = programsOf(readme)
+  .filter(({ blocks }) => !blocks.join().includes("Outbox"))
+  .map(({ blocks }, at) => ({
+    file: [...readme.matchAll(/write `(\S+\.mts)`/g)][at]?.[1] ?? "",
+    code: blocks.join("\n")
+  }))
 
 /** npm puts the project's own tools on the `PATH` of its scripts, and a newcomer has none of them. */
 const systemPath = (process.env.PATH ?? "").split(delimiter).filter((folder) => !folder.includes("node_modules"))
@@ -42,7 +47,7 @@ const inEmptyFolder = async (use: (folder: string) => Promise<void>) => {
 
 /** Runs README's `ghostdb serve` during `use`, and ends it as Ctrl-C does: by a signal to its group of processes. */
 const serving = async (cwd: string, env: Readonly<Record<string, string>>, use: () => Promise<void>) => {
-  const server = job.start(fromReadme(/^(npx ghostdb serve.*)$/m), cwd, { ...support.environment, ...env })
+  const server = job.start(quoted(readme, /^(npx ghostdb serve.*)$/m), cwd, { ...support.environment, ...env })
   server.stdout.resume()
   await new Promise<void>((resolve, reject) => {
     let printed = ""
@@ -114,14 +119,14 @@ const unbuilt = (url: string) =>
     console.log("the package says that it is not built: ok")
   })
 
-/** README's commands by which other package managers install the packed file. */
-const adding = { pnpm: fromReadme(/`(pnpm add \S+)`/), bun: fromReadme(/`(bun add \S+)`/) }
+/** The commands by which other package managers install the packed file. */
+const adding = { pnpm: quoted(installing, /`(pnpm add \S+)`/), bun: quoted(installing, /`(bun add \S+)`/) }
 
 /** Follows README with the packed package, beside each Effect. */
 export const fromTarball = async (tarball: string): Promise<void> => {
   const { name, version } = JSON.parse(readFileSync(join(support.root, "package.json"), "utf8"))
   for (const command of Object.values(adding))
-    ok(command.endsWith(` ./${name}-${version}.tgz`), `README has ${command}`)
+    ok(command.endsWith(` ./${name}-${version}.tgz`), `the guide has ${command}`)
   for (const edition of editions) await follow(edition, `npm install ${JSON.stringify(tarball)}`)
 }
 
@@ -135,8 +140,8 @@ export const fromGit = (): Promise<void> =>
       repository
     )
     const url = `git+file://${repository}`
-    const command = (pattern: RegExp) => fromReadme(pattern).replace("git+URL", url)
-    const [install, pack] = [command(/^(npm install .*git\+URL)$/m), command(/`(npm pack .*?git\+URL)`/)]
+    const install = quoted(readme, /^(npm install .*git\+URL)$/m).replace("git+URL", url)
+    const pack = quoted(installing, /`(npm pack .*?git\+URL)`/).replace("git+URL", url)
     // npm 12 refuses git URLs and the scripts of dependencies by default. It needs a newer Node.js than this package.
     const npm12 = [await tools.node("24"), await tools.npm12()]
     // Packing takes a whole build, so all projects get the same file.

@@ -108,7 +108,8 @@ export const adviceFor = (edition: Edition): string => `With Effect ${edition ==
  * its comment names for Effect 3.
  */
 export const firstProgram = (edition: Edition): string => {
-  const code = programsOf(readFileSync(join(root, "README.md"), "utf8"))[1]?.blocks[0] ?? ""
+  const blocks = programsOf(readFileSync(join(root, "README.md"), "utf8")).flatMap(({ blocks }) => blocks)
+  const code = blocks.find((block) => block.includes("GhostDB.store(")) ?? ""
   ok(code.includes(`from "${nameOf(4)}" // Effect 3: "${nameOf(3)}"`))
   return edition === 3 ? importingRoot(code) : code
 }

@@ -1,0 +1,21 @@
+/**
+ * Runs `greeting.ts` on three nodes that live as long as it does; `npm run greeting`. They listen on free ports, and
+ * their `gdb.conf` is in a temporary folder, so that nodes and files of your own are left alone.
+ */
+import { FileSystem } from "@effect/platform"
+import * as NodeContext from "@effect/platform-node/NodeContext"
+import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import { Effect } from "effect"
+import { NodeServer } from "effect-ghostdb"
+
+const main = Effect.gen(function* () {
+  const fs = yield* FileSystem.FileSystem
+  const nodes = yield* NodeServer.cluster({ nodes: 3 })
+  const home = process.cwd()
+  process.chdir(yield* fs.makeTempDirectoryScoped({ prefix: "ghostdb-" }))
+  yield* Effect.addFinalizer(() => Effect.sync(() => process.chdir(home)))
+  yield* fs.writeFileString("gdb.conf", nodes.map(({ address }) => address).join("\n"))
+  yield* Effect.promise(() => import("./greeting.js"))
+})
+
+main.pipe(Effect.scoped, Effect.provide(NodeContext.layer), NodeRuntime.runMain)
