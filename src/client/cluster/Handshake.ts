@@ -27,8 +27,15 @@ export interface PingFault extends Fault {
 export interface Handshake {
   /** Asks a node for its dialect. Concurrent callers share one ping; the state does not change. */
   readonly ping: (node: string, deadline: number) => Effect.Effect<Dialect, PingFault>
-  /** The protocol of a node's dialect; at first use, a ping determines it. */
-  readonly handshake: (node: string, deadline: number) => Effect.Effect<Protocol.Protocol, Fault>
+  /**
+   * The protocol of a node's dialect; at first use, a ping determines it. `onInterrupt` is called if the caller is
+   * interrupted while it waits for that ping.
+   */
+  readonly handshake: (
+    node: string,
+    deadline: number,
+    onInterrupt?: () => void
+  ) => Effect.Effect<Protocol.Protocol, Fault>
 }
 
 /** Pings over `connections`. A configured dialect applies to all nodes, whatever they answer. */
@@ -101,10 +108,12 @@ export const make = Effect.fnUntraced(function* (
   })
   return {
     ping: pings.run,
-    handshake: (node, deadline) =>
+    handshake: (node, deadline, onInterrupt) =>
       Effect.suspend(() => {
         const dialect = ref.current.nodes.get(node)?.dialect
-        return dialect === undefined ? firstPings.run(node, deadline) : Effect.succeed(Dialects.protocols[dialect])
+        return dialect === undefined
+          ? firstPings.run(node, deadline, onInterrupt)
+          : Effect.succeed(Dialects.protocols[dialect])
       })
   }
 })

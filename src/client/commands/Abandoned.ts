@@ -27,7 +27,9 @@ export interface Abandoned {
    * that, or when the client closes. If the result is undefined, its sender has to withdraw it.
    */
   readonly keep: (node: string, command: string, withdraw: () => void) => OnOutcome | undefined
-  /** Runs a wait for shared work, such as a handshake. If the caller leaves, the client waits in its place. */
+  /** Waits for shared work, such as a handshake, in place of a caller who has left. */
+  readonly takeOver: (node: string, shared: Effect.Effect<unknown, Fault>) => void
+  /** Runs a wait for shared work, and takes it over if the caller leaves. */
   readonly waitFor: <A, E extends Fault>(node: string, shared: Effect.Effect<A, E>) => Effect.Effect<A, E>
   /** Judges the outcome of an attempt that its caller will not follow up. */
   readonly report: (node: string, outcome: Reply | Fault) => void
@@ -135,23 +137,21 @@ export const make = Effect.fnUntraced(function* ({
     }
   }
 
+  const takeOver: Abandoned["takeOver"] = (node, shared) => {
+    // The wait ends with the scope, so there is nothing to withdraw.
+    const onOutcome = keep(node, () => {})
+    if (onOutcome === undefined) return
+    fork(Effect.ensuring(Effect.match(shared, { onFailure: onOutcome, onSuccess: () => {} }), Effect.sync(onOutcome)))
+  }
+
   return {
     keep: (node, command, withdraw) => {
       if (keepsWrites || command === "get" || command === "ping") return keep(node, withdraw)
       startProbe(node)
       return undefined
     },
-    waitFor: (node, shared) =>
-      Effect.onInterrupt(shared, () =>
-        Effect.sync(() => {
-          // The wait ends with the scope, so there is nothing to withdraw.
-          const onOutcome = keep(node, () => {})
-          if (onOutcome === undefined) return
-          fork(
-            Effect.ensuring(Effect.match(shared, { onFailure: onOutcome, onSuccess: () => {} }), Effect.sync(onOutcome))
-          )
-        })
-      ),
+    takeOver,
+    waitFor: (node, shared) => Effect.onInterrupt(shared, () => Effect.sync(() => takeOver(node, shared))),
     report,
     endWatch: (node, breaker, waiting) => {
       const watches = inquiries.get(node)?.watches
@@ -175,6 +175,7 @@ export const isolated = Effect.fnUntraced(function* (cluster: Cluster): Effect.f
   const bursts = new Map<string, number>()
   return {
     keep: () => undefined,
+    takeOver: () => {},
     waitFor: (_, shared) => shared,
     report: (node, outcome) => {
       const [fault, now] = [faultOf(outcome), Fibers.now(clock)]

@@ -99,7 +99,8 @@ export const handshake = (
   { abandoned, cluster }: Environment,
   node: string,
   deadline: number
-): Effect.Effect<Protocol.Protocol, Fault> => abandoned.waitFor(node, cluster.handshake(node, deadline))
+): Effect.Effect<Protocol.Protocol, Fault> =>
+  cluster.handshake(node, deadline, () => abandoned.takeOver(node, cluster.handshake(node, deadline)))
 
 // Keys
 

@@ -11,8 +11,9 @@ export interface SharedWork<A, E> {
   /**
    * Joins the key's run in flight, or starts one, and waits for its end, but only until `deadline` (milliseconds of the
    * monotonic clock), and without an interruption. If a caller leaves early, the run continues for the others.
+   * `onInterrupt` is called if the caller is interrupted, and costs a waiting caller less memory than Effect's own.
    */
-  readonly run: (key: string, deadline: number) => Effect.Effect<A, E>
+  readonly run: (key: string, deadline: number, onInterrupt?: () => void) => Effect.Effect<A, E>
 }
 
 interface SharedRun<A, E> {
@@ -78,7 +79,7 @@ export const make = <A, E>(options: {
       }
 
       /** Waits for the end of a run, but not beyond the deadline. */
-      const settled = (run: SharedRun<A, E>, deadline: number): Effect.Effect<A, E> =>
+      const settled = (run: SharedRun<A, E>, deadline: number, onInterrupt?: () => void): Effect.Effect<A, E> =>
         Fibers.async((resume) => {
           if (run.exit !== undefined) return resume(run.exit)
           if (deadline <= Fibers.now(clock)) return resume(late)
@@ -92,18 +93,21 @@ export const make = <A, E>(options: {
           }
           run.callers.add(end)
           const forget = run.endsAt <= deadline ? () => {} : deadlines.add(deadline, () => end(late))
-          return Effect.sync(leave)
+          return Effect.sync(() => {
+            leave()
+            onInterrupt?.()
+          })
         })
 
       return {
-        run: (key, deadline) =>
+        run: (key, deadline, onInterrupt) =>
           Effect.suspend(() => {
             const current = runs.get(key)
-            return current === undefined
-              ? Effect.flatMap(Effect.uninterruptible(start(key, Fibers.now(clock) + options.timeout)), (run) =>
-                  settled(run, deadline)
-                )
-              : settled(current, deadline)
+            if (current !== undefined) return settled(current, deadline, onInterrupt)
+            const started = Effect.uninterruptible(start(key, Fibers.now(clock) + options.timeout))
+            const first = Effect.flatMap(started, (run) => settled(run, deadline))
+            // The first caller can be interrupted after it has started the run, and before it waits.
+            return onInterrupt === undefined ? first : Effect.onInterrupt(first, () => Effect.sync(onInterrupt))
           })
       }
     }
