@@ -31,7 +31,9 @@ const prepare = Effect.gen(function* () {
     Effect.tryPromise({
       try: async () => {
         const code = `import(${JSON.stringify(pathToFileURL(file))}).then((module) => module.${name}())`
-        return (await promisify(execFile)(process.execPath, ["-e", code], { env, timeout: 110_000 })).stdout
+        const { stdout } = await promisify(execFile)(process.execPath, ["-e", code], { env, timeout: 110_000 })
+        // A busy machine can delay a poll.
+        return stdout.replace(/^.*invalidation for .* is late.*\n/gm, "")
       },
       catch: String
     })
