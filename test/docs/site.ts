@@ -53,7 +53,7 @@ const searches = {
   "cache not found 404": "guide/stores.html#negative-caching",
   "clear all cache": "guide/invalidation.html#clear-all-of-the-cache",
   "max value size": "guide/keys-and-values.html#max-value-size",
-  "bulk import": "guide/outbox.html#slow-writes-and-bulk-imports",
+  "bulk import": "guide/outbox.html#bulk-imports",
   "sliding expiration": "guide/stores.html#sliding-expiration",
   "staging preview": "guide/with-postgresql.html#staging-previews-and-laptops",
   NoMoreServers: "guide/errors.html",

@@ -29,15 +29,15 @@ const textOf = (result: DocumentReflection): string => {
 }
 
 /**
- * A script for the browser that removes punctuation, short words and "cache" from a query when TypeDoc reads the search
- * field. The search takes some characters of a pasted error message for operators, and then finds nothing. It also
- * looks for each word inside other words, so that an "a" would match almost anything. Thanks to that, a word without
- * its ending finds its other forms, as "invalidat" finds "invalidation".
+ * A script for the browser that removes punctuation, short words, "all" and "cache" from a query when TypeDoc reads the
+ * search field. The search takes some characters of a pasted error message for operators, and then finds nothing. It
+ * also looks for each word inside other words, so that "all" would match "install" and "caller". Thanks to that, a word
+ * without its ending finds its other forms, as "invalidat" finds "invalidation".
  */
 const cleanQuery = `{
   const { get, set } = Object.getOwnPropertyDescriptor(HTMLInputElement.prototype, "value")
   const stem = (word) => word.replace(/(?<=^[a-z]{6,})(e|ed|es|ing|ions?)$/, "")
-  const clean = (query) => query.split(/[^\\w.@/]+/).filter((word) => word.length > 2 && word !== "cache").map(stem).join(" ")
+  const clean = (query) => query.split(/[^\\w.@/]+/).filter((word) => word.length > 2 && !/^(all|cache)$/i.test(word)).map(stem).join(" ")
   Object.defineProperty(document.getElementById("tsd-search-input"), "value", {
     get() { return clean(get.call(this)) || get.call(this).replace(/\\W/g, "") },
     set
