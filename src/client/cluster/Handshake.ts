@@ -34,7 +34,7 @@ export interface Handshake {
   readonly handshake: (
     node: string,
     deadline: number,
-    onInterrupt?: () => void
+    onInterrupt?: SharedWork.OnInterrupt
   ) => Effect.Effect<Protocol.Protocol, Fault>
 }
 

@@ -27,9 +27,9 @@ export interface Abandoned {
    * that, or when the client closes. If the result is undefined, its sender has to withdraw it.
    */
   readonly keep: (node: string, command: string, withdraw: () => void) => OnOutcome | undefined
-  /** Waits for shared work, such as a handshake, in place of a caller who has left. */
-  readonly takeOver: (node: string, shared: Effect.Effect<unknown, Fault>) => void
-  /** Runs a wait for shared work, and takes it over if the caller leaves. */
+  /** Waits for a node's handshake in place of a caller who has left. */
+  readonly takeOverHandshake: (node: string, deadline: number) => void
+  /** Runs a wait for other shared work. If the caller leaves, the client waits in its place. */
   readonly waitFor: <A, E extends Fault>(node: string, shared: Effect.Effect<A, E>) => Effect.Effect<A, E>
   /** Judges the outcome of an attempt that its caller will not follow up. */
   readonly report: (node: string, outcome: Reply | Fault) => void
@@ -137,7 +137,7 @@ export const make = Effect.fnUntraced(function* ({
     }
   }
 
-  const takeOver: Abandoned["takeOver"] = (node, shared) => {
+  const takeOver = (node: string, shared: Effect.Effect<unknown, Fault>) => {
     // The wait ends with the scope, so there is nothing to withdraw.
     const onOutcome = keep(node, () => {})
     if (onOutcome === undefined) return
@@ -150,7 +150,7 @@ export const make = Effect.fnUntraced(function* ({
       startProbe(node)
       return undefined
     },
-    takeOver,
+    takeOverHandshake: (node, deadline) => takeOver(node, cluster.handshake(node, deadline)),
     waitFor: (node, shared) => Effect.onInterrupt(shared, () => Effect.sync(() => takeOver(node, shared))),
     report,
     endWatch: (node, breaker, waiting) => {
@@ -175,7 +175,7 @@ export const isolated = Effect.fnUntraced(function* (cluster: Cluster): Effect.f
   const bursts = new Map<string, number>()
   return {
     keep: () => undefined,
-    takeOver: () => {},
+    takeOverHandshake: () => {},
     waitFor: (_, shared) => shared,
     report: (node, outcome) => {
       const [fault, now] = [faultOf(outcome), Fibers.now(clock)]

@@ -99,8 +99,7 @@ export const handshake = (
   { abandoned, cluster }: Environment,
   node: string,
   deadline: number
-): Effect.Effect<Protocol.Protocol, Fault> =>
-  cluster.handshake(node, deadline, () => abandoned.takeOver(node, cluster.handshake(node, deadline)))
+): Effect.Effect<Protocol.Protocol, Fault> => cluster.handshake(node, deadline, abandoned.takeOverHandshake)
 
 // Keys
 

@@ -6,17 +6,23 @@ import type * as Scope from "effect/Scope"
 import * as Deadlines from "./Deadlines.js"
 import * as Fibers from "./Fibers.js"
 
+/**
+ * Hears that a caller was interrupted. Thousands of callers may wait, and one such function for all of them takes much
+ * less memory than an `Effect.onInterrupt` around each.
+ */
+export type OnInterrupt = (key: string, deadline: number) => void
+
 /** Runs work for a key, and lets concurrent callers of that key share one run. */
 export interface SharedWork<A, E> {
   /**
    * Joins the key's run in flight, or starts one, and waits for its end, but only until `deadline` (milliseconds of the
    * monotonic clock), and without an interruption. If a caller leaves early, the run continues for the others.
-   * `onInterrupt` is called if the caller is interrupted, and costs a waiting caller less memory than Effect's own.
    */
-  readonly run: (key: string, deadline: number, onInterrupt?: () => void) => Effect.Effect<A, E>
+  readonly run: (key: string, deadline: number, onInterrupt?: OnInterrupt) => Effect.Effect<A, E>
 }
 
 interface SharedRun<A, E> {
+  readonly key: string
   /** When the run ends at the latest. */
   readonly endsAt: number
   readonly callers: Set<(exit: Exit.Exit<A, E>) => void>
@@ -50,7 +56,7 @@ export const make = <A, E>(options: {
       const fork = <B, E2>(effect: Effect.Effect<B, E2>) => forkIn(scope)(Effect.interruptible(effect))
 
       const start = (key: string, endsAt: number) => {
-        const run: SharedRun<A, E> = { endsAt, callers: new Set(), exit: undefined }
+        const run: SharedRun<A, E> = { key, endsAt, callers: new Set(), exit: undefined }
         if (!options.isolated) runs.set(key, run)
         const settle = (exit: Exit.Exit<A, E>) => {
           if (run.exit !== undefined) return
@@ -79,7 +85,7 @@ export const make = <A, E>(options: {
       }
 
       /** Waits for the end of a run, but not beyond the deadline. */
-      const settled = (run: SharedRun<A, E>, deadline: number, onInterrupt?: () => void): Effect.Effect<A, E> =>
+      const settled = (run: SharedRun<A, E>, deadline: number, onInterrupt?: OnInterrupt): Effect.Effect<A, E> =>
         Fibers.async((resume) => {
           if (run.exit !== undefined) return resume(run.exit)
           if (deadline <= Fibers.now(clock)) return resume(late)
@@ -95,7 +101,7 @@ export const make = <A, E>(options: {
           const forget = run.endsAt <= deadline ? () => {} : deadlines.add(deadline, () => end(late))
           return Effect.sync(() => {
             leave()
-            onInterrupt?.()
+            onInterrupt?.(run.key, deadline)
           })
         })
 
@@ -107,7 +113,9 @@ export const make = <A, E>(options: {
             const started = Effect.uninterruptible(start(key, Fibers.now(clock) + options.timeout))
             const first = Effect.flatMap(started, (run) => settled(run, deadline))
             // The first caller can be interrupted after it has started the run, and before it waits.
-            return onInterrupt === undefined ? first : Effect.onInterrupt(first, () => Effect.sync(onInterrupt))
+            return onInterrupt === undefined
+              ? first
+              : Effect.onInterrupt(first, () => Effect.sync(() => onInterrupt(key, deadline)))
           })
       }
     }
