@@ -14,8 +14,9 @@ export const migrated = Effect.zipRight(create(), run(Outbox.migration([members]
 export const cacheAt = (address: string) =>
   Effect.map(Layer.build(clusterLayer({ nodes: 3 })), (built) => {
     const cluster = Context.get(built, TestCluster)
-    const client = Effect.tap(cluster.client(), (client) => {
+    const client = Effect.map(cluster.client(), (client) => {
       Object.assign(Service.backendOf(client).context, { isInProcess: false, address: () => address })
+      return client
     })
     return { cluster, layer: Layer.scoped(GhostDB, client) }
   })

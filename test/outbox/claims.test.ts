@@ -47,10 +47,10 @@ const setUp = Effect.gen(function* () {
 
 const inProcess = { GhostDBTest, GhostDBMemory: GhostDBMemory(), GhostDBOff }
 
-/** A process with an SQL client of its own, so that its transactions involve no other layer. */
+/** A process whose SQL client spells the address differently, so that its transactions involve no other layer. */
 const apart = (cache: Parameters<typeof processOf>[0]) =>
   Effect.gen(function* () {
-    const on = yield* session(undefined, { maxConnections: 4, host: "apart" })
+    const on = yield* session(undefined, { maxConnections: 4, host: "localhost" })
     const process = yield* on(Effect.zipRight(track, processOf(cache)))
     return Object.assign(<A, E, R>(effect: Effect.Effect<A, E, R>) => on(process(effect)), { ...process })
   })
