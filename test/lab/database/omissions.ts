@@ -16,7 +16,7 @@ const omissions = (whole.match(/yield\* Outbox\.reads\(.*/g) ?? []).flatMap((cod
   { title: `without ${code}`, source: whole.replace(code, ""), expected: /GhostDB audit: .*/ },
   {
     title: `with other rows in ${code}`,
-    source: whole.replace(code, "yield* Outbox.reads(products.where({ id: 0 }))"),
+    source: whole.replace(code, code.replace(/\{.*\}/, "{ id: 0 }")),
     expected: /GhostDB audit: .* that its where .*/
   }
 ])
