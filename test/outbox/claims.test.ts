@@ -7,7 +7,7 @@ import * as Names from "../../src/outbox/declare/Names.js"
 import * as Postgres from "../support/postgres.js"
 import { until } from "../support/until.js"
 import { cacheAt, migrated, processOf } from "./caches.js"
-import { entries, isCached, members, role, warm } from "./roles.js"
+import { entries, isCached, isProbeCached, members, role, warm } from "./roles.js"
 import {
   count,
   inTransaction,
@@ -115,7 +115,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         expect([yield* first(role), (yield* count()) > 0]).toEqual(["admin", true])
 
         const before = yield* first(warm)
-        yield* Effect.all([first.checks.open, mistaken.checks.open, mistaken(until(isCached()))])
+        yield* Effect.all([first.checks.open, mistaken.checks.open, mistaken(until(isProbeCached))])
         expect(yield* mistaken(entries)).toEqual(before)
       })
 

@@ -40,6 +40,11 @@ export const role = Effect.map(entries, (all) => [...new Set(all.map(([role]) =>
 export const isCached = (table: typeof members = members) =>
   Effect.zipWith(entriesOf(table), entriesOf(table), (first, second) => String(first) === String(second))
 
+const probe = Effect.map(read("probe", members.all), String)
+
+/** Whether the table is cached. It has its own key, since a miss just before caching resumes replaces the entry. */
+export const isProbeCached = Effect.zipWith(probe, probe, (first, second) => first === second)
+
 /** Migrates, and runs the layer until the scope closes. */
 export const serve = (tables: ReadonlyArray<Outbox.Rule> = [members], options: Outbox.LayerOptions = noPolls) =>
   Effect.zipRight(run(Outbox.migration(tables, options)), Layer.build(Outbox.layer(tables, options)))
