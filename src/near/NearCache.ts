@@ -167,6 +167,8 @@ const makeTier = (
   let misses = 0
   /** False while the channel may miss the writes of other processes. */
   let isNotified = true
+  /** False then too, and while it leaves a server out. Only values that were read from the others are safe without it. */
+  let hearsAll = true
 
   const holdsMisses = !settings.consistent || settings.invalidations?.missesNewKeys !== true
 
@@ -212,7 +214,7 @@ const makeTier = (
   // The tags of a local value need not exist on a server, so the channel must report the first write of a key.
   const local =
     settings.consistent && holdsMisses
-      ? LocalValues.make({ context, now, drop: entries.drop, holdLocal, slotFor, missed, isNotified: () => isNotified })
+      ? LocalValues.make({ context, now, drop: entries.drop, holdLocal, slotFor, missed, hearsAll: () => hearsAll })
       : undefined
   const drop = (key: string, isOwnWrite = false) => {
     requests.write(key)
@@ -235,8 +237,9 @@ const makeTier = (
     local?.allWritten()
   }
   /** While the near cache is not notified of other processes' writes, it holds nothing. */
-  const setNotified = (notified: boolean) => {
+  const setNotified = (notified: boolean, isPartial = false) => {
     isNotified = notified
+    hearsAll = notified && !isPartial
     dropAll()
   }
   // The numbers follow a sweep, since a test clock does not move the timer.
@@ -353,7 +356,7 @@ const connect = (
       case "Tags":
         return invalidation.tags.map(ReservedKeys.tag).forEach(drop)
       case "All":
-        return setNotified(invalidation.silent !== true)
+        return setNotified(invalidation.silent !== true, invalidation.isPartial)
     }
   }
   const publish = (invalidation: Invalidation): Effect.Effect<void> => {

@@ -32,9 +32,11 @@ class Sources {
   hasDropped = false
   /** The time of the monotonic clock until which near caches may answer; undefined while they must hold nothing. */
   until: number | undefined
+  /** Whether the client takes a node for dead, so that nobody asks it for its writes. */
+  isPartial = false
 
   constructor(onStream: () => void) {
-    this.subscribers = new Subscribers(() => this.message(this.hasDropped ? null : []), onStream)
+    this.subscribers = new Subscribers(() => this.message(this.hasDropped || this.isPartial ? null : []), onStream)
   }
 
   get needsBoard(): boolean {
@@ -62,9 +64,9 @@ class Sources {
   }
 
   message(keys: ReadonlyArray<string> | null): Timed {
-    const { until } = this
+    const { isPartial, until } = this
     if (until === undefined) return { _tag: "All", silent: true }
-    return keys === null ? { _tag: "All", until } : { _tag: "Keys", keys, until }
+    return keys === null ? { _tag: "All", until, ...(isPartial && { isPartial }) } : { _tag: "Keys", keys, until }
   }
 
   tell(invalidation: Timed): void {
@@ -145,7 +147,8 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
 
     let routes: string | undefined
     const follow = Effect.fnUntraced(function* (topology: Topology) {
-      if (routes === routesOf(topology)) return
+      const isPartial = topology.dead.length > 0
+      if (routes === routesOf(topology) && isPartial === sources.isPartial) return
       // The board's entry may have moved to another node, where others have not read this process's notices. So it
       // posts a notice for all keys.
       if (usesBoard) board.add(null)
@@ -153,12 +156,14 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
       const live = new Set(topology.live.map(({ node }) => node))
       const added = [...live].filter((node) => !sources.nodes.has(node))
       for (const node of added) sources.nodes.set(node, undefined)
-      for (const node of sources.nodes.keys()) {
-        if (live.has(node)) continue
-        yield* FiberMap.remove(fibers, node)
+      const gone = [...sources.nodes.keys()].filter((node) => !live.has(node))
+      for (const node of gone) yield* FiberMap.remove(fibers, node)
+      // Nothing waits from here on, so no confirmation leaves a node out before the near caches know of that.
+      for (const node of gone) {
         sources.nodes.delete(node)
         followed.delete(node)
       }
+      sources.isPartial = isPartial
       update(null)
       for (const node of added) run(node, listenTo(node))
     })

@@ -74,4 +74,6 @@ export type Timed = Invalidation & {
   readonly until?: number | undefined
   /** The ticket of a confirmation. It travels in the stream, so that it cannot overtake the writes that it covers. */
   readonly confirms?: number | undefined
+  /** With `All`: until the next one, the channel does not listen to some server, which other processes may write to. */
+  readonly isPartial?: boolean | undefined
 }

@@ -28,8 +28,8 @@ export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
   readonly now: Memory["now"]
   /** It is undefined without `shareValues`. */
   readonly slotFor: NearEntries["slotFor"] | undefined
-  /** False while the channel may miss the writes of other processes. */
-  readonly isNotified: () => boolean
+  /** False while the channel may miss another process's write on any server, even on one that counts as dead. */
+  readonly hearsAll: () => boolean
   readonly missed: (count: number) => void
 }
 
@@ -84,14 +84,14 @@ export const make = (host: Host): LocalValues => {
   const confirmOn = (memory: Memory, readTimeout: number) => {
     const before = resets
     return Effect.flatMap(memory.confirm(readTimeout), (isConfirmed) =>
-      !isConfirmed && resets > before && host.isNotified() ? memory.confirm(readTimeout) : Fibers.succeed(isConfirmed)
+      !isConfirmed && resets > before && host.hearsAll() ? memory.confirm(readTimeout) : Fibers.succeed(isConfirmed)
     )
   }
 
   const pathOn = (memory: Memory): LocalPath => ({
     enter: ({ backend, entries }, fiber) => {
       const access = memory.accessOf(fiber)
-      if (access === "closed" || !host.isNotified()) return Fibers.succeed(false)
+      if (access === "closed" || !host.hearsAll()) return Fibers.succeed(false)
       const confirm = () => confirmOn(memory, entries.settings.readTimeout)
       const marked = () => marker?.ensure(backend, confirm) ?? Fibers.succeed(true)
       if (access === "open") return marked()
@@ -115,9 +115,7 @@ export const make = (host: Host): LocalValues => {
     },
 
     watch: (known, flight) =>
-      watches.start(known, host.isNotified() && marker?.isThere !== false, () =>
-        SingleFlight.of(context).retire(flight)
-      ),
+      watches.start(known, host.hearsAll() && marker?.isThere !== false, () => SingleFlight.of(context).retire(flight)),
 
     keep: (use, { entry: { key, ttl, value }, json, loadedAt, tagKeys }) => {
       const [place, tags] = [placeOf(use, key), index.add(tagKeys)]
