@@ -1,13 +1,22 @@
 /** Local queries in two processes that disagree on whether a node is dead. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schedule, TestClock } from "effect"
-import { GhostDB, type GhostDBOptions, type GhostDBService, TestCluster } from "effect-ghostdb"
+import { Effect, Option, Queue, Schedule, Stream, TestClock } from "effect"
+import {
+  Client,
+  GhostDB,
+  type GhostDBOptions,
+  type GhostDBService,
+  NodeServer,
+  SocketTransport,
+  TestCluster
+} from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
+import { until } from "../../support/until.js"
 import { consistent } from "../confirming.js"
 import { nearCacheOn } from "../processes.js"
-import { options, watch, write } from "./todos.js"
+import { counted, options, watch, write } from "./todos.js"
 
 /** Each node owns the tags of some of these rows. */
 const ids = Array.from({ length: 30 }, (_, at) => at * 7919)
@@ -82,5 +91,24 @@ describe("a local query", () => {
       const { isLocal, restart } = yield* withDeadNode(yield* GhostDB)
       expect([yield* isLocal, yield* Effect.zipRight(restart, isLocal)]).toEqual([false, true])
     }).pipe(Effect.provide(TestCluster.layer()))
+  )
+
+  it.scopedLive("shares its values until a dead node leaves the list", () =>
+    Effect.gen(function* () {
+      const [live, dead] = [yield* NodeServer.make(), yield* NodeServer.make()]
+      const lists = yield* Queue.unbounded<ReadonlyArray<string>>()
+      const client = yield* Client.make({ nodes: [live.address, dead.address], changes: Stream.fromQueue(lists) })
+      const near = yield* nearCacheOn(client, consistent)
+      yield* watch(near.db)
+      const { read } = yield* counted(near.db)
+      let id = 0
+      const entry = Effect.suspend(() => Effect.zipRight(read(++id), client.get(`todos:${id}`)))
+      yield* dead.stop
+      yield* until(Effect.map(entry, Option.isSome))
+      yield* until(Effect.map(Effect.zipRight(read(0), near.stats), ({ hits }) => hits > 0))
+      expect(Option.isSome(yield* entry)).toBe(true)
+      yield* Queue.offer(lists, [live.address])
+      yield* until(Effect.map(Effect.replicateEffect(entry, 5), (all) => all.every(Option.isNone)))
+    }).pipe(Effect.provide(SocketTransport.layer))
   )
 })

@@ -9,7 +9,7 @@ export interface Program {
   /** What a program that is kept shows. */
   readonly name?: string
   readonly seed: number
-  readonly server: { readonly kind: "nodes" | "redis" }
+  readonly server: { readonly kind: "nodes" | "redis"; readonly isCluster?: true }
   readonly stores: ReadonlyArray<StorePlan>
   readonly processes: ReadonlyArray<ProcessPlan>
   readonly steps: ReadonlyArray<Step>
@@ -175,10 +175,10 @@ export interface Alteration {
  * An outage is one of the cache's server. A cut parts a process from the cache, a lag delays the cache's replies to it,
  * and a reset breaks its connections to the database. A backlog makes its searches for notes last until the trouble
  * ends. In a refusal, Redis answers reads and refuses writes. A stall holds back what the channel of a process's near
- * cache gets, while its commands work as before.
+ * cache gets, while its commands work as before. In a failover, one node of three is down.
  */
 export interface Trouble {
-  readonly is: "outage" | "cut" | "lag" | "pause" | "reset" | "backlog" | "refusal" | "stall"
+  readonly is: "outage" | "cut" | "lag" | "pause" | "reset" | "backlog" | "refusal" | "stall" | "failover"
   readonly at: number
   readonly lasts: number
   readonly process: number
@@ -186,6 +186,8 @@ export interface Trouble {
   readonly snapshotAt?: number
   /** A stall only delays each message by so long. */
   readonly delay?: number
+  /** The node of a failover. */
+  readonly node?: number
 }
 
 export const usualPollInterval = 200

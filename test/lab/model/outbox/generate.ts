@@ -491,6 +491,22 @@ class Episode {
     this.step(400, ...this.reads())
   }
 
+  /**
+   * A node stops and returns. A process that starts just then writes to it, while the first still takes it for dead.
+   * That one reads only this store, since a read of a shared entry could tell it of the return.
+   */
+  failedOver(store: number, table: Table): this {
+    const [process, lasts] = [this.processes.at(-1)!, 1200]
+    const read = { process: 0, do: "read", store, keys } as const
+    const change = keys.flatMap((id) => [read, { process, do: "put", table, id } as const, read])
+    this.now += polled
+    this.troubles.push({ is: "failover", at: this.now, lasts, process, node: this.random.int(0, 2) })
+    this.step(lasts / 2, ...change)
+    this.step(lasts / 2 + 1, { do: "stop", process }, { do: "start", process }, ...change)
+    this.step(polled, ...change)
+    return this
+  }
+
   /** An episode of a program with queries. The second reads show whether the first have stored their values. */
   drawForQueries(): this {
     this.step(400, ...this.readsOfAllStores(), ...this.reads())
@@ -588,8 +604,14 @@ const withQueries = (seed: number, server: Program["server"], released: Choices[
     if (hasDriver && !isReleased) episodes.push(next().untracked(setting, at))
   const ofRedis = server.kind === "redis" ? (["refused", "rewound"] as const) : []
   if (random.chance(0.2)) episodes.push(next()[random.pick(["restarted", "slowStart", ...ofRedis] as const)]())
+  // On several nodes, other troubles would let processes disagree on which nodes they can reach (V18).
+  const isUntroubled = episodes.every(({ troubles }) => troubles.every(({ is }) => is === "stall"))
+  const local = stores.findIndex(({ hasPart, query }) => query?.isLocal && !hasPart)
+  const isCluster = server.kind === "nodes" && processes.length > 1 && isUntroubled && local >= 0
+  if (isCluster) episodes.push(next().failedOver(local, stores[local]!.sources[0]!.table))
   return {
     ...setting,
+    ...(isCluster && { server: { ...server, isCluster } }),
     processes,
     ...maybe(random, processes.some(({ isReleased }) => isReleased) ? 0 : 0.1, () => ({ secondCache: { at: 400 } })),
     steps: episodes.flatMap(({ steps }) => steps),

@@ -160,7 +160,7 @@ class Run {
   /** Cuts and backlogs are left to `start`, since they outlast a restart of their process. */
   schedule(trouble: Trouble): void {
     const { database, history, loop, running, servers } = this
-    const { at, delay, lasts, snapshotAt } = trouble
+    const { at, delay, lasts, node, snapshotAt } = trouble
     if (snapshotAt !== undefined) loop.at(snapshotAt, () => servers.save?.())
     loop.at(at, () => {
       teller(history, loop)("world")(JSON.stringify(trouble))
@@ -171,9 +171,9 @@ class Run {
       if (trouble.is === "stall" && process !== undefined)
         servers.channels.stalls.push({ process, node: undefined, from: at, until: at + lasts, delay })
       if (trouble.is === "refusal" && servers.refuseWrites) loop.at(at + lasts, servers.refuseWrites())
-      if (trouble.is !== "outage") return
-      servers.stop(undefined)
-      loop.at(at + lasts, () => servers.start(undefined, snapshotAt !== undefined))
+      if (trouble.is !== "outage" && trouble.is !== "failover") return
+      servers.stop(node)
+      loop.at(at + lasts, () => servers.start(node, snapshotAt !== undefined))
     })
   }
 }

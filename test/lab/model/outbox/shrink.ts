@@ -4,7 +4,7 @@ import type { Program } from "./Program.js"
 
 /** The members that a program cannot do without. A process's `pollInterval` stays, since the default makes runs slow. */
 const needed = new Set(
-  "seed server kind stores sources processes pollInterval steps troubles at actions do process store keys table id is lasts".split(
+  "seed server kind stores sources processes pollInterval steps troubles at actions do process store keys table id is lasts node isCluster".split(
     " "
   )
 )

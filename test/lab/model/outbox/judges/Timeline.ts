@@ -60,6 +60,8 @@ export class Timeline {
   readonly #troubles: ReadonlyArray<Window>
   /** The stalls in which a channel gets nothing. They are kept apart, since they excuse no old value. */
   readonly #silences: ReadonlyArray<Window>
+  /** Nor do the failovers, each until all processes have revived its node. */
+  readonly #failovers: ReadonlyArray<Window>
   /** L20: the times in which a process may take notes and not finish them. */
   readonly #hitches: ReadonlyArray<Window>
 
@@ -70,7 +72,8 @@ export class Timeline {
       process: is === "outage" || is === "refusal" ? undefined : process,
       is
     })
-    this.#troubles = history.troubles.filter(({ is }) => is !== "stall").map(windowOf)
+    this.#troubles = history.troubles.filter(({ is }) => is !== "stall" && is !== "failover").map(windowOf)
+    this.#failovers = history.troubles.filter(({ is }) => is === "failover").map(windowOf)
     this.#silences = history.troubles.filter(({ delay, is }) => is === "stall" && delay === undefined).map(windowOf)
     const stops = history.lives.map(({ ended, gone }) => ({ from: ended, until: gone + lease }))
     this.#hitches = [...this.#troubles, ...stops.filter(({ from }) => from < Infinity)]
@@ -90,6 +93,11 @@ export class Timeline {
   mayBeDeaf(process: number, from: number, until: number): boolean {
     const isSilent = this.#silences.filter(overlaps(from, until)).some((one) => one.process === process)
     return isSilent || !this.isCalm(process, from, until, ["backlog", "lag", "refusal", "reset"])
+  }
+
+  /** Whether keys may have moved to a fallback node, or back, between these times. */
+  hasFailover(from: number, until: number): boolean {
+    return this.#failovers.some(overlaps(from, until))
   }
 
   /** R1: when the first flush that began after that time had succeeded. */

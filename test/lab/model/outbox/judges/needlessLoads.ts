@@ -120,6 +120,7 @@ const excuseAfter = (timeline: Timeline, { began, read }: Load, earlier: Readonl
   if (timeline.heardBy(process, stored) > read.began) return "L7"
   if (!timeline.isCalm(loader, from, stored, ["backlog", "refusal"])) return "L12"
   if (!timeline.isCalm(process, read.began, began, ["refusal"])) return "L12"
+  if (timeline.hasFailover(from, began)) return "a failover"
   const hasRestarted = troubles.some(({ at, is }) => is === "outage" && from < at && at < began)
   if (hasRestarted && program.server.kind === "redis") return "L13"
   if (flushes.some((flush) => flush.began < began && from < timeline.heardBy(loader, flush.ended))) return "R1"
