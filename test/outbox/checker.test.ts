@@ -1,16 +1,12 @@
 /** Short runs of the checker in `lab/database`, in the modes that have the outbox. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { vi } from "vitest"
 import * as Checker from "../lab/database/Checker.js"
 import { judge, type Verdict } from "../lab/database/judge.js"
 import * as Alarms from "../lab/fresh/alarms.js"
 import * as Redis from "../redis/programs.js"
 import * as Postgres from "../support/postgres.js"
 import { program } from "../support/program.js"
-
-// A run lasts until it has seen enough, which takes minutes on a busy machine.
-vi.setConfig({ testTimeout: 600_000 })
 
 const runUntil = (
   mode: string,

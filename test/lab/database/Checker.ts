@@ -116,7 +116,16 @@ export const start = (settings: Settings) =>
       : { cache: direct, cutCache: () => Effect.dieMessage("the mode has no gates") }
 
     const events: Array<Event> = []
-    const note = (event: Event) => void events.push(event)
+    let hits = 0
+    const note = (event: Event) => {
+      events.push(event)
+      if (event.kind === "hit") hits++
+    }
+    const untilHits = (count: number) =>
+      Effect.gen(function* () {
+        const enough = hits + count
+        while (hits < enough) yield* Effect.sleep(50)
+      })
     let failure: unknown
     let started = 0
     const startWorker = (changes: Partial<Assignment>, file = settings.worker) =>
@@ -165,7 +174,8 @@ export const start = (settings: Settings) =>
     yield* Effect.all(workers, { concurrency: "unbounded" })
     if (mode.grace !== undefined) yield* inBackground(watchCommits(sql, note))
     if (hasOutbox) yield* inBackground(watchNotes(sql, note))
-    if (mode.disturb !== undefined) yield* inBackground(mode.disturb({ sql, note, isAudited, cutCache, startWorker }))
+    const scene = { sql, note, isAudited, cutCache, startWorker, untilHits }
+    if (mode.disturb !== undefined) yield* inBackground(mode.disturb(scene))
 
     const verdict = Effect.gen(function* () {
       if (failure !== undefined) return yield* Effect.die(failure)

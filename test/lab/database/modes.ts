@@ -18,6 +18,8 @@ export interface Scene {
   readonly isAudited: boolean
   /** Makes the cache unreachable for this many milliseconds. Only a mode that fails open can do that. */
   readonly cutCache: (millis: number) => Effect.Effect<void>
+  /** Waits until the workers have reported so many further hits. */
+  readonly untilHits: (count: number) => Effect.Effect<unknown>
   /** Starts a further worker, which is killed when the scope closes. */
   readonly startWorker: (changes: Partial<Assignment>) => Effect.Effect<void, never, Scope.Scope>
 }
@@ -198,13 +200,13 @@ const kills = ({ startWorker }: Scene) =>
   Effect.forever(Effect.scoped(Effect.zipRight(startWorker({ readers: 0, writers: 10 }), Effect.sleep(500))))
 
 /**
- * Cuts the cache off again and again. An audit needs six seconds for an alarm, and an outage ends it without a verdict.
- * So with audits, every third pause is long enough for them.
+ * Cuts the cache off again and again. A busy machine may not recover between two outages, so every third one waits for
+ * hits. With audits it also waits longer, since an alarm takes six seconds, and an outage ends an audit without a verdict.
  */
-const outages = ({ cutCache, isAudited }: Scene) =>
-  Effect.forever(
-    Effect.forEach(isAudited ? [2000, 2000, 20_000] : [2000], (pause) => Effect.delay(cutCache(500), pause))
-  )
+const outages = ({ cutCache, isAudited, untilHits }: Scene) => {
+  const after = (pause: number) => Effect.delay(cutCache(500), pause)
+  return Effect.forever(Effect.all([after(2000), after(2000), untilHits(50), after(isAudited ? 20_000 : 2000)]))
+}
 
 /** Deploys other columns and rolls that back, again and again. The entries of a deploy outlive its process. */
 const deploys = ({ note, sql, startWorker }: Scene) =>
