@@ -49,7 +49,8 @@ const withDeadNode = Effect.fnUntraced(function* (reader: GhostDBService, ofWrit
     expect(loads).toBe(ids.length)
   })
   const isLocal = Effect.gen(function* () {
-    yield* Effect.all([writer(GhostDB.flush), readAll])
+    // A read whose confirmation meets the reports of the flush may take the shared path.
+    yield* Effect.all([writer(GhostDB.flush), settle, readAll])
     return Option.isNone(yield* writer(GhostDB.get("todos:0")))
   })
   yield* Effect.all([change, cluster.stop("node-2"), twoSeconds, change])
