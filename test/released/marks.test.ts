@@ -82,18 +82,21 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         )
       }
 
-      it.effect.skipIf(name !== previous)("let a retyped column invalidate once beside a process of the release", () =>
-        Effect.gen(function* () {
-          yield* migrate("plain")
-          const { address } = yield* DeclaredTables.startNode
-          yield* missingFor(DeclaredTables, sources, address, 1)
-          yield* run("alter table todos alter done type text")
-          yield* missingFor(DeclaredTables, release, address, 2)
-          assert.sameMembers(yield* missingFor(DeclaredTables, sources, address, 3), ofTodos)
-          assert.isEmpty(yield* missingFor(DeclaredTables, release, address, 4))
-          assert.isEmpty(yield* missingFor(DeclaredTables, sources, address, 5))
-        }).pipe(isolated())
-      )
+      // Only neighbouring releases run side by side.
+      if (name === previous) {
+        it.effect("let a retyped column invalidate once beside a process of the release", () =>
+          Effect.gen(function* () {
+            yield* migrate("plain")
+            const { address } = yield* DeclaredTables.startNode
+            yield* missingFor(DeclaredTables, sources, address, 1)
+            yield* run("alter table todos alter done type text")
+            yield* missingFor(DeclaredTables, release, address, 2)
+            assert.sameMembers(yield* missingFor(DeclaredTables, sources, address, 3), ofTodos)
+            assert.isEmpty(yield* missingFor(DeclaredTables, release, address, 4))
+            assert.isEmpty(yield* missingFor(DeclaredTables, sources, address, 5))
+          }).pipe(isolated())
+        )
+      }
 
       for (const [who, first, next] of [
         ["the sources start after the release", release, sources],
