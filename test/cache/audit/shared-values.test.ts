@@ -27,6 +27,7 @@ import {
   Resolver,
   Transactions
 } from "effect-ghostdb"
+import * as Fibers from "../../../src/core/runtime/Fibers.js"
 import { defectOf } from "../../support/exits.js"
 import { recorder } from "../../support/recorder.js"
 import { type AnySchema, fromText, hashMapOf, hashSetOf, mapOf, redacted, setOf } from "../../support/schemas.js"
@@ -267,13 +268,35 @@ describe("the kinds of value", () => {
       return this.memo
     }
   }
+  const PointSchema = Schema.transform(Schema.Number, Schema.instanceOf(Point), {
+    decode: (x) => new Point(x),
+    encode: ({ x }) => x
+  })
   kind(
     "a class of the program's own, with a cache",
-    Schema.transform(Schema.Number, Schema.instanceOf(Point), { decode: (x) => new Point(x), encode: ({ x }) => x }),
+    PointSchema,
     () => new Point(2),
     (point) => point.square,
     [(point) => point.x++, "$"],
     [(point) => Object.assign(point, { x: "cannot be encoded" }), "$"]
+  )
+  const mark = Symbol("mark")
+  kind(
+    "such a class beside a symbol, for which the codec reads its JSON back",
+    Schema.Struct({ point: PointSchema, [mark]: Schema.optional(Schema.Number) }),
+    () => ({ point: new Point(2) }),
+    ({ point }) => point.square,
+    [({ point }) => point.x++, "$.point"]
+  )
+  kind(
+    "such a class whose encoder runs effects, which the audit does not repeat",
+    Schema.transformOrFail(Schema.Number, Schema.instanceOf(Point), {
+      decode: (x) => Fibers.succeed(new Point(x)),
+      encode: ({ x }) => Effect.as(Effect.yieldNow(), x)
+    }),
+    () => new Point(2),
+    (point) => point.square,
+    [(point) => point.x++, "passes"]
   )
   const salted = Schema.transform(Schema.String, Schema.String, {
     decode: (text) => text.replace(/ .*/, ""),
