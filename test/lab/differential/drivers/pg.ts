@@ -1,4 +1,5 @@
 /** A Pool and a Client of pg. */
+import { nextTick } from "node:process"
 import { Readable } from "node:stream"
 import { text as textOf } from "node:stream/consumers"
 import { pipeline } from "node:stream/promises"
@@ -62,10 +63,20 @@ const tracker = (pool: pg.Pool) => {
   }
 }
 
+/**
+ * Listens to a client's errors until the caller of `connect` can. The pool stops listening before its promise resolves,
+ * so an error that arrives together with the answer that frees the client would end the process, also without the hook.
+ */
+const listenUntilHeld = (client: pg.PoolClient) => {
+  client.on("error", ignore)
+  nextTick(() => client.off("error", ignore))
+}
+
 export const pool: Open = async (surroundings) => {
   const { connectTimeout, queryTimeout, size, tracksClients } = surroundings.setting
   const options = { max: size, query_timeout: queryTimeout, connectionTimeoutMillis: connectTimeout }
-  const bare = new pg.Pool({ connectionString: surroundings.url, ...options }).on("error", ignore)
+  const bare = new pg.Pool({ connectionString: surroundings.url, ...options })
+  bare.on("error", ignore).on("acquire", listenUntilHeld)
   const { driver, end, ...rest } = equipped(bare, surroundings)
   const recognize = tracksClients ? tracker(driver) : ignore
   return {
