@@ -89,6 +89,21 @@ export const startLayers = (release: Release, server: string, tables: ReadonlyAr
 
 export const startNode = sources.NodeServer.make({ host, port: 0 })
 
+/** A running node. */
+export type Node = Effect.Effect.Success<typeof startNode>
+
+export const claims = "ghostdb.ghostdb_outbox_claims"
+
+/** The keys of a cache's ids begin with this. They are no marks, and each layer makes up another id. */
+export const cacheIdPrefix = "\u0001outbox:cache/"
+
+/** Empties a node and deletes the claims, if the outbox has any, so that the next process is the first on both. */
+export const reset = ({ node }: Node) =>
+  Effect.zipRight(
+    node.handle("flush", "{}"),
+    run(`do $$ begin delete from ${claims}; exception when undefined_table then null; end $$`)
+  )
+
 /** Runs a statement, and gives its notes, or null. No process may be running, since it would take them. */
 export const notesOf = (statement: string) =>
   Effect.gen(function* () {
@@ -97,6 +112,12 @@ export const notesOf = (statement: string) =>
     const written: unknown = JSON.parse(all)
     return written
   })
+
+/** The members of an entry that come from declared tables. */
+interface Stored {
+  readonly tags: ReadonlyArray<string>
+  readonly databases?: Readonly<Record<string, string>>
+}
 
 /** The processes of a program that declares these tables, and has these readers. */
 export const processesOf = <Tables extends Record<string, Rule>, Name extends string>(
@@ -145,29 +166,42 @@ export const processesOf = <Tables extends Record<string, Rule>, Name extends st
       }
     })
 
-  /** The entries that a process of a release leaves on a node of its own. The test's database must have the triggers. */
-  const storedEntries = (release: Release) =>
+  /**
+   * The entries that a process of a release leaves on an empty node. The test's database must have the triggers. The
+   * process ends, since one with another cache would otherwise be its guest.
+   */
+  const storedEntries = (release: Release, given?: Node) =>
     Effect.gen(function* () {
-      const { address, node } = yield* startNode
-      yield* (yield* startProcess(release, address)).fill("reader")
-      return yield* node.entries
-    })
+      const server = given ?? (yield* startNode)
+      yield* reset(server)
+      yield* (yield* startProcess(release, server.address)).fill("reader")
+      return yield* server.node.entries
+    }).pipe(Effect.scoped)
 
-  /** The tags that a release stores in the entry of each reader. */
-  const storedTags = (release: Release) =>
+  /** What a release stores for each reader, under the only version of its entry. */
+  const storedByReader = (release: Release) =>
     Effect.map(storedEntries(release), (entries) =>
-      Record.map(readers, (_, name): ReadonlyArray<string> => {
+      Record.map(readers, (_, name) => {
         const { value } = entries.find(({ key }) => key.endsWith(`reader:${name}`))!
-        const versions: Record<string, { readonly tags: Array<string> }> = JSON.parse(value).versions
-        return Object.values(versions).flatMap(({ tags }) => tags)
+        return Object.values<Stored>(JSON.parse(value).versions)[0]!
       })
     )
 
-  /** The marks that a release stores for the tables, by their keys. */
-  const storedMarks = (release: Release) =>
-    Effect.map(storedEntries(release), (entries) =>
+  /** The tags that a release stores in the entry of each reader. */
+  const storedTags = (release: Release) =>
+    Effect.map(storedByReader(release), (stored) => Record.map(stored, ({ tags }) => tags))
+
+  /** The databases that a release stores in the entry of each reader. */
+  const storedDatabases = (release: Release) =>
+    Effect.map(storedByReader(release), (stored) => Record.map(stored, ({ databases }) => databases))
+
+  /** The marks that a release stores for the tables, by their keys. Those of the ring depend on the node's address. */
+  const storedMarks = (release: Release, node?: Node) =>
+    Effect.map(storedEntries(release, node), (entries) =>
       Object.fromEntries(
-        entries.filter(({ key }) => key.startsWith("\u0001outbox:")).map(({ key, value }) => [key, value])
+        entries
+          .filter(({ key }) => key.startsWith("\u0001outbox:") && !key.startsWith(cacheIdPrefix))
+          .map(({ key, value }) => [key, value])
       )
     )
 
@@ -189,10 +223,11 @@ export const processesOf = <Tables extends Record<string, Rule>, Name extends st
     return Effect.all([expectWrites("before"), run(migration(sources)), expectWrites("after")])
   }
 
-  return { expectUpgrade, migration, readerNames, startProcess, storedMarks, storedTags }
+  return { expectUpgrade, migration, readerNames, startProcess, storedDatabases, storedMarks, storedTags }
 }
 
-export const { expectUpgrade, migration, readerNames, startProcess, storedMarks, storedTags } = processesOf(of, readers)
+export const { expectUpgrade, migration, readerNames, startProcess, storedDatabases, storedMarks, storedTags } =
+  processesOf(of, readers)
 
 /** The same program with `trustRestarts`, which has other marks. */
 export const trustingRestarts = processesOf(of, readers, { trustRestarts: true })

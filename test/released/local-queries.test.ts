@@ -1,4 +1,4 @@
-/** The previous release knows nothing of local values, and its invalidations end them all the same. */
+/** The previous release's invalidations end the local values of the sources. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { counted, tagOf, watch } from "../near/local/todos.js"

@@ -17,6 +17,8 @@ import * as eighth from "./0.6.0-f53ebfb/program.js"
 import * as ninth from "./0.7.0-78c141e/program.js"
 import * as tenth from "./0.8.0-c0bb0de/program.js"
 import * as eleventh from "./0.9.0-793bfd2/program.js"
+import * as twelfth from "./0.10.0-e14565d/program.js"
+import * as twelfthOnV3 from "./0.10.0-e14565d/program-v3.js"
 import { missing } from "./check.js"
 import { accepted, refused } from "./commandLines.js"
 import type { ReleaseName } from "./releases.js"
@@ -39,7 +41,8 @@ const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.6.0-f53ebfb": Effect.zipRight(eighth.program, withRedis(eighth.onRedis)),
   "0.7.0-78c141e": Effect.zipRight(ninth.program, withRedis(ninth.onRedis)),
   "0.8.0-c0bb0de": Effect.zipRight(tenth.program, withRedis(tenth.onRedis)),
-  "0.9.0-793bfd2": eleventh.program
+  "0.9.0-793bfd2": eleventh.program,
+  "0.10.0-e14565d": Effect.zipRight(twelfth.program, twelfthOnV3.program)
 }
 
 if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")

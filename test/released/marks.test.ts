@@ -30,6 +30,13 @@ const changes: ReadonlyArray<readonly [string, ReadonlyArray<string>, ReadonlyAr
   ["a truncated outbox", [`truncate ${notes}`], readerNames]
 ]
 
+/** The changes that only the marks of columns show, or that those must accept. */
+const changesOfColumns: typeof changes = [
+  ["a retyped column", ["alter table todos alter done type text"], ofTodos],
+  ["a rewritten column", ["alter table todos alter done type bool using not done"], ofTodos],
+  ["a new column", ["alter table todos add due date"], []]
+]
+
 /**
  * Runs a process of a release from its start to its end, and gives the readers whose entries of the process before it
  * are missing. It stores its own entries first, because every read misses until a layer has compared the marks.
@@ -63,7 +70,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         Effect.gen(function* () {
           yield* migrate("partitioned")
           for (const [what, program] of known) {
-            assert.containsAllKeys(yield* Effect.scoped(program.storedMarks(sources)), keys[what]!, what)
+            assert.containsAllKeys(yield* program.storedMarks(sources), keys[what]!, what)
           }
         }).pipe(isolated())
       )
@@ -74,29 +81,16 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         it.effect(`have the keys that are on record, and the sources store the same values, for the ${what}`, () =>
           Effect.gen(function* () {
             yield* migrate("partitioned")
-            const marks = yield* program.storedMarks(release)
+            const node = yield* DeclaredTables.startNode
+            const marks = yield* program.storedMarks(release, node)
             assert.isNotEmpty(marks)
             assert.sameMembers(Object.keys(marks), keys[what] ?? [])
-            assert.include(yield* program.storedMarks(sources), marks)
+            assert.include(yield* program.storedMarks(sources, node), marks)
           }).pipe(isolated())
         )
       }
 
-      // Only neighbouring releases run side by side.
-      if (name === previous) {
-        it.effect("let a retyped column invalidate once beside a process of the release", () =>
-          Effect.gen(function* () {
-            yield* migrate("plain")
-            const { address } = yield* DeclaredTables.startNode
-            yield* missingFor(DeclaredTables, sources, address, 1)
-            yield* run("alter table todos alter done type text")
-            yield* missingFor(DeclaredTables, release, address, 2)
-            assert.sameMembers(yield* missingFor(DeclaredTables, sources, address, 3), ofTodos)
-            assert.isEmpty(yield* missingFor(DeclaredTables, release, address, 4))
-            assert.isEmpty(yield* missingFor(DeclaredTables, sources, address, 5))
-          }).pipe(isolated())
-        )
-      }
+      const noticed = isSince("0.10.0-e14565d", name) ? [...changes, ...changesOfColumns] : changes
 
       for (const [who, first, next] of [
         ["the sources start after the release", release, sources],
@@ -116,7 +110,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           )
         }
 
-        for (const [change, statements, ended] of changes) {
+        for (const [change, statements, ended] of noticed) {
           it.effect(`end only the entries that ${change} may have outdated if ${who}`, () =>
             Effect.gen(function* () {
               yield* migrate("partitioned")
@@ -142,9 +136,10 @@ for (const { name, release } of await codeSince("0.7.0-78c141e")) {
       const { migration, storedMarks } = DeclaredTables.trustingRestarts
       const compare = Effect.gen(function* () {
         yield* run(...DeclaredTables.schemas.plain, migration(release))
-        const marks = yield* storedMarks(release)
+        const node = yield* DeclaredTables.startNode
+        const marks = yield* storedMarks(release, node)
         assert.property(marks, "\u0001outbox:todos@16fcc8c9/recovery")
-        assert.include(yield* storedMarks(sources), marks)
+        assert.include(yield* storedMarks(sources, node), marks)
       })
       yield* Effect.provideService(isolated()(compare), Server, yield* Postgres.serve(folder, {}))
     })

@@ -325,14 +325,18 @@ for (const { node, path } of all) {
     if (value) given(`${path}.${name}${later === 0 ? "" : `, overload ${later}`}`, value, `(typeof ${path})["${name}"]`)
   }
 }
+
+/** Whether a type is conditional, also behind a name that the package does not export. */
+const isConditional = (type: ts.TypeNode): boolean =>
+  ts.isConditionalTypeNode((ts.isTypeReferenceNode(type) && unexported(type.typeName)) || type)
+
 for (const { node, path, symbol } of all) {
   if (ts.isInterfaceDeclaration(node)) {
     mark(symbol, "given")
     members(path, symbol, node)
   }
   // The programs in this folder show what conditional types accept and refuse.
-  if (!ts.isTypeAliasDeclaration(node) || ts.isConditionalTypeNode(node.type) || schemas.has(node.type.getText()))
-    continue
+  if (!ts.isTypeAliasDeclaration(node) || isConditional(node.type) || schemas.has(node.type.getText())) continue
   if (text(node.type).startsWith(`typeof ${path}`)) continue
   const [type, released] = [`${path}${applied(node)}`, wordsOf(node) ?? text(node.type)]
   const isGiven = ways.get(symbol)?.has("given") === true && !growing.test(shown(path))

@@ -135,6 +135,14 @@ const incarnations: ReadonlyArray<Route> = [
   ["handover", { Incarnation: "other", Kept: {}, Unreached: {} }, '"IsBehind":false']
 ]
 
+const health: Route = ["health", "GET", '{"Status":"OK"}']
+
+/** Since 0.10.0, a node for development has the pages for operators too. */
+const operatorPages: ReadonlyArray<Route> = [
+  health,
+  ...["entries", "requests_total", "cache_misses_total"].map((name): Route => ["metrics", "GET", `\nghostdb_${name} `])
+]
+
 /** The routes of a node, in an order in which they can be asked. */
 export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
   v1: [
@@ -153,7 +161,8 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ...ringsAndRenewals,
     ...namesakes,
     ...confirming,
-    ...incarnations
+    ...incarnations,
+    ...operatorPages
   ],
   v2: [
     ...gobj("v2", -1),
@@ -164,12 +173,14 @@ export const nodes: Readonly<Record<Dialect, ReadonlyArray<Route>>> = {
     ...ringsAndRenewals,
     ...namesakes,
     ...confirming,
-    ...incarnations
+    ...incarnations,
+    ...operatorPages
   ],
   raft: [
     ...gobj("raft", "-1"),
     ["put", { Gobj: { Key: "b", Value: 1, TTL: "-1" } }, '"Message":"STORED"'],
-    ["locate", { Key: "b" }, '"KeptFor":null']
+    ["locate", { Key: "b" }, '"KeptFor":null'],
+    ...operatorPages
   ]
 }
 
@@ -194,8 +205,6 @@ export const page: ReadonlyArray<Route> = [
   // This comes last, since the others need the entries.
   ["flush", {}, '"result":"FLUSHED"']
 ]
-
-const health: Route = ["health", "GET", '{"Status":"OK"}']
 
 /** What dashboards and alerts ask for. */
 const metrics = [
@@ -449,6 +458,21 @@ const unansweredByPage = (main: string, routes: ReadonlyArray<Route>) =>
 
 const token = "s3cret"
 
+/** The variables by which a command gets the token of a node. */
+const logins: ReadonlyArray<Readonly<Record<string, string>>> = [
+  { GHOSTDB_HEADERS: `Authorization: Bearer ${token}` },
+  // Since 0.10.0.
+  { GHOSTDB_TOKEN: token },
+  { GHOSTDB_TOKEN: "another", GHOSTDB_HEADERS: `Authorization: Bearer ${token}` }
+]
+
+const unansweredByPlainServe = (main: string) =>
+  Effect.gen(function* () {
+    const line = yield* start(main, ["serve", "--nodes", "1", "--port", "0", "--json"])
+    const { nodes }: { readonly nodes: readonly [string] } = JSON.parse(line)
+    return yield* unanswered("plain ghostdb serve", `http://${nodes[0]}/`, operatorPages)
+  })
+
 const unansweredByProduction = (main: string, { open, token: needToken }: typeof production) =>
   Effect.gen(function* () {
     const data = yield* Effect.acquireRelease(
@@ -465,11 +489,15 @@ const unansweredByProduction = (main: string, { open, token: needToken }: typeof
       Effect.repeat({ until: (problem) => problem === undefined, schedule: Schedule.spaced("20 millis") }),
       Effect.timeoutOption("30 seconds")
     )
-    const name = "GHOSTDB_NODES and GHOSTDB_HEADERS"
-    const variables = { GHOSTDB_NODES: nodes[0], GHOSTDB_HEADERS: `Authorization: Bearer ${token}` }
-    const found = yield* start(main, ["size", "--json"], variables)
+    const unused = yield* Effect.forEach(logins, (login) => {
+      const variables = { GHOSTDB_NODES: nodes[0], ...login }
+      const name = Object.keys(variables).join(" and ")
+      return Effect.map(start(main, ["size", "--json"], variables), (found) =>
+        found.includes(nodes[0]) ? [] : [{ name, reason: `a command does not use them: ${found}` }]
+      )
+    })
     return [
-      ...(found.includes(nodes[0]) ? [] : [{ name, reason: `a command does not use them: ${found}` }]),
+      ...unused.flat(),
       ...(yield* unanswered("a node for production", address, open)),
       ...(yield* unanswered("a node for production", address, needToken, token))
     ]
@@ -506,6 +534,7 @@ export const unansweredRoutes = (asked: typeof all = all): Effect.Effect<Readonl
       unansweredByNode("v2", asked.nodes.v2),
       unansweredByNode("raft", asked.nodes.raft),
       unansweredByPage(main, asked.page),
+      unansweredByPlainServe(main),
       unansweredByProduction(main, asked.production),
       unansweredByGateway(asked.gateway),
       unprinted(main, asked.outputs),
