@@ -228,8 +228,8 @@ export const namedSources = ({ query, sources }: StorePlan): ReadonlyArray<Sourc
   query?.declaresRest ? sources.slice(0, 1) : sources
 
 /** Whether a tracked transaction applies its own notes. Otherwise it waits as a single write does. */
-export const appliesOwnNotes = ({ hasDriver, isReleased, ownClient }: ProcessPlan): boolean =>
-  !hasDriver && (ownClient === undefined || !(ownClient.hasOtherAddress || isReleased))
+export const appliesOwnNotes = ({ hasDriver, ownClient }: ProcessPlan): boolean =>
+  !hasDriver && !ownClient?.hasOtherAddress
 
 export const schemaOf = (plan: ProcessPlan | undefined): string => (plan?.isNeighbour ? "neighbour" : "shop")
 

@@ -600,8 +600,7 @@ const withQueries = (seed: number, server: Program["server"], released: Choices[
   const end = () => episodes.at(-1)?.now ?? 0
   const next = () => new Episode(random, setting, end())
   while (end() < 6000) episodes.push(next().drawForQueries())
-  for (const [at, { hasDriver, isReleased }] of processes.entries())
-    if (hasDriver && !isReleased) episodes.push(next().untracked(setting, at))
+  for (const [at, { hasDriver }] of processes.entries()) if (hasDriver) episodes.push(next().untracked(setting, at))
   const ofRedis = server.kind === "redis" ? (["refused", "rewound"] as const) : []
   if (random.chance(0.2)) episodes.push(next()[random.pick(["restarted", "slowStart", ...ofRedis] as const)]())
   // On several nodes, other troubles would let processes disagree on which nodes they can reach (V18).
@@ -613,7 +612,7 @@ const withQueries = (seed: number, server: Program["server"], released: Choices[
     ...setting,
     ...(isCluster && { server: { ...server, isCluster } }),
     processes,
-    ...maybe(random, processes.some(({ isReleased }) => isReleased) ? 0 : 0.1, () => ({ secondCache: { at: 400 } })),
+    ...maybe(random, 0.1, () => ({ secondCache: { at: 400 } })),
     steps: episodes.flatMap(({ steps }) => steps),
     troubles: episodes.flatMap(({ troubles }) => troubles)
   }
@@ -683,17 +682,15 @@ export const generate = (
     steps.push(...episode.steps)
   }
   const [processes, caches] = [deployed(setting, released), Random.make(seed, "caches")]
-  for (const [at, { hasDriver, isReleased }] of processes.entries()) {
-    if (!hasDriver || isReleased) continue
+  for (const [at, { hasDriver }] of processes.entries()) {
+    if (!hasDriver) continue
     episodes.push(new Episode(incidents, setting, episodes.at(-1)!.now).untracked(setting, at))
     steps.push(...episodes.at(-1)!.steps)
   }
-  // The processes of 0.9.0 hold no claim.
-  const haveClaims = !processes.some(({ isReleased }) => isReleased)
   return {
     ...setting,
     processes,
-    ...maybe(caches, haveClaims ? 0.35 : 0, () => ({
+    ...maybe(caches, 0.35, () => ({
       secondCache: { at: caches.pick(caches.chance(0.5) ? steps : steps.slice(0, 1)).at, ...flag(caches, 0.3, "isOff") }
     })),
     ...flag(events, 0.25, "trustsRestarts"),

@@ -73,7 +73,7 @@ export const make = (program: Program, plan: ProcessPlan, released: Code | undef
 
   const queries = program.stores.map((store, at) => {
     const [{ lock, query }, [first, ...rest]] = [store, namedSources(store)]
-    if (query === undefined || first === undefined || plan.isReleased) return undefined
+    if (query === undefined || first === undefined) return undefined
     const load = (key: number) => Effect.flatMap(Loader, (load) => load(key))
     const reading = (reads: Outbox.QueryOptions<[number]>["reads"]) => {
       const options = { args: Schema.Number, schema: Value, ttl: "1 hour", namespace: "optional", reads } as const

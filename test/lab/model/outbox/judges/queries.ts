@@ -15,9 +15,8 @@ export const pathOf = (
   { began, ended, isInLoad, life, store }: Read
 ): "local" | "shared" | "either" => {
   const { flushes, program } = timeline.history
-  const { isReleased, near } = timeline.planOf(life.process)
-  if (!program.stores[store]?.query?.isLocal || isInLoad || isReleased || !(near?.listens && near.consistent))
-    return "shared"
+  const { near } = timeline.planOf(life.process)
+  if (!program.stores[store]?.query?.isLocal || isInLoad || !(near?.listens && near.consistent)) return "shared"
   const isFlushed = flushes.some((flush) => flush.began < ended && began < flush.ended + settling)
   return isFlushed || began < life.started + settling || timeline.mayBeDeaf(life.process, began, ended)
     ? "either"
