@@ -73,6 +73,8 @@ export interface Flight extends Framed {
   readonly state: FlightState.FlightState
   /** Why the lookup of the caller who started this load was a miss. */
   readonly reason: MissReason
+  /** When the load was started, by the leader's monotonic clock. */
+  readonly startedAt: number
   /**
    * The callers who joined the load after it began and still wait for it. They may know of a write that it has missed.
    */
@@ -108,6 +110,7 @@ export class OwnedFlight implements Flight {
    */
   waitList: WaitList | undefined = undefined
   reason: MissReason = "absent"
+  startedAt = 0
   lateCallers: Set<Asker> | undefined = undefined
   role: Role = "first"
   wokenBy: Wake | undefined = undefined
@@ -196,10 +199,9 @@ export const waitListOf = (flight: Flight): WaitList => {
  * - The callers of a **hung** load start another. Each further load gets more time, so that loads do not pile up on a
  *   source that answers none.
  */
-export const setPatience = (flight: OwnedFlight, { caller, patience }: Asker, hung: number): void => {
-  const now = Fibers.now(caller.clock)
-  flight.slowAt = now + (hung === 0 ? 5000 : 0)
-  flight.hungAt = now + patience * (hung + 1)
+export const setPatience = (flight: OwnedFlight, { patience }: Asker, hung: number): void => {
+  flight.slowAt = flight.startedAt + (hung === 0 ? 5000 : 0)
+  flight.hungAt = flight.startedAt + patience * (hung + 1)
 }
 
 /** Whether the load's effect is still running, and `time` has come by the clock of the caller that started the load. */

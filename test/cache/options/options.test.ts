@@ -25,6 +25,7 @@ const wrong: Record<Exclude<keyof StoreOptions<never, "fail", "exact">, "onOutag
   failure: {},
   absenceTtl: "soon",
   inheritTags: "yes",
+  maxReloads: 0,
   reloadBackoff: "5s",
   tags: "a",
   extraTags: "a",

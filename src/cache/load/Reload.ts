@@ -1,0 +1,73 @@
+/** Replaces a value in the background while it is still served, because it is stale or will soon expire. */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import type { StoredEntry } from "../entry/EntryFormat.js"
+import type { Joined } from "../flight/Flight.js"
+import * as Lock from "../flight/Lock.js"
+import type { Missing, Verdict } from "../lookup/Verdict.js"
+import * as StoreStats from "../stats/StoreStats.js"
+import * as Warnings from "../Warnings.js"
+import * as Load from "./Load.js"
+import * as ReloadLimit from "./ReloadLimit.js"
+import * as ReloadPauses from "./ReloadPauses.js"
+import { isNamedFailure, type LoadCall, type Loading, type LoadResult, replacesStale } from "./Source.js"
+
+/**
+ * Callers wait for a reload that has outlived the old value, but only until it has run for this many milliseconds:
+ * their own timeouts cannot end a reload that hangs.
+ */
+const patience = 5000
+
+/** Joins this process's reload of a key, or starts one. It gives undefined if `maxReloads` holds the reload back. */
+export const joinOrStart = <A, E, R>(
+  call: LoadCall<A, E, R>,
+  old: Missing & { readonly previous: StoredEntry }
+): Effect.Effect<Joined | undefined, never, R> =>
+  call.flights.joinOr(call, old, "refresh", (): Effect.Effect<Joined | undefined, never, R> => {
+    const { backend, caller, settings } = call
+    const servedFor = old.previous.expiresAt + settings.staleFor - caller.clock.unsafeCurrentTimeMillis()
+    const [joinableFor, limit] = [Math.max(servedFor, patience), Load.backgroundLimit]
+    const permit = ReloadLimit.acquire(call, old, Math.min(joinableFor, limit))
+    if (permit === undefined) return Effect.succeed(undefined)
+    return Load.fork(call, { ...old, isServed: true }, { kind: "refresh", limit, joinableFor }, (one) =>
+      unlessLocked(call, one, Load.runOne(call, one, { ready: permit.ready })).pipe(
+        Effect.tap((result) => report(call, one.key, result)),
+        Effect.onExit((exit) =>
+          Effect.sync(() => permit.release(Exit.isFailure(exit) || ReloadPauses.hasFailed(backend.context, one)))
+        )
+      )
+    )
+  })
+
+/** Runs `compute`, unless another process holds the key's lock, or has replaced the value already. */
+const unlessLocked = <A, E, R>(
+  call: LoadCall<A, E, R>,
+  { key, previous }: Loading,
+  compute: Effect.Effect<LoadResult<A, E>, never, R>
+): Effect.Effect<LoadResult<A, E> | undefined, never, R> => {
+  const { backend, settings } = call
+  if (settings.lock === undefined) return compute
+  const newer = (verdict: Verdict<A, E>): Option.Option<LoadResult<A, E>> => {
+    if (verdict._tag !== "Hit" && verdict._tag !== "Failure") return Option.none()
+    const { entry } = verdict.found
+    const isNewer = entry._tag === "Right" && entry.right.expiresAt !== previous?.expiresAt
+    return isNewer ? Option.some(verdict.found) : Option.none()
+  }
+  const lookup = Effect.map(Load.lookAgain(call, key), newer)
+  return Effect.match(Lock.tryWithLock({ backend, key, options: settings.lock, lookup, compute }), {
+    onFailure: (error) => Load.failed<A, E>(error),
+    onSuccess: Option.getOrUndefined
+  })
+}
+
+const report = <A, E, R>(call: LoadCall<A, E, R>, key: string, result: LoadResult<A, E> | undefined) => {
+  if (result?._tag === "Loaded") call.publish("Refreshed", key)
+  if (result?._tag !== "Failed") return Effect.void
+  call.publish("RefreshFailed", key)
+  if (replacesStale(call, result)) return Effect.void
+  const { context } = call.backend
+  // The names in the statistics are limited in number, so a prefix for each user does not flood the log.
+  const { store } = StoreStats.of(context, call.entries.name)
+  return Warnings.failedRefresh(context, store, result.cause, isNamedFailure(call, result))
+}

@@ -1,0 +1,87 @@
+/** The option `maxReloads`: it counts the reloads that a client runs for a store, and refuses those beyond the limit. */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as FiberId from "effect/FiberId"
+import * as ClientContext from "../../core/backend/ClientContext.js"
+import * as Fibers from "../../core/runtime/Fibers.js"
+import { Lru } from "../../core/runtime/Lru.js"
+import type { Call } from "../lookup/Call.js"
+import type { Missing } from "../lookup/Verdict.js"
+import * as ReloadPauses from "./ReloadPauses.js"
+import { ReloadTurns } from "./ReloadTurns.js"
+
+/** The right to reload one key. */
+export interface Permit {
+  /**
+   * Waits until all keys of the call are ready to load. Their fences and locks arrive at different times, and a batch
+   * would otherwise run its loader several times at once.
+   */
+  readonly ready?: Effect.Effect<void>
+  /** Ends the reload. Only the first call counts. */
+  readonly release: (hasFailed: boolean) => void
+}
+
+/** The keys that one call reloads. Together they count as one reload. */
+class Batch {
+  readonly permits = new Set<Permit>()
+  /** When the last of the keys' reloads is taken for hung, by the monotonic clock. */
+  hungAt = -Infinity
+  readonly #unready = new Set<Permit>()
+  readonly #allReady = Deferred.unsafeMake<void>(FiberId.none)
+
+  add(hungAt: number, onRelease: Permit["release"]): Permit {
+    const arrive = () => {
+      if (this.#unready.delete(permit) && this.#unready.size === 0) Deferred.unsafeDone(this.#allReady, Exit.void)
+    }
+    const permit: Permit = {
+      ready: Effect.zipRight(Effect.sync(arrive), Deferred.await(this.#allReady)),
+      release: (hasFailed) => {
+        arrive()
+        if (this.permits.delete(permit)) onRelease(hasFailed)
+      }
+    }
+    this.permits.add(permit)
+    this.#unready.add(permit)
+    this.hungAt = Math.max(this.hungAt, hungAt)
+    return permit
+  }
+}
+
+interface Reloads {
+  /** The running reloads, by their calls. */
+  readonly running: Map<object, Batch>
+  readonly turns: ReloadTurns
+}
+
+/** The reloads by their stores' names, since each tenant has its own view, and a store may be made for each call. */
+const storesOf = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, Reloads>(1000))
+
+const unlimited: Permit = { release: () => {} }
+
+/**
+ * Gives the permit to reload a key, or undefined if the reload must not start now. The permit lapses after `patience`
+ * milliseconds, because a reload that hangs may never release it.
+ */
+export const acquire = <A, E, R>(call: Call<A, E, R>, old: Missing, patience: number): Permit | undefined => {
+  const { backend, caller, entries } = call
+  const { maxReloads } = entries.settings
+  if (maxReloads === Infinity) return unlimited
+  const stores = storesOf(backend.context)
+  const { running, turns }: Reloads = stores.get(entries.name.text) ?? { running: new Map(), turns: new ReloadTurns() }
+  stores.set(entries.name.text, { running, turns })
+
+  const [entry, now] = [ReloadPauses.idOf(old), Fibers.now(caller.clock)]
+  for (const { hungAt, permits } of running.values()) {
+    if (now >= hungAt) for (const permit of permits) permit.release(true)
+  }
+  if (!running.has(call) && !turns.ask(entry, now, running.size < maxReloads)) return undefined
+
+  const batch = running.get(call) ?? new Batch()
+  running.set(call, batch)
+  const turn = turns.begin(entry)
+  return batch.add(now + patience, (hasFailed) => {
+    if (batch.permits.size === 0) running.delete(call)
+    if (hasFailed) turns.failed(turn, Math.min(Fibers.now(caller.clock) - now, patience), maxReloads)
+  })
+}
