@@ -54,9 +54,9 @@ const refused = {
     "lock cannot be combined with local"
   ],
   ...(isEffect3 && {
-    "a date has no text, and has to encode to JSON by itself": [
-      `GhostDB.store("s", Schema.Struct({ ...Model.fields, at: Schema.NullOr(${date}) }), { ttl: "1 hour" })`,
-      `NotJsonEncoded<"encoded.at is a Date, which JSON cannot hold: let the schema encode it, as Schema.Date does">`
+    "a set has to encode to JSON by itself": [
+      `GhostDB.store("s", Schema.Struct({ ...Model.fields, at: Schema.SetFromSelf(${date}) }), { ttl: "1 hour" })`,
+      `NotJsonEncoded<"encoded.at is a Map or Set, which JSON cannot hold: let the schema encode it, as Schema.Date does">`
     ]
   })
 }

@@ -21,6 +21,9 @@ export const files: Readonly<Record<string, string>> = {
   "src/entry/": "the second package is never installed from a git URL",
   "src/cache/codec/Parsers.ts": "the fast parser reads the schemas of Effect 3; Effect 4 has one of its own",
   "src/cache/codec/UnionTags.ts": "part of the fast parser",
+  "src/cache/codec/JsonForms.ts": "Effect 4 derives the JSON forms itself",
+  "src/cache/codec/AmbiguousJson.ts": "Effect 4 derives the JSON forms itself",
+  "test/cache/codec/driver-values.test.ts": "tests the JSON forms of the edition for Effect 3",
   "test/cache/codec/fast-parser.test.ts": "tests the fast parser",
   "test/cache/context/traversals.test.ts":
     "Effect 4 has no batched traversals: its resolvers collect requests by themselves",

@@ -1,4 +1,4 @@
-/** Helpers that inspect a schema's nodes, for code that walks through a value alongside its schema. */
+/** Helpers that inspect and copy a schema's nodes, for code that walks through a schema, or a value alongside it. */
 import type { AST } from "effect/SchemaAST"
 import type { List, Shape, Struct } from "./Shape.js"
 import { guardOf, shapeOf } from "./shapeOf.js"
@@ -11,6 +11,25 @@ export const memoized = <A>(make: (ast: AST) => A): ((ast: AST) => A) => {
     known.set(ast, made)
     return made
   }
+}
+
+/**
+ * Copies a schema node with some members replaced. If none differs it returns the node itself, so that a schema that
+ * already encodes JSON is unchanged.
+ */
+export const changed = <Node extends object>(node: Node, members: Partial<Node>): Node =>
+  Object.entries(members).every(([name, member]) => member === Reflect.get(node, name))
+    ? node
+    : Object.assign(Object.create(Object.getPrototypeOf(node)), node, members)
+
+/** `Array.map`, which returns the list itself if no item changes. */
+export const mapped = <List extends ReadonlyArray<unknown>>(
+  list: List,
+  f: (item: List[number], at: number) => List[number]
+): List => {
+  const items = list.map(f)
+  // The new list has the length and the type of items of the old one.
+  return items.every((item, at) => item === list[at]) ? list : (items as ReadonlyArray<unknown> as List)
 }
 
 export const shape: (ast: AST) => Shape = /* @__PURE__ */ memoized(shapeOf)

@@ -6,8 +6,8 @@ import * as Schema from "effect/Schema"
 import { illegal, shown } from "../../core/model/shown.js"
 import * as Redaction from "../../core/telemetry/Redaction.js"
 import * as AsJson from "../codec/AsJson.js"
+import * as Difference from "../codec/Difference.js"
 import * as SafeDecode from "../codec/SafeDecode.js"
-import * as Difference from "./Difference.js"
 import * as KeyContents from "./KeyContents.js"
 import * as KeyCopy from "./KeyCopy.js"
 import * as KeyText from "./KeyText.js"
@@ -28,16 +28,22 @@ export interface Encoded<K> {
 type OnExcess = "ignore" | "error"
 
 /** Turns a bigint into the number that has the same text in a key, so that a schema which takes both is noticed. */
-const asInText = (part: unknown): unknown => (typeof part === "bigint" ? Number(part) : part)
+const asInText = (part: unknown): unknown =>
+  typeof part === "bigint" && String(Number(part)) === String(part) ? Number(part) : part
 
 /**
  * Makes the encoder of keys. It throws if a key does not fit the schema, or if its encoded form has lost a part of it.
  */
 export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) => {
-  const schema = OptionalElements.orUndefined(AsJson.ofKey(given))
+  let encode: ((id: K) => Encoded<K>) | undefined
+  return (id) => {
+    // A suspended schema may not be declared yet when a store is made.
+    encode ??= encoderOf(OptionalElements.orUndefined(AsJson.ofKey(given)))
+    return encode(id)
+  }
+}
 
-  // Effect's parsers are looked up again for each key, since a suspended schema may not be declared yet when a store is
-  // made.
+const encoderOf = <K, I>(schema: Schema.Schema<K, I>): ((id: K) => Encoded<K>) => {
   const encode = (id: K, onExcessProperty: OnExcess) =>
     Effect.runSyncExit(SafeDecode.withoutValue(Schema.encode(schema)(id, { onExcessProperty }), schema.ast))
 
@@ -50,6 +56,12 @@ export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) 
   const encodesTo = (id: K, text: string) => {
     const same = Effect.runSyncExit(Effect.map(Schema.encode(schema)(id), (encoded) => KeyText.of(encoded) === text))
     return Exit.isSuccess(same) && same.value
+  }
+
+  /** Whether a text also stands for another key, which is encoded as that string. */
+  const isOfString = (id: K, text: string) => {
+    const other = decode(text, "ignore")
+    return Exit.isSuccess(other) && Difference.find(id, other.value) !== undefined && encodesTo(other.value, text)
   }
 
   const roundTrip = (id: K, onExcess: OnExcess) =>
@@ -75,6 +87,7 @@ export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) 
         withoutUndefined,
         lost
       })
+      if (typeof encoded === "bigint" && isOfString(id, text)) return result(id, [])
       const decoded = decode(encoded, onExcess)
       // A schema that only encodes is the user's own function for keys, and cannot be checked.
       if (Exit.isFailure(decoded)) return result(KeyCopy.plain(id), onExcess === "ignore" ? undefined : [])

@@ -1,7 +1,7 @@
 /** The text of an encoded key. Processes of all releases must find the same text for a key. */
 
 import { illegal } from "../../core/model/shown.js"
-import * as Difference from "./Difference.js"
+import * as Difference from "../codec/Difference.js"
 import * as Sha256 from "./Sha256.js"
 
 /** A string is quoted if it is empty, or looks like the JSON of another kind of key. */

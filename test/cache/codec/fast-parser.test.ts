@@ -3,10 +3,11 @@ import { inspect } from "node:util"
 import { expect, it } from "@effect/vitest"
 import { Cause, Effect, Either, Exit, Layer, ParseResult, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
+import * as AsJson from "../../../src/cache/codec/AsJson.js"
+import { isPlainObject } from "../../../src/cache/codec/Difference.js"
 import * as FastPath from "../../../src/cache/codec/FastPath.js"
 import * as SafeDecode from "../../../src/cache/codec/SafeDecode.js"
 import * as ValueCodec from "../../../src/cache/codec/ValueCodec.js"
-import { isPlainObject } from "../../../src/cache/keys/Difference.js"
 import * as JsonValue from "../../../src/core/model/JsonValue.js"
 import * as Random from "../../lab/simulation/Random.js"
 import type { AnySchema } from "../../support/schemas.js"
@@ -203,13 +204,13 @@ it("generated schemas decode and encode generated values as Effect's parser does
     const codec = ValueCodec.make(schema)
     for (let count = 0; count < 8; count++) {
       const stored = count % 2 === 0 ? json() : mutated(random, json(), oddJson)
-      const decoded = outcome(calls, () => SafeDecode.decoder(schema)(structuredClone(stored)))
+      const decoded = outcome(calls, () => SafeDecode.decoder(AsJson.ofValue(schema))(structuredClone(stored)))
       const fast = outcome(calls, () => codec.decode(count % 4 < 2 ? frozen(stored) : structuredClone(stored)))
       expectSame(fast, decoded, `seed ${seed}: decoding ${show(stored)}`)
       counts[Exit.isSuccess(decoded.exit) ? "decoded" : "refused"]++
       if (Exit.isFailure(decoded.exit)) continue
       for (const value of [decoded.exit.value, mutated(random, decoded.exit.value, oddValues)]) {
-        const encoded = outcome(calls, () => ValueCodec.encoder(schema)(value, "key"))
+        const encoded = outcome(calls, () => ValueCodec.encoder(AsJson.ofValue(schema))(value, "key"))
         const fast = outcome(calls, () => codec.encode("key", value))
         expectSame(fast, encoded, `seed ${seed}: encoding ${show(value)}`)
         counts[Exit.isSuccess(encoded.exit) ? "encoded" : "notEncoded"]++

@@ -52,7 +52,7 @@ const refused: Readonly<Record<string, Case>> = {
   "a member named by a symbol": [Schema.Struct({ [brand]: Schema.Number }), { [brand]: 1 }],
   "a declared Map": [Schema.instanceOf(Map), new Map([["secret", 1]])],
   "a declared Error": [Schema.instanceOf(Error), new Error("secret")],
-  "a declared Date": [Schema.instanceOf(Date), new Date(0)],
+  "a declared URL": [Schema.instanceOf(URL), new URL("urn:secret")],
   "an unknown Map": [Schema.Unknown, new Map([["secret", 1]])],
   "a Set in any value": [Schema.Any, { roles: [new Set(["secret"])] }],
   "unknown bytes": [Schema.Unknown, Uint8Array.of(1)],

@@ -38,7 +38,7 @@ it("keys and loaders must fit", () => {
 
 it("a key's schema has to encode to JSON by itself", () => {
   // @ts-expect-error: a key must have a JSON
-  GhostDB.forSchema(User, { key: Schema.instanceOf(Date) })
+  GhostDB.forSchema(User, { key: Schema.instanceOf(URL) })
 })
 
 it("what needs exact expiry is refused without it", () => {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Cause, Duration, Effect, Exit, HashSet, Option, Redacted, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import * as Difference from "../../../src/cache/keys/Difference.js"
+import * as Difference from "../../../src/cache/codec/Difference.js"
 import { settle } from "../../support/cache.js"
 import { recorder } from "../../support/recorder.js"
 

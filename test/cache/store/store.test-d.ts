@@ -166,23 +166,42 @@ describe("a store", () => {
     GhostDB.forSchema(Tree)
   })
 
-  it("a schema has to encode to JSON by itself", () => {
-    // @ts-expect-error the encoded side of the schema must be JSON
-    GhostDB.forSchema(Schema.Struct({ at: Schema.DateFromSelf }))
-    // @ts-expect-error
-    GhostDB.forSchema(Schema.BigIntFromSelf)
-    // @ts-expect-error
+  it("a schema may encode to what a driver returns", () => {
+    GhostDB.forSchema(Schema.Struct({ at: Schema.DateFromSelf }), { key: Schema.DateFromSelf })
+    GhostDB.forSchema(Schema.Record({ key: Schema.String, value: Schema.BigIntFromSelf }))
     GhostDB.forSchema(Schema.UndefinedOr(Schema.String))
-    // @ts-expect-error
     GhostDB.forSchema(Schema.Array(Schema.UndefinedOr(Schema.String)))
-    // @ts-expect-error
     GhostDB.forSchema(Schema.Struct({ a: Schema.UndefinedOr(Schema.String) }))
+    interface Reply {
+      readonly at: Date
+      readonly replies: ReadonlyArray<Reply>
+    }
+    const Reply: Schema.Schema<Reply> = Schema.Struct({
+      at: Schema.DateFromSelf,
+      replies: Schema.Array(Schema.suspend(() => Reply))
+    })
+    GhostDB.forSchema(Reply)
+  })
+
+  it("otherwise a schema has to encode to JSON by itself", () => {
+    // @ts-expect-error the encoded side of the schema must be JSON
+    GhostDB.forSchema(Schema.Struct({ at: Schema.DateFromSelf, link: Schema.instanceOf(URL) }))
+    // @ts-expect-error
+    GhostDB.forSchema(Schema.declare(Buffer.isBuffer))
+    // @ts-expect-error
+    GhostDB.forSchema(Schema.instanceOf(Int8Array))
+    // @ts-expect-error
+    GhostDB.forSchema(Schema.OptionFromSelf(Schema.DateFromSelf))
+    // @ts-expect-error
+    GhostDB.forSchema(Schema.ReadonlySetFromSelf(Schema.BigIntFromSelf))
+    // @ts-expect-error
+    GhostDB.forSchema(Schema.Void)
     // @ts-expect-error
     GhostDB.forSchema(Schema.Unknown)
     // @ts-expect-error
-    fetchUser.pipe(GhostDB.cached("1", { schema: Schema.DateFromSelf }))
+    GhostDB.cached("1", { schema: Schema.instanceOf(URL) })
     // @ts-expect-error
-    exact.getOrElse("1", fetchUser, { failure: { schema: Schema.DateFromSelf, ttl: 5 } })
+    exact.getOrElse("1", fetchUser, { failure: { schema: Schema.instanceOf(URL), ttl: 5 } })
   })
 })
 
@@ -277,7 +296,7 @@ describe("functions that are generic in the schema", () => {
     const storeOf = <A, I>(schema: Schema.Schema<A, I> & JsonEncoded<I>, prefix: string) =>
       GhostDB.forSchema(schema, { prefix })
     // @ts-expect-error the encoded side must be JSON
-    storeOf(Schema.DateFromSelf, "d:")
+    storeOf(Schema.instanceOf(URL), "d:")
   })
 })
 

@@ -11,31 +11,13 @@
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaParts from "../../core/telemetry/SchemaParts.js"
+import { changed, mapped } from "./SchemaNodes.js"
 
 /**
  * The encoded types that a store accepts. All are accepted, since a type does not show whether its schema has a JSON
  * form.
  */
 export type Accepted<I> = I
-
-/**
- * Copies a schema node with some members replaced. If none differs it returns the node itself, so that a schema that
- * already encodes JSON is unchanged.
- */
-const changed = <Node extends object>(node: Node, members: Partial<Node>): Node =>
-  Object.entries(members).every(([name, member]) => member === Reflect.get(node, name))
-    ? node
-    : Object.assign(Object.create(Object.getPrototypeOf(node)), node, members)
-
-/** `Array.map`, which returns the list itself if no item changes. */
-const mapped = <List extends ReadonlyArray<unknown>>(
-  list: List,
-  f: (item: List[number], at: number) => List[number]
-): List => {
-  const items = list.map(f)
-  // The new list has the length and the type of items of the old one.
-  return items.every((item, at) => item === list[at]) ? list : (items as ReadonlyArray<unknown> as List)
-}
 
 const derived = (ast: SchemaAST.AST): SchemaAST.AST => Schema.toCodecJson(Schema.make<Schema.Top>(ast)).ast
 

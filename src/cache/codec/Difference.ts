@@ -1,4 +1,4 @@
-/** Compares a key with what its encoded form decodes to, in order to find what the encoding has lost. */
+/** Compares a key or a value with what its encoded form decodes to, in order to find what the encoding has lost. */
 
 import * as Chunk from "effect/Chunk"
 import * as Either from "effect/Either"
@@ -19,7 +19,7 @@ export const isPlainObject = (part: object): boolean => [Object.prototype, null]
 export const namesOf = (part: object): ReadonlyArray<string | symbol> => Reflect.ownKeys({ ...part })
 
 /**
- * The first part in which a key differs from its decoded copy; undefined if there is none. As in JSON, the order of
+ * The first part in which a value differs from its decoded copy; undefined if there is none. As in JSON, the order of
  * members does not count, a member that is `undefined` is absent, and -0 is 0.
  */
 export const find = (given: unknown, copy: unknown): Path | undefined => {
