@@ -6,18 +6,19 @@
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import type { ToJson } from "../../core/model/Json.js"
+import type { Json, ToJson } from "../../core/model/Json.js"
 import * as SchemaMessages from "../../core/telemetry/SchemaMessages.js"
 import * as SchemaParts from "../../core/telemetry/SchemaParts.js"
 import * as AmbiguousJson from "./AmbiguousJson.js"
 import * as JsonForms from "./JsonForms.js"
 import { changed, isObject, mapped, memoized } from "./SchemaNodes.js"
+import type { Stored } from "./Stored.js"
 import * as UnionTags from "./UnionTags.js"
 
 type AST = SchemaAST.AST
 
-/** The encoded types that a store accepts as they are. */
-export type Accepted<I> = ToJson<I>
+/** The encoded types that a store accepts. `ToJson` comes last, since it cannot follow a list that contains itself. */
+export type Accepted<I> = [Stored<I>] extends [Json] ? I : ToJson<I>
 
 /**
  * Where a node stands. An `"item"` is in a list, or is the whole value. A `"member"` of an object is left out if it is
