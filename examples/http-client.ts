@@ -28,15 +28,18 @@ const replies = GhostDB.store("http", Reply, {
   key: Schema.Redacted(Schema.String), // The key is hashed, since headers can hold secrets.
   ttl: secondsToKeep,
   staleFor: "1 day", // An expired response is kept for its ETag, and is served while the web server is down.
-  timeout: { soft: "5 seconds" } // Callers wait this long before they take the stale one.
+  timeout: { soft: "5 seconds" }, // Callers take the stale one when its reload has run this long.
+  maxReloads: 2 // This leaves one of the three downloads to the misses.
 })
 
 /** Fails the load on a status such as 503, so that the stale response stays cached. */
-class Unavailable extends Data.TaggedError("Unavailable")<{ message: string }> {}
+class Unavailable extends Data.TaggedError("Unavailable")<{ message: string; head: ResponseInit }> {}
 
 const makeClient = Effect.gen(function* () {
   const client = yield* HttpClient.HttpClient
   const cache = yield* replies.bound
+  // A reload outlives its caller, so the limit on requests is inside the load.
+  const inTurn = (yield* Effect.makeSemaphore(3)).withPermits(1)
 
   const get = Effect.fnUntraced(function* (request: HttpClientRequest.HttpClientRequest) {
     let own: HttpClientResponse.HttpClientResponse | undefined
@@ -55,7 +58,8 @@ const makeClient = Effect.gen(function* () {
       }
       own = response
       if (status >= 500 || status === 429) {
-        return yield* new Unavailable({ message: `status ${status}` })
+        const retryAfter = Object.entries(headers).filter(([name]) => name === "retry-after")
+        return yield* new Unavailable({ message: `status ${status}`, head: { status, headers: retryAfter } })
       }
       const head = { status, headers, body: new Uint8Array() }
       if (secondsToKeep(head) === 0) return head
@@ -64,12 +68,16 @@ const makeClient = Effect.gen(function* () {
 
     const parts = [request.url, [...request.urlParams], Object.entries(request.headers)]
     const reply = yield* cache
-      .getOrElse(Redacted.make(JSON.stringify(parts)), download)
-      .pipe(Effect.catchTag("Unavailable", () => Effect.succeed(undefined)))
+      .getOrElse(Redacted.make(JSON.stringify(parts)), (previous) => inTurn(download(previous)))
+      .pipe(Effect.catchTag("Unavailable", Effect.succeed))
 
+    // Concurrent callers share a refusal, since a request for each would add to the web server's trouble.
+    if (reply instanceof Unavailable) {
+      return own ?? HttpClientResponse.fromWeb(request, new Response(null, reply.head))
+    }
     // Concurrent callers share one download, but must not share a response that is private.
-    if (reply === undefined || secondsToKeep(reply) === 0) {
-      return own ?? (yield* client.execute(request))
+    if (secondsToKeep(reply) === 0) {
+      return own ?? (yield* inTurn(client.execute(request)))
     }
     return HttpClientResponse.fromWeb(request, new Response(reply.body.slice(), reply))
   })

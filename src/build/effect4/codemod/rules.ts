@@ -119,6 +119,7 @@ export const members: Readonly<Record<string, Names>> = {
     random: "effect/Random#Random",
     runtime: "context",
     tapErrorCause: "tapCause",
+    makeSemaphore: "effect/Semaphore#make",
     unsafeMakeSemaphore: "effect/Semaphore#makeUnsafe",
     unsafeMakeLatch: "effect/Latch#makeUnsafe",
     whenEffect: "when",
