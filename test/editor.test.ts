@@ -1,9 +1,8 @@
 /** What an editor shows for a store: its type, and the help of its constructors and options. */
-import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import ts from "typescript"
 import * as Defaults from "../src/cache/options/Defaults.js"
-import { root } from "./support/compiler.js"
+import { editorOn } from "./support/editor.js"
 
 const options = `ttl: 60, prefix: "a:", version: 1, inheritTags: true, onDecodeError: "miss", readTimeout: "1 second"`
 
@@ -19,18 +18,7 @@ GhostDB.forSchema; GhostDB.cached; GhostDB.cachedFunction
 functions.forSchema; functions.cached; functions.cachedFunction
 `
 
-const file = join(root, "src", "in-the-editor.ts")
-
-const service = ts.createLanguageService({
-  getScriptFileNames: () => [file],
-  getScriptVersion: () => "1",
-  getScriptSnapshot: (name) => ts.ScriptSnapshot.fromString(name === file ? program : (ts.sys.readFile(name) ?? "")),
-  getCurrentDirectory: () => root,
-  getCompilationSettings: () => ({ strict: true, types: [], module: ts.ModuleKind.NodeNext }),
-  getDefaultLibFileName: ts.getDefaultLibFilePath,
-  fileExists: ts.sys.fileExists,
-  readFile: ts.sys.readFile
-})
+const { file, service } = editorOn(program)
 
 /** What the editor shows for the first `name` that follows the text `after`. */
 const hover = (after: string, name: string) => {

@@ -1,14 +1,13 @@
 /** A function whose results are cached by its arguments: a store whose keys are those arguments. */
 
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import type { NoMoreServers } from "../../core/model/GhostDBError.js"
 import type { DeleteResult } from "../../core/model/GhostDBService.js"
-import * as misuse from "../../core/model/misuse.js"
-import { refuseOldSchema } from "../../core/model/oldSchema.js"
 import { illegal, shown } from "../../core/model/shown.js"
-import type { Encoded } from "../keys/KeyEncoding.js"
 import type { Written } from "../options/StoreOptions.js"
+import type { Args } from "./Arguments.js"
+import * as Arguments from "./Arguments.js"
+import * as DroppedArguments from "./DroppedArguments.js"
 import * as Internals from "./Internals.js"
 import type { Invalidating, StoreOf } from "./StoreOf.js"
 
@@ -129,62 +128,34 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
 }
 
 /**
- * The number of arguments that the schema `args` describes. Throws if untyped code gives a wrong function, schema or
- * prefix.
+ * The parameters of a memoized function whose option `args` has the type `K`. `P` is inferred as the same type if that
+ * is an array. They are compared inside `Array`, because the compiler decides that also for a generic `P`.
  */
-export const arityOf = (f: unknown, args: unknown, prefix: unknown): number => {
-  const refuse = (problem: string) => illegal(problem)
-  if (typeof f !== "function") throw refuse(`it takes a function and its options, not ${shown(f)}`)
-  if (typeof prefix !== "string" || prefix === "") throw refuse('each function needs a prefix of its own, as "rate:"')
-  refuseOldSchema(args)
-  const [elements, rest] = ["elements", "rest"].map((name) => Schema.isSchema(args) && Reflect.get(args.ast, name))
-  if (!Array.isArray(elements) || !Array.isArray(rest)) throw refuse("args is a Schema.Tuple of the arguments")
-  return rest.length > 0 ? Infinity : elements.length
+export type MemoizedArguments<K, P extends Args> = Array<K> extends Array<P> ? P : readonly [K]
+
+/** The key of such a function: the list of its arguments, or the only one. */
+export type MemoizedKey<K, P extends Args> = Array<K> extends Array<P> ? P : K
+
+/** Throws if untyped code gives a wrong function or prefix. */
+export const check = (f: unknown, prefix: unknown): void => {
+  if (typeof f !== "function") throw illegal(`it takes a function and its options, not ${shown(f)}`)
+  if (typeof prefix !== "string" || prefix === "") throw illegal('each function needs a prefix of its own, as "rate:"')
 }
 
-/** Turns a use of a key and its load into a function of the arguments. */
-export const takingArguments = <P extends ReadonlyArray<unknown>, A, E, R>(
-  f: (...args: P) => Effect.Effect<A, E, R>,
-  arity: number,
-  encode: (args: P) => Encoded<P>
-) => {
-  const copyOf = (args: P): P => {
-    try {
-      return args.some((arg) => typeof arg === "object") ? encode(args).copy : args
-    } catch {
-      // The store encodes the arguments too, and decides what follows if they do not fit.
-      return args
-    }
-  }
-  return <B>(use: (key: P, result: Effect.Effect<A, E, R>) => B) =>
-    (...given: P): B => {
-      // `Effect.forEach` also passes an index, which must not become part of the key.
-      const args = given.slice(0, arity) as ReadonlyArray<unknown> as P
-      // The arguments are copied, since the caller may change its objects as soon as this returns, and the function may
-      // change the objects that it gets.
-      const key = copyOf(args)
-      const result = Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...copyOf(key))))
-      return use(key, result)
-    }
-}
-
-export const make = <Self, P extends ReadonlyArray<unknown>, A, E, R, G>(
-  store: StoreOf<Self, A, never, R, "exact", G, Written, P, never>,
-  f: (...args: P) => Effect.Effect<A, E, R>,
-  arity: number,
-  encode: (args: P) => Encoded<P>
-): CachedFunction<Self, P, A, E, R, G> => {
-  const taking = takingArguments(f, arity, encode)
-  return Object.assign(
-    Internals.share(
-      taking((key, result) => store.getOrElse(key, result)),
-      store
-    ),
-    {
-      invalidating: taking((key) => store.invalidating(key)),
-      delete: taking((key) => store.delete(key)),
-      refresh: taking((key, result) => store.refresh(key, result)),
-      bound: Effect.map(store.bound, (store) => make(store, f, arity, encode))
-    }
-  )
+export const make = <Self, A, E, R, G>(
+  store: StoreOf<Self, A, never, R, "exact", G, Written, unknown, never>,
+  f: (...args: never) => Effect.Effect<A, E, R>,
+  args: Arguments.Arguments,
+  definition: DroppedArguments.Definition<Self>
+): CachedFunction<Self, Args, A, E, R, G> => {
+  // The function gets only the arguments that `args` describes.
+  const taking = Arguments.taking(f as () => Effect.Effect<A, E, R>, args)
+  const call = taking((key, result) => store.getOrElse(key, result))
+  const refresh = taking((key, result) => store.refresh(key, result))
+  return Object.assign(Internals.share(DroppedArguments.reporting(definition, call), store, !args.isList), {
+    invalidating: taking((key) => store.invalidating(key)),
+    delete: taking((key) => store.delete(key)),
+    refresh: DroppedArguments.reporting(definition, refresh),
+    bound: Effect.zipWith(store.bound, DroppedArguments.bound(definition), (store, own) => make(store, f, args, own))
+  })
 }

@@ -211,6 +211,8 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     throw illegal(`namespace is a function of a row, not ${shown(namespace)}`)
   const unnamed = keys !== undefined && namespace === undefined ? internals?.views : undefined
   if (unnamed?.rule === "required") throw illegal("its store demands a namespace, so it needs namespace: (row) => ...")
+  // A rule gives the arguments of every cached function as a list.
+  const idOf = (key: unknown) => (internals?.isKeyedByArgument === true && Array.isArray(key) ? key[0] : key)
   const entriesOf = (note: string): Entries => {
     const row = decode(JSON.parse(note))
     const tenant = namespace === undefined ? null : namespace(row)
@@ -218,7 +220,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     return {
       keys:
         keys && internals
-          ? listOf("keys", keys(row)).map((key) => (internals.views?.of(owner) ?? internals).fix(key).key)
+          ? listOf("keys", keys(row)).map((key) => (internals.views?.of(owner) ?? internals).fix(idOf(key)).key)
           : [],
       tags: tags ? Owners.expired(owner, listOf("tags", tags(row))) : []
     }

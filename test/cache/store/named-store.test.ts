@@ -14,7 +14,7 @@ const text = (key: string, row: string) => texts.getOrElse(key, Effect.succeed(r
 it("untyped code is told what is missing", () => {
   expect(() => GhostDB.store("user", User, {} as never)).toThrow(/ttl is required/)
   expect(() => GhostDB.store(User as never, { ttl } as never, undefined as never)).toThrow(/first argument is a name/)
-  expect(() => GhostDB.memoize("f", () => Effect.succeed(1), { ttl } as never)).toThrow(/args is a Schema.Tuple/)
+  expect(() => GhostDB.memoize("f", () => Effect.succeed(1), { ttl } as never)).toThrow(/args is the Schema/)
 })
 
 describe("a load gives what a hit would", () => {

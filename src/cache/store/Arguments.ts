@@ -1,0 +1,100 @@
+/** How the option `args` of a cached function turns the arguments of a call into a key. */
+import * as Effect from "effect/Effect"
+import * as Equal from "effect/Equal"
+import * as Schema from "effect/Schema"
+import type { AST } from "effect/SchemaAST"
+import * as misuse from "../../core/model/misuse.js"
+import { refuseOldSchema } from "../../core/model/oldSchema.js"
+import { illegal } from "../../core/model/shown.js"
+import * as SchemaNodes from "../codec/SchemaNodes.js"
+import type { List, Shape } from "../codec/Shape.js"
+import * as KeyEncoding from "../keys/KeyEncoding.js"
+
+export type Args = ReadonlyArray<unknown>
+
+export interface Arguments {
+  /** The number of arguments that `args` describes, which may be `Infinity`. */
+  readonly arity: number
+  /** Whether the key is the list of the arguments. Otherwise it is the only one. */
+  readonly isList: boolean
+  readonly encode: (args: Args) => KeyEncoding.Encoded<Args>
+}
+
+/** The cast is safe, because the signatures of cached functions let the schema need no services. */
+const encoderOf = (list: unknown) => KeyEncoding.make(list as Schema.Schema<Args, unknown>)
+
+const schemaOf = (args: unknown) => {
+  refuseOldSchema(args)
+  if (Schema.isSchema(args)) return args
+  throw illegal("args is the Schema of its argument, or a Schema.Tuple of several")
+}
+
+const single = (args: unknown): Arguments => ({
+  arity: 1,
+  isList: false,
+  encode: encoderOf(Schema.Tuple(schemaOf(args)))
+})
+
+/** The arguments of a schema that is itself a tuple or an array; otherwise undefined. */
+const spread = (args: unknown): Arguments | undefined => {
+  refuseOldSchema(args)
+  const [elements, rest] = ["elements", "rest"].map((name) => Schema.isSchema(args) && Reflect.get(args.ast, name))
+  if (!Array.isArray(elements) || !Array.isArray(rest)) return undefined
+  return { arity: rest.length > 0 ? Infinity : elements.length, isList: true, encode: encoderOf(args) }
+}
+
+/** The arguments of `GhostDB.cachedFunction`, which are always a list. Throws if `args` is invalid. */
+export const ofCachedFunction = (args: unknown): Arguments => {
+  const list = spread(args)
+  if (list === undefined) throw illegal("args is a Schema.Tuple of the arguments")
+  return list
+}
+
+/** Whether a node's values are arrays. A declared type, such as that of `Schema.Data`, is asked with a sample. */
+const hasArrays = (ast: AST): boolean => {
+  const shape = SchemaNodes.shape(ast)
+  if (shape._tag !== "Declared" || shape.parameters.length === 0) return shape._tag === "List"
+  const sample = Object.assign([], { [Equal.symbol]: () => false })
+  return shape.parameters.every(hasArrays) && shape.map(sample, (_, part) => part) !== undefined
+}
+
+/** The arguments of `GhostDB.memoize`, for which any tuple or array is a list. Throws if `args` is invalid. */
+export const ofMemoize = (args: unknown): Arguments => {
+  const list = spread(args)
+  if (list !== undefined) return list
+  // The compiler takes every array type for a list, and would let several arguments pass.
+  if (SchemaNodes.members(schemaOf(args).ast).every(hasArrays))
+    throw illegal("args wraps an array, and may mean one argument or several: for one, put it into a Schema.Tuple")
+  return single(args)
+}
+
+const isTuple = (shape: Shape): shape is List => shape._tag === "List" && shape.rest.length === 0
+
+/** The arguments of `Outbox.query`, for which only a tuple without a rest is a list. Throws if `args` is invalid. */
+export const ofQuery = (args: unknown): Arguments => {
+  const shape = SchemaNodes.shape(schemaOf(args).ast)
+  // The type of `Schema.Data` around a tuple is that tuple, so the compiler would let several arguments pass.
+  if (shape._tag === "Declared" && shape.parameters.map(SchemaNodes.shape).some(isTuple))
+    throw illegal("args wraps a tuple, and may mean one argument or several: for one, put it into a Schema.Tuple")
+  return isTuple(shape) ? { arity: shape.elements.length, isList: true, encode: encoderOf(args) } : single(args)
+}
+
+/** Turns a use of a key and its load into a function of the arguments. */
+export const taking = <A, E, R>(f: (...args: Args) => Effect.Effect<A, E, R>, { arity, encode, isList }: Arguments) => {
+  const copyOf = (args: Args): Args => {
+    try {
+      return args.some((arg) => typeof arg === "object") ? encode(args).copy : args
+    } catch {
+      // The store encodes the arguments too, and decides what follows if they do not fit.
+      return args
+    }
+  }
+  return <B>(use: (key: unknown, result: Effect.Effect<A, E, R>) => B) =>
+    (...given: Args): B => {
+      // `Effect.forEach` also passes an index, which must not become part of the key. The arguments are copied, since
+      // the caller may change its objects as soon as this returns, and the function may change those that it gets.
+      const args = copyOf(given.slice(0, arity))
+      const result = Effect.suspend(() => misuse.effect("a cached function returns an effect", f(...copyOf(args))))
+      return use(isList ? args : args[0], result)
+    }
+}
