@@ -106,5 +106,7 @@ test("an audit names a user from the context, and a name that is used twice, as 
     class User extends Context.Tag("User")<User, string>() {}
     const own = GhostDB.memoize("own", () => Effect.map(User, String), { ...base, args: Schema.Tuple() })
     const reads = Effect.forEach(["ann", "bob"], (user) => Effect.provideService(own(), User, user))
-    expect(defectOf(yield* Effect.exit(GhostDB.auditAll(reads)))).toMatch(/the current user, or two queries .* same name/)
+    expect(defectOf(yield* Effect.exit(GhostDB.auditAll(reads)))).toMatch(
+      /the current user, or two queries .* same name/
+    )
   }))
