@@ -178,6 +178,8 @@ export const members: Readonly<Record<string, Names>> = {
     DateFromSelf: "Date",
     Duration: "DurationFromString",
     Object: "ObjectKeyword",
+    OptionFromSelf: "Option",
+    ReadonlySetFromSelf: "ReadonlySet",
     "Schema.Type": "Schema.Type",
     "Schema.Encoded": "Codec.Encoded",
     compose: "decodeTo",
