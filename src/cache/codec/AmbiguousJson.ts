@@ -50,7 +50,10 @@ export const make = (
     const encoded = ParseResult.encodeUnknown(Schema.make(original))(value, options)
     const expected = ParseResult.flatMap(encoded, (encoded) => decode(original, encoded))
     return ParseResult.flatMap(expected, (expected) =>
-      ParseResult.map(decode(union, JsonValue.copy(json)), (actual) => Difference.find(expected, actual) === undefined)
+      ParseResult.map(
+        decode(union, JsonValue.copy(json)),
+        (actual) => Difference.find(expected, actual, true) === undefined
+      )
     )
   }
   const union: SchemaAST.AST = SchemaAST.Union.make([

@@ -56,18 +56,28 @@ const mayHave = (ast: AST, partsOf: typeof encodedParts, test: (node: AST) => bo
   }
 }
 
+/** The nodes that describe the same encoded value as a node, and not its members or items. */
+const alternatives = (ast: AST) => (ast._tag === "TypeLiteral" || ast._tag === "TupleType" ? [] : encodedParts(ast))
+
+const isNull = (ast: AST): boolean => ast._tag === "Literal" && ast.literal === null
+
+/** A node with a fallback decodes any JSON. */
+const hasFallback = (ast: AST): boolean => SchemaAST.DecodingFallbackAnnotationId in ast.annotations
+
 const mayEncodeToUndefined = (ast: AST): boolean =>
+  mayHave(ast, alternatives, (node) => node._tag === "UndefinedKeyword" || isOpaque(node))
+
+const mayDecodeNull = (ast: AST): boolean =>
   mayHave(
     ast,
-    (node) => (node._tag === "TypeLiteral" || node._tag === "TupleType" ? [] : encodedParts(node)),
-    (node) => node._tag === "UndefinedKeyword" || isOpaque(node)
+    alternatives,
+    (node) => isNull(node) || isOpaque(node) || hasFallback(node) || /^(Any|Unknown|Void)Keyword$/.test(node._tag)
   )
 
 /** Whether JSON always tells a union's members apart: besides null and undefined it has only one, or each has a tag. */
 const isUnambiguous = (union: SchemaAST.Union, place: Place): boolean => {
-  if (place === "item" && mayEncodeToUndefined(union)) return false
-  const isNullish = (ast: AST) => ast._tag === "UndefinedKeyword" || (ast._tag === "Literal" && ast.literal === null)
-  const others = union.types.filter((type) => !isNullish(type))
+  if (place === "item" && mayEncodeToUndefined(union) && mayDecodeNull(union)) return false
+  const others = union.types.filter((type) => type._tag !== "UndefinedKeyword" && !isNull(type))
   const areTagged = (isDecoding: boolean) => UnionTags.sort(others, isDecoding)?.untagged.length === 0
   return others.length < 2 || (areTagged(true) && areTagged(false))
 }
@@ -117,11 +127,11 @@ const converter = (place: Place) =>
     if (isOpaque(ast)) return ambiguous(allForms(place).map((form) => form(ast)))
     const converted = withConvertedParts(ast, place)
     if (converted === ast) return ast
-    // A member that encodes JSON itself is preferred, so `Union(DateFromSelf, DateFromNumber)` works in either order.
-    if (ast._tag === "Union" && !isUnambiguous(ast, place))
-      return ambiguous([...ast.types.filter((type) => converters[place](type) === type), converted])
-    // A node with a fallback decodes any JSON.
-    return SchemaAST.DecodingFallbackAnnotationId in ast.annotations ? ambiguous([converted]) : converted
+    if (ast._tag !== "Union" || isUnambiguous(ast, place)) return hasFallback(ast) ? ambiguous([converted]) : converted
+    // A value prefers a member that encodes JSON itself, so `Union(DateFromSelf, DateFromNumber)` stores a number in
+    // either order. A key does not, since that number may be another key.
+    const preferred = place === "key" ? [] : ast.types.filter((type) => converters[place](type) === type)
+    return ambiguous([...preferred, converted])
   })
 
 /** They remember their results, because Effect compiles a parser for each node that a recursive schema leads to. */

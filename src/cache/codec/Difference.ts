@@ -20,32 +20,38 @@ export const namesOf = (part: object): ReadonlyArray<string | symbol> => Reflect
 
 /**
  * The first part in which a value differs from its decoded copy; undefined if there is none. As in JSON, the order of
- * members does not count, a member that is `undefined` is absent, and -0 is 0.
+ * members does not count, a member that is `undefined` is absent, and -0 is 0. With `isStrict`, an instance also differs
+ * from a struct with the same members.
  */
-export const find = (given: unknown, copy: unknown): Path | undefined => {
+export const find = (given: unknown, copy: unknown, isStrict = false): Path | undefined => {
   if (given === copy || Object.is(given, copy)) return undefined
   // Functions count as equal, because each instance of a class has its own copy of an arrow-function method.
   if (typeof given === "function" && typeof copy === "function") return undefined
   if (typeof given !== "object" || typeof copy !== "object" || given === null || copy === null) return []
-  if (isList(given)) return isList(copy) ? inList(given, copy) : []
-  if (isUnordered(given)) return isUnordered(copy) ? inAnyOrder(roughlySorted(given), roughlySorted(copy)) : []
+  if (isList(given)) return isList(copy) ? inList(given, copy, isStrict) : []
+  if (isUnordered(given))
+    return isUnordered(copy) ? inAnyOrder(roughlySorted(given), roughlySorted(copy), isStrict) : []
   // The path ends here, since a secret may be the name of a member.
   if (Redacted.isRedacted(given) && Redacted.isRedacted(copy)) {
-    return find(Redacted.value(given), Redacted.value(copy)) && []
+    return find(Redacted.value(given), Redacted.value(copy), isStrict) && []
   }
   if (Object.getPrototypeOf(given) !== Object.getPrototypeOf(copy)) {
+    // A struct whose members are all optional accepts a Date too, and keeps nothing of it.
+    if (isStrict || (hasJson(given) && namesOf(given).length + namesOf(copy).length === 0)) return []
     // Schemas accept an instance for a struct and a struct for an instance. Two classes may behave differently.
-    return hasClass(given) && hasClass(copy) ? [] : inMembers(given, copy)
+    return hasClass(given) && hasClass(copy) ? [] : inMembers(given, copy, isStrict)
   }
   // `Equal.equals` would compare hashes first, which differ for equal Durations in different units.
   if (Equal.isEqual(given) && Equal.isEqual(copy) && given[Equal.symbol](copy)) return undefined
   // An Option or an Either is compared by its members, since its JSON would hide any `Redacted` inside it, and make the
   // order of a Set matter.
-  if (Option.isOption(given) || Either.isEither(given)) return inMembers(given, copy)
-  if (Chunk.isChunk(given) && Chunk.isChunk(copy)) return inList([...given], [...copy])
+  if (Option.isOption(given) || Either.isEither(given)) return inMembers(given, copy, isStrict)
+  if (Chunk.isChunk(given) && Chunk.isChunk(copy)) return inList([...given], [...copy], isStrict)
   // The members of a Date or a URL do not show its content.
   const isOpaque = Equal.isEqual(given) || namesOf(given).length === 0
-  return isOpaque && hasJson(given) && hasJson(copy) ? find(given.toJSON(), copy.toJSON()) : inMembers(given, copy)
+  return isOpaque && hasJson(given) && hasJson(copy)
+    ? find(given.toJSON(), copy.toJSON(), isStrict)
+    : inMembers(given, copy, isStrict)
 }
 
 const isList = (part: object): part is ArrayLike<unknown> => Array.isArray(part) || part instanceof Uint8Array
@@ -59,10 +65,10 @@ const hasClass = (part: object): boolean => (Object.getPrototypeOf(part)?.constr
 const hasJson = (part: object): part is { readonly toJSON: () => unknown } =>
   Predicate.hasProperty(part, "toJSON") && typeof part.toJSON === "function"
 
-const inList = (given: ArrayLike<unknown>, copy: ArrayLike<unknown>): Path | undefined => {
+const inList = (given: ArrayLike<unknown>, copy: ArrayLike<unknown>, isStrict: boolean): Path | undefined => {
   if (given.length !== copy.length) return []
   for (let at = 0; at < given.length; at++) {
-    const path = find(given[at], copy[at])
+    const path = find(given[at], copy[at], isStrict)
     if (path !== undefined) return [String(at), ...path]
   }
   return undefined
@@ -78,22 +84,22 @@ const roughlySorted = (items: Iterable<unknown>): Array<unknown> => {
   return hinted.sort((one, other) => Order.string(one.hint, other.hint)).map(({ item }) => item)
 }
 
-const inAnyOrder = (given: Array<unknown>, unmatched: Array<unknown>): Path | undefined => {
+const inAnyOrder = (given: Array<unknown>, unmatched: Array<unknown>, isStrict: boolean): Path | undefined => {
   // Both lists are searched from the end, so that items in the same order take one step each.
   for (const item of given.reverse()) {
     let at = unmatched.length - 1
-    while (at >= 0 && find(item, unmatched[at]) !== undefined) at--
+    while (at >= 0 && find(item, unmatched[at], isStrict) !== undefined) at--
     if (at < 0) return []
     unmatched.splice(at, 1)
   }
   return unmatched.length === 0 ? undefined : []
 }
 
-const inMembers = (given: object, copy: object): Path | undefined => {
+const inMembers = (given: object, copy: object, isStrict: boolean): Path | undefined => {
   // The tag of an Option or an Either is a member of its prototype.
   const tag = "_tag" in copy ? ["_tag"] : []
   for (const name of new Set([...tag, ...namesOf(given), ...namesOf(copy)])) {
-    const path = find(Reflect.get(given, name), Reflect.get(copy, name))
+    const path = find(Reflect.get(given, name), Reflect.get(copy, name), isStrict)
     if (path !== undefined) return [String(name), ...path]
   }
   return undefined

@@ -52,6 +52,10 @@ test("a failure with a date is cached", () =>
     expect((yield* Effect.flip(store.getOrElse("k", Effect.succeed(1)))).at).toEqual(day)
   }))
 
+const Filter = Schema.Struct({ daysAgo: Schema.optional(Schema.Number) })
+
+class Visit extends Schema.Class<Visit>("Visit")({ at: Day }) {}
+
 const stored: Readonly<Record<string, readonly [AnySchema, unknown, json: unknown]>> = {
   "a date": [Schema.ValidDateFromSelf, day, iso],
   "a declared date": [Schema.instanceOf(Date), day, iso],
@@ -64,6 +68,7 @@ const stored: Readonly<Record<string, readonly [AnySchema, unknown, json: unknow
   "a date before its text": [Schema.Union(Day, Schema.DateFromString), day, iso],
   "a date before its number": [Schema.Union(Day, Schema.DateFromNumber), day, 5],
   "a date beside other strings": [Schema.Union(Schema.UUID, Schema.Literal("never"), Big, Day), day, iso],
+  "a date before a struct that takes any object": [Schema.Union(Day, Filter), day, iso],
   "a string that looks like a date": [Schema.Union(Day, Schema.String), iso, iso]
 }
 
@@ -89,6 +94,11 @@ const unstored: Readonly<Record<string, readonly [AnySchema, unknown, reason: st
   "a date with a fallback": [
     Day.annotations({ decodingFallback: () => Effect.succeed(new Date(0)) }),
     day,
+    anotherKind
+  ],
+  "an instance beside a struct of texts": [
+    Schema.Union(Visit, Schema.Struct({ at: Schema.Date })),
+    new Visit({ at: day }),
     anotherKind
   ],
   "an invalid date": [Day, new Date(Number.NaN), "Expected a valid Date at $.it"],
@@ -122,6 +132,9 @@ const rivals: Readonly<Record<string, readonly [AnySchema, unknown, unknown]>> =
   "a bigint and its number, beside another": [Schema.Tuple(Big, Schema.Union(Big, Schema.Number)), [1n, 5], [1n, 5n]],
   "a bigint with and without a further member": [Schema.Struct({ id: Big }), { id: 1n }, { id: 1n, page: 2 }],
   "bigints that round to one number": [Big, 2n ** 63n, 2n ** 63n + 1n],
+  "dates before a struct that takes any object": [Schema.Union(Day, Filter), day, new Date(6)],
+  "such a struct and a date after it": [Schema.Union(Filter, Day), {}, day],
+  "a date and its number": [Schema.Union(Day, Schema.DateFromNumber, Schema.Number), 5, day],
   "null and undefined": [Schema.Tuple(Schema.NullishOr(Day)), [null], [undefined]]
 }
 
