@@ -129,12 +129,13 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
 
 /**
  * The parameters of a memoized function whose option `args` has the type `K`. `P` is inferred as the same type if that
- * is an array. They are compared inside `Array`, because the compiler decides that also for a generic `P`.
+ * is an array. They are compared inside `Array`, because the compiler decides that also for a generic `P`. `K` is
+ * unknown where `Parameters` or `ReturnType` looks at the signature.
  */
-export type MemoizedArguments<K, P extends Args> = Array<K> extends Array<P> ? P : readonly [K]
+export type MemoizedArguments<K, P extends Args> = Array<K> extends Array<P> ? P : unknown extends K ? P : readonly [K]
 
 /** The key of such a function: the list of its arguments, or the only one. */
-export type MemoizedKey<K, P extends Args> = Array<K> extends Array<P> ? P : K
+export type MemoizedKey<K, P extends Args> = Array<K> extends Array<P> ? P : unknown extends K ? P : K
 
 /** Throws if untyped code gives a wrong function or prefix. */
 export const check = (f: unknown, prefix: unknown): void => {

@@ -20,6 +20,8 @@ const listed = { ...base, args: ${tuple("Schema.Number")} }
 `
 
 const marked = [
+  'DEFINE("f", (id, page = 1) => one(id), base)',
+  'const count: Count<GhostDB> = DEFINE("f", <R = never>(id: number, first?: Count<R>) => first ?? one(id), listed)(1)',
   'DEFINE("f", two, base)(1)',
   'DEFINE("f", two, listed)(1)',
   'DEFINE("f", (id, page: number = 1) => two(id, page), { ...base, ttl: (value, id) => value + id })',
@@ -30,6 +32,10 @@ const marked = [
 ]
 
 const unmarked = [
+  'const prefixed: typeof DEFINE = (name, f, options) => DEFINE("app-" + name, f, options)',
+  `DEFINE("f", (request: void) => one(1), { ...base, args: ${tuple("")} })()`,
+  'const length: Parameters<typeof DEFINE>["length"] = 3',
+  'const ttl: Parameters<typeof DEFINE>[2]["ttl"] = 3',
   'const count: Count<GhostDB> = DEFINE("f", one, base)(1)',
   'DEFINE("f", (id) => two(id), listed)(1)',
   'DEFINE("f", () => one(1), listed)(1)',
@@ -51,9 +57,13 @@ const refused = [
   ['DEFINE("f", one, base)("1")', "'string' is not assignable to parameter of type 'number'"]
 ] as const
 
+const withTypeArguments = 'DEFINE<[number], [number], number, number, never, number, never, never>("f", one, {})'
+
 describe.each(["GhostDB.memoize", "Outbox.query"])("%s", (define) => {
-  const blockOf = (statement: string) => `{ ${statement.replace("DEFINE", define)} }\n`
-  const program = prelude + [...marked, ...unmarked, ...refused.map(([statement]) => statement)].map(blockOf).join("")
+  const blockOf = (statement: string) => `{ ${statement.replaceAll("DEFINE", define)} }\n`
+  const program =
+    prelude +
+    [...marked, ...unmarked, withTypeArguments, ...refused.map(([statement]) => statement)].map(blockOf).join("")
   const { file, service } = editorOn(program)
   let all: ReadonlyArray<ts.Diagnostic>
 
@@ -80,6 +90,10 @@ describe.each(["GhostDB.memoize", "Outbox.query"])("%s", (define) => {
 
   it.each(unmarked)("is not marked: %s", (statement) => {
     expect(messagesOf(statement)).toEqual([])
+  })
+
+  it("checks the options of a call with type arguments", () => {
+    expect(messagesOf(withTypeArguments)).toEqual([expect.stringContaining("'ttl' is missing")])
   })
 
   it.each(refused)("has one plain error: %s", (statement, message) => {
