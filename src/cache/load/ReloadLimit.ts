@@ -71,17 +71,21 @@ export const acquire = <A, E, R>(call: Call<A, E, R>, old: Missing, patience: nu
   const { running, turns }: Reloads = stores.get(entries.name.text) ?? { running: new Map(), turns: new ReloadTurns() }
   stores.set(entries.name.text, { running, turns })
 
-  const [entry, now] = [ReloadPauses.idOf(old), Fibers.now(caller.clock)]
+  const [key, now] = [ReloadPauses.placeOf(old), Fibers.now(caller.clock)]
   for (const { hungAt, permits } of running.values()) {
     if (now >= hungAt) for (const permit of permits) permit.release(true)
   }
-  if (!running.has(call) && !turns.ask(entry, now, running.size < maxReloads)) return undefined
+  if (!running.has(call)) {
+    const isFull = running.size >= maxReloads
+    if (isFull) turns.refuse(key)
+    if (isFull || turns.skips(key, now)) return undefined
+  }
 
   const batch = running.get(call) ?? new Batch()
   running.set(call, batch)
-  const turn = turns.begin(entry)
+  const endTurn = turns.begin(key)
   return batch.add(now + patience, (hasFailed) => {
     if (batch.permits.size === 0) running.delete(call)
-    if (hasFailed) turns.failed(turn, Math.min(Fibers.now(caller.clock) - now, patience), maxReloads)
+    endTurn(hasFailed)
   })
 }

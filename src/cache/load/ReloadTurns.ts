@@ -1,69 +1,114 @@
 /**
- * Keeps entries whose reloads fail from taking all of a store's `maxReloads`. A page reads its keys in the same order
- * each time, so its first ones would get every permit, and the others would stay stale.
+ * Lets a store's keys take turns under `maxReloads`. A page reads its keys in the same order each time, so its first ones
+ * would get every permit if their reloads fail or their values expire soon, and the others would stay stale.
  *
- * There is no queue. Instead, an entry whose reload has failed skips as many turns as the entries need that were refused
- * meanwhile. That number adds up over its failures, so even an entry that is seldom read finds a free permit in the end.
+ * There is no queue, and a refused key may never be read again. So a key only skips a read, whenever another has been
+ * refused that was already waiting at its own last turn. If that did not let the other in, it skips more the next time.
  */
 import { Lru } from "../../core/runtime/Lru.js"
 
-/** A reload of an entry, with the store's count of refusals at its start. */
-export interface Turn {
-  readonly entry: string
+/** A key's first and last refusal since its last reload. Points in time are the store's counts of refusals. */
+interface Wait {
   readonly since: number
+  refusedAt: number
+  isOver: boolean
 }
 
-/** The turns that an entry skips after a failed reload. */
-interface Penalty {
-  /** The entry gives way only to those that were refused after this count, and have not been reloaded since. */
-  readonly since: number
-  readonly turns: number
-  /** A skipped turn lasts as many milliseconds as the failed reload did, or a popular entry would skip all at once. */
-  readonly turnLength: number
-  skipped: number
-  nextTurnAt: number
+/** What is known of a key. */
+class Contender {
+  /** The start of its last reload, or the end if that has failed. */
+  lastTurn = 0
+  hasFailed = false
+  wait: Wait | undefined = undefined
+  /** When it last found a free permit. */
+  askedAt = 0
+  readonly givesWayTo = new Map<Wait, Skips>()
 }
 
-/** Only this many refused entries are remembered, which limits the turns that one failure can cost. */
-const mostRefused = 64
+/** The reads that a key skips for the sake of another. */
+interface Skips {
+  readonly total: number
+  left: number
+  /** The skipping key's `lastTurn` when they were set. */
+  readonly lastTurn: number
+  /** Reads before this time of the monotonic clock do not count, or a popular key would use up all at once. */
+  nextAt: number
+}
+
+/** The skips grow by this factor: once for a key whose reloads succeed, and without a limit while they fail. */
+const growth = 4
+
+const millisPerSkip = 1000
+
+/** A key remembers its skips for this many others, since some of them never come back. */
+const mostWaits = 8
 
 export class ReloadTurns {
   #refusals = 0
-  /** The entries that have not been reloaded since they were refused, each with the count at its last refusal. */
-  readonly #refused = new Lru<string, number>(mostRefused)
-  readonly #penalties = new Lru<string, Penalty>(10_000)
+  readonly #contenders = new Lru<string, Contender>(10_000)
+  /** The keys that were refused last. Each reload looks through them, so they are few. */
+  readonly #refused = new Lru<string, Wait>(256)
 
-  /** Whether an entry may be reloaded now, by the monotonic clock. If not, it records a refusal or a skipped turn. */
-  ask(entry: string, now: number, hasFreePermit: boolean): boolean {
-    if (this.#skips(entry, now)) return false
-    if (!hasFreePermit) this.#refused.set(entry, ++this.#refusals)
-    return hasFreePermit
+  /** Records that a key has found no free permit. */
+  refuse(key: string): void {
+    const own = this.#contenderOf(key)
+    const refusedAt = ++this.#refusals
+    own.wait ??= { since: refusedAt, refusedAt, isOver: false }
+    own.wait.refusedAt = refusedAt
+    this.#refused.set(key, own.wait)
   }
 
-  begin(entry: string): Turn {
-    this.#refused.delete(entry)
-    return { entry, since: this.#refusals }
+  /** Whether a key leaves a free permit to others. If so, this read counts as skipped. */
+  skips(key: string, now: number): boolean {
+    const own = this.#contenderOf(key)
+    const ahead = this.#firstAheadOf(own)
+    own.askedAt = this.#refusals
+    for (const other of own.givesWayTo.keys()) {
+      if (other.isOver || own.givesWayTo.size > mostWaits) own.givesWayTo.delete(other)
+    }
+    if (ahead !== undefined) giveWay(own, ahead, now)
+
+    const open = [...own.givesWayTo.values()].filter(({ left }) => left > 0)
+    for (const skips of open.filter(({ nextAt }) => now >= nextAt)) {
+      skips.left--
+      skips.nextAt = now + millisPerSkip
+    }
+    return open.length > 0
   }
 
-  /** Records a reload that has failed after `took` milliseconds. */
-  failed({ entry, since }: Turn, took: number, maxReloads: number): void {
-    const before = this.#penalties.get(entry) ?? { since, turns: 0 }
-    const turns = before.turns + Math.ceil(this.#refusedSince(since) / maxReloads)
-    if (turns === 0) return
-    this.#penalties.set(entry, { since: before.since, turns, turnLength: took, skipped: 0, nextTurnAt: -Infinity })
+  /** Records the start of a key's reload, and returns the function that records its end. */
+  begin(key: string): (hasFailed: boolean) => void {
+    const own = this.#contenderOf(key)
+    own.lastTurn = this.#refusals
+    if (own.wait !== undefined) own.wait.isOver = true
+    own.wait = undefined
+    this.#refused.delete(key)
+    return (hasFailed) => {
+      own.hasFailed = hasFailed
+      if (hasFailed) own.lastTurn = this.#refusals
+    }
   }
 
-  #skips(entry: string, now: number): boolean {
-    const penalty = this.#penalties.get(entry)
-    if (penalty === undefined || this.#refusedSince(penalty.since) === 0) return false
-    if (now < penalty.nextTurnAt) return true
-    if (penalty.skipped === penalty.turns) return false
-    penalty.skipped++
-    penalty.nextTurnAt = now + penalty.turnLength
-    return true
+  /** Of the keys that were waiting at a key's last turn, and were refused since it last asked, the longest waiting. */
+  #firstAheadOf(own: Contender): Wait | undefined {
+    let first: Wait | undefined
+    for (const [, other] of this.#refused) {
+      const isAhead = other.since <= own.lastTurn && other.refusedAt > own.askedAt
+      if (isAhead && other.since < ((first ?? own.wait)?.since ?? Infinity)) first = other
+    }
+    return first
   }
 
-  #refusedSince(since: number): number {
-    return [...this.#refused].filter(([, count]) => count > since).length
+  #contenderOf(key: string): Contender {
+    const contender = this.#contenders.get(key) ?? new Contender()
+    this.#contenders.set(key, contender)
+    return contender
   }
+}
+
+const giveWay = ({ givesWayTo, hasFailed, lastTurn }: Contender, other: Wait, now: number): void => {
+  const before = givesWayTo.get(other) ?? { total: 1, lastTurn }
+  const grown = before.lastTurn === lastTurn ? before.total : before.total * growth
+  const total = hasFailed ? grown : Math.min(grown, growth)
+  givesWayTo.set(other, { total, left: total, lastTurn, nextAt: now })
 }

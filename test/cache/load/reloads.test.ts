@@ -221,13 +221,24 @@ describe("maxReloads", () => {
       expect(yield* Effect.replicateEffect(rare, 6)).toContain(1)
     }))
 
-  test("lets a key be retried although one that it has held back is never read again", () =>
+  test("lets a key be retried after one read, if those that it has held back are not read again", () =>
     Effect.gen(function* () {
-      const works = yield* staleStore(2, { maxReloads: 1 })
-      yield* Effect.forEach([0, 1], (id) => works.getOrElse(id, slowly(Effect.fail("Down"))))
+      const works = yield* staleStore(20, { maxReloads: 1 })
+      yield* Effect.forEach(upTo(20), (id) => works.getOrElse(id, slowly(Effect.fail("Down"))))
       const read = Effect.zipRight(pass(5 * second), works.getOrElse(0, Effect.succeed(1)))
       expect(yield* Effect.replicateEffect(read, 3)).toEqual([0, 0, 1])
     }))
+
+  for (const readers of [1, 2]) {
+    test(`renews all keys of a page that is stale at each visit, by ${readers} at once`, () =>
+      Effect.gen(function* () {
+        const works = yield* staleStore(6, { maxReloads: 2 })
+        const ids = upTo(6).flatMap((id) => Array(readers).fill(id))
+        const page = Effect.forEach(ids, (id) => works.getOrElse(id, slowly(Effect.succeed(1))))
+        yield* Effect.replicateEffect(Effect.all([page, pass(second), pass(hour)]), 4 * readers)
+        expect(yield* page).not.toContain(0)
+      }))
+  }
 
   it.each([0, -1, 1.5, Number.NaN, "2", null])("cannot be %s", (maxReloads) => {
     expect(() => storeOf({ maxReloads })).toThrow("maxReloads is a whole number, 1 or more")
