@@ -1,5 +1,5 @@
 /**
- * An `HttpClient` that caches the responses to `GET` requests as their `Cache-Control` allows, and shares them among
+ * An `HttpClient` that caches the responses to `GET` requests by their `Cache-Control`, and shares them among
  * all your processes. It is not a complete HTTP cache: the guide's page "Recipes" lists its limits.
  */
 import { createServer } from "node:http"
@@ -35,14 +35,19 @@ const replies = GhostDB.store("http", Reply, {
 /** Fails the load on a status such as 503, so that the stale response stays cached. */
 class Unavailable extends Data.TaggedError("Unavailable")<{ message: string; head: ResponseInit }> {}
 
+const onTimeout = () => new Unavailable({ message: "no answer in time", head: { status: 504 } })
+
 const makeClient = Effect.gen(function* () {
   const client = yield* HttpClient.HttpClient
   const cache = yield* replies.bound
   // A reload outlives its caller, so the limit on requests is inside the load.
-  const inTurn = (yield* Effect.makeSemaphore(3)).withPermits(1)
+  const downloads = yield* Effect.makeSemaphore(3)
+  const inTurn = <A, E>(download: Effect.Effect<A, E>) =>
+    download.pipe(Effect.timeoutFail({ duration: "10 seconds", onTimeout }), downloads.withPermits(1))
 
   const get = Effect.fnUntraced(function* (request: HttpClientRequest.HttpClientRequest) {
     let own: HttpClientResponse.HttpClientResponse | undefined
+    const respond = (response: Response) => Effect.succeed(HttpClientResponse.fromWeb(request, response))
 
     // In place of an effect, `getOrElse` takes a function that receives the previous value.
     const download = Effect.fnUntraced(function* (previous: Option.Option<Reply>) {
@@ -56,30 +61,30 @@ const makeClient = Effect.gen(function* () {
       if (status === 304 && old) {
         return { ...old, headers: { ...old.headers, age: "0", ...headers } }
       }
-      own = response
       if (status >= 500 || status === 429) {
+        own = response
         const retryAfter = Object.entries(headers).filter(([name]) => name === "retry-after")
         return yield* new Unavailable({ message: `status ${status}`, head: { status, headers: retryAfter } })
       }
       const head = { status, headers, body: new Uint8Array() }
-      if (secondsToKeep(head) === 0) return head
-      return { ...head, body: new Uint8Array(yield* response.arrayBuffer) }
+      if (secondsToKeep(head) > 0) return { ...head, body: new Uint8Array(yield* response.arrayBuffer) }
+      own = response
+      return head
     })
 
     const parts = [request.url, [...request.urlParams], Object.entries(request.headers)]
-    const reply = yield* cache
-      .getOrElse(Redacted.make(JSON.stringify(parts)), (previous) => inTurn(download(previous)))
-      .pipe(Effect.catchTag("Unavailable", Effect.succeed))
-
-    // Concurrent callers share a refusal, since a request for each would add to the web server's trouble.
-    if (reply instanceof Unavailable) {
-      return own ?? HttpClientResponse.fromWeb(request, new Response(null, reply.head))
-    }
-    // Concurrent callers share one download, but must not share a response that is private.
-    if (secondsToKeep(reply) === 0) {
-      return own ?? (yield* inTurn(client.execute(request)))
-    }
-    return HttpClientResponse.fromWeb(request, new Response(reply.body.slice(), reply))
+    const key = Redacted.make(JSON.stringify(parts))
+    return yield* cache
+      .getOrElse(key, (previous) => inTurn(download(previous)))
+      .pipe(
+        Effect.flatMap((reply) => {
+          if (secondsToKeep(reply) > 0) return respond(new Response(reply.body.slice(), reply))
+          // Concurrent callers share one download, but must not share a response that is private.
+          return own ? Effect.succeed(own) : inTurn(client.execute(request))
+        }),
+        // They do share a refusal, since a request for each would add to the web server's trouble.
+        Effect.catchTag("Unavailable", ({ head }) => (own ? Effect.succeed(own) : respond(new Response(null, head))))
+      )
   })
 
   return HttpClient.transform(client, (send, request) => (request.method === "GET" ? get(request) : send))

@@ -52,3 +52,12 @@ test("twenty callers share one 429", () =>
     const heads = (yield* Fiber.join(callers)).map(({ headers, status }) => [status, headers["retry-after"]])
     expect(heads).toEqual(Array(20).fill([429, "7"]))
   }))
+
+test("downloads that hang give their places up", () =>
+  Effect.gen(function* () {
+    const { get, open } = yield* setUp
+    const hanging = yield* get([1, 2, 3])
+    yield* Effect.zipRight(get([4]), pass(10_000))
+    expect(open).toHaveLength(4)
+    expect((yield* Fiber.join(hanging)).map(({ status }) => status)).toEqual([504, 504, 504])
+  }))
