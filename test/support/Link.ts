@@ -16,6 +16,8 @@ export interface Link {
   readonly thaw: Effect.Effect<void>
   /** While the link is frozen, forwards so many bytes of the replies on each connection, and all requests. */
   readonly trickle: (bytes: number) => Effect.Effect<void>
+  /** The bytes of the replies that are held back. */
+  readonly backlog: () => number
   /** Waits until `count` requests of this command are held back. */
   readonly holding: (command: string, count: number) => Effect.Effect<void>
 }
@@ -54,6 +56,10 @@ class Tunnel {
 
   held(command: string): number {
     return Buffer.concat(this.requests).toString("latin1").split(`POST /${command} `).length - 1
+  }
+
+  get backlog(): number {
+    return this.replies.reduce((sum, { length }) => sum + length, 0)
   }
 
   pass(): void {
@@ -110,6 +116,7 @@ export const make = Effect.fnUntraced(function* (
       for (const tunnel of tunnels) tunnel.pass()
     }),
     trickle: (bytes) => Effect.sync(() => tunnels.forEach((tunnel) => tunnel.trickle(bytes))),
+    backlog: () => [...tunnels].reduce((sum, tunnel) => sum + tunnel.backlog, 0),
     holding: (command, count) =>
       Effect.async<void>((resume) => {
         const ready = () => {

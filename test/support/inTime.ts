@@ -7,7 +7,7 @@ import { Clock, Effect, TestClock } from "effect"
  * Lets sent data arrive. Client and servers are in this process, so that this takes some turns of the event loop, not a fixed
  * time.
  */
-const turns = Effect.promise(async () => {
+export const turns = Effect.promise(async () => {
   for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve))
 })
 

@@ -8,6 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { KeyResult } from "../../core/backend/Backend.js"
+import * as Congestion from "../../core/backend/Congestion.js"
 import { Grace, type Guesses } from "../../core/backend/Guesses.js"
 import { KeyError, type NoMoreServers } from "../../core/model/GhostDBError.js"
 import type { DataCommands } from "../../core/model/GhostDBService.js"
@@ -163,9 +164,9 @@ class Batch<A> implements GroupOwner {
       const key = this.#key(index)
       const failed = failureOf(one, state)
       const to = routeKey(env, state, key, command.access, time)
-      const silence = this.#silence(awaitedNode(state, to, key))
-      if (silence !== undefined) {
-        this.#settle(index, Either.left(silence))
+      const givenUp = this.#givenUp(awaitedNode(state, to, key), failed)
+      if (givenUp !== undefined) {
+        this.#settle(index, Either.left(givenUp))
         continue
       }
       if (typeof to === "string" || to.dialect === undefined || failed?.node === to.node) {
@@ -358,12 +359,14 @@ class Batch<A> implements GroupOwner {
     return known ?? this.#share(cause, noMoreServers([lateFailure(env, node, fault)]))
   }
 
-  /** The error for a read's keys on a node that is silent; undefined if the node is not silent. */
-  #silence(node: string): NoMoreServers | undefined {
+  /** The error for a read's key whose node is silent, or that was shed; undefined for any other key. */
+  #givenUp(node: string, failed: Failed | undefined): NoMoreServers | undefined {
     const { breaker } = this.env
-    if (breaker?.isSilent(node) !== true) return undefined
-    const cause = `${node} silent`
-    return this.#errors?.get(cause) ?? this.#share(cause, noMoreServers([{ node, ...breaker.fault }]))
+    const isShed = failed?.fault === Congestion.fault
+    const fault = isShed ? Congestion.fault : breaker?.isSilent(node) === true ? breaker.fault : undefined
+    if (fault === undefined) return undefined
+    const cause = `${node} ${fault.detail}`
+    return this.#errors?.get(cause) ?? this.#share(cause, noMoreServers([{ node, ...fault }]))
   }
 
   #share(cause: string, error: NoMoreServers): NoMoreServers {

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import * as CircuitBreaker from "../../core/backend/CircuitBreaker.js"
+import * as Congestion from "../../core/backend/Congestion.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
 import { type JsonText, type Reply, withheld } from "../../core/model/Wire.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -34,7 +35,7 @@ export const make = (
       ) => Effect.suspend(() => (isWatched(node) ? race(env, breaker, node, effect, orElse) : effect))
       const postMany: Environment["postMany"] = (node, command, exchanges, deadline) =>
         isWatched(node)
-          ? new Watched(breaker, node, exchanges).post(env, command, deadline)
+          ? new Watched(breaker, node, command, exchanges).post(env, deadline)
           : env.postMany(node, command, exchanges, deadline)
       const exchange: Environment["exchange"] = (node, command, exchange, deadline, caller) => {
         if (!isWatched(node)) return env.exchange(node, command, exchange, deadline, caller)
@@ -100,8 +101,8 @@ const race = <A, E>(
 }
 
 /**
- * Wraps requests to one node so that the circuit breaker watches them. If the node falls silent, the requests that have
- * no outcome yet fail.
+ * Wraps requests to one node so that the circuit breaker watches them. If it gives them up, those that have no outcome
+ * yet fail.
  */
 class Watched implements Exchanges {
   readonly size: number
@@ -115,6 +116,7 @@ class Watched implements Exchanges {
   constructor(
     private readonly breaker: Breaker,
     private readonly node: string,
+    private readonly command: string,
     private readonly exchanges: Exchanges
   ) {
     this.size = exchanges.size
@@ -122,13 +124,12 @@ class Watched implements Exchanges {
     this.#open = exchanges.size
   }
 
-  post(env: Environment, command: string, deadline: number): ReturnType<Environment["postMany"]> {
-    const { breaker, node } = this
-    if (breaker.isSilent(node))
-      return Effect.as(
-        Effect.sync(() => this.#giveUp()),
-        () => {}
-      )
+  post(env: Environment, deadline: number): ReturnType<Environment["postMany"]> {
+    const { breaker, command, node } = this
+    if (breaker.isSilent(node)) return this.#refuse(breaker.fault)
+    // The failure comes in a later turn, so that a caller who reads in a loop cannot starve the replies.
+    if (command === "get" && breaker.sheds(node))
+      return Effect.zipRight(Effect.yieldNow(), this.#refuse(Congestion.fault))
     return Effect.map(env.postMany(node, command, this, deadline), (withdraw) => {
       this.#withdraw = withdraw
       if (this.#open > 0) this.#watch()
@@ -142,38 +143,47 @@ class Watched implements Exchanges {
 
   body(index: number): JsonText | undefined {
     const body = this.exchanges.body(index)
-    if (body === undefined) this.#settle(index)
+    if (body === undefined) this.#settle(index, false)
     else this.#watch().bytes = Math.max(this.#watch().bytes, body.length)
     return body
   }
 
   onReply(index: number, reply: Reply): void {
-    if (this.#settle(index)) this.exchanges.onReply(index, reply)
+    if (this.#settle(index, true)) this.exchanges.onReply(index, reply)
   }
 
   onFault(index: number, fault: Fault): void {
-    if (!this.#settle(index)) return
+    if (!this.#settle(index, false)) return
     if (this.#waiting !== undefined) this.breaker.failed(this.node, this.#waiting)
     this.exchanges.onFault(index, fault)
   }
 
   #watch(): CircuitBreaker.Waiting {
-    this.#waiting ??= this.breaker.watch(this.node, () => this.#giveUp())
+    this.#waiting ??= this.breaker.enqueue(this.node, (fault) => this.#giveUp(fault), this.command === "get")
     return this.#waiting
   }
 
   /** Marks the request at `index` as finished. Returns false if it was finished already. */
-  #settle(index: number): boolean {
+  #settle(index: number, isAnswered: boolean): boolean {
     if (this.#hasOutcome[index] === true) return false
     this.#hasOutcome[index] = true
-    if (--this.#open === 0) this.#waiting?.end()
+    if (--this.#open === 0) this.#waiting?.end(isAnswered)
     return true
   }
 
-  #giveUp(): void {
+  #refuse(fault: Fault): ReturnType<Environment["postMany"]> {
+    return Effect.sync(() => {
+      this.#giveUp(fault)
+      return () => {}
+    })
+  }
+
+  #giveUp(fault: Fault): void {
     if (this.#open === 0) return
     this.#withdraw?.()
-    for (let index = 0; index < this.size; index++) this.onFault(index, this.breaker.fault)
+    for (let index = 0; index < this.size; index++) {
+      if (this.#settle(index, false)) this.exchanges.onFault(index, fault)
+    }
   }
 }
 

@@ -1,7 +1,8 @@
 /**
  * A circuit breaker for the requests of a store's reads. A server is **silent** once such a request has waited for the
  * read timeout, and the server has sent nothing meanwhile. Its requests are then given up, and later requests fail at
- * once, until it answers a probe in time. Other commands bypass the breaker, and keep the client's deadline.
+ * once, until it answers a probe in time. If the server does send, but too slowly, `Congestion.ts` decides which reads
+ * fail. Other commands bypass the breaker, and keep the client's deadline.
  */
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
@@ -9,6 +10,7 @@ import type * as Scope from "effect/Scope"
 import type { Fault } from "../model/GhostDBError.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
 import * as Fibers from "../runtime/Fibers.js"
+import * as Congestion from "./Congestion.js"
 
 /** What a breaker needs to know of a client's servers, which have the type `S`. */
 export interface Servers<S> {
@@ -33,6 +35,9 @@ const ticksOfTimeout = 16
  */
 const bytesPerMilli = 500
 
+/** On a congested server, a read is given up after this many timeouts, unless it is the next to be answered. */
+const timeoutsToShed = 2
+
 /**
  * A request that waits for its reply. `since` is the tick at which it began. Such requests form a circular linked list,
  * because a `Set` with so much turnover delays garbage collection.
@@ -42,14 +47,22 @@ export class Waiting {
   next: Waiting = this
   /** The sender sets this to the size of the request, if that may be large. */
   bytes = 0
+  /** Only a read is shed in a congestion, so that no write is lost or overtaken. */
+  isRead = false
+  /** It is the same for all requests of a batch. */
+  batch: object = this
+  /** The queue in which the request counts. Of a batch, only the first does. */
+  countedIn: Congestion.Congestion | undefined = undefined
 
   constructor(
     readonly since: number,
-    readonly giveUp: () => void
+    readonly giveUp: (fault: Fault) => void
   ) {}
 
   /** Takes the request out of the list, because it has its outcome, or nobody waits for the outcome any more. */
-  end(): void {
+  end(isAnswered = false): void {
+    this.countedIn?.ended(isAnswered)
+    this.countedIn = undefined
     this.previous.next = this.next
     this.next.previous = this.previous
     this.previous = this
@@ -60,6 +73,7 @@ export class Waiting {
 /** The requests to one server, the oldest first, and the tick at which the server was last heard. */
 interface Line {
   readonly start: Waiting
+  readonly congestion: Congestion.Congestion
   progress: number | undefined
   heardAt: number
   isUsed: boolean
@@ -92,9 +106,37 @@ export class Breaker<S> {
     return this.#silent.size > 0 && this.#silent.has(server)
   }
 
-  /** Calls `giveUp` if the server falls silent before the request has ended. */
-  watch(server: S, giveUp: () => void): Waiting {
-    const line = this.#lines.get(server) ?? this.#open(server)
+  isCongested(server: S): boolean {
+    return this.#lines.get(server)?.congestion.isCongested === true
+  }
+
+  /** Whether a read must fail at once, because the server is congested. A batch is admitted or shed as a whole. */
+  sheds(server: S, batch?: object): boolean {
+    const line = this.#lines.get(server)
+    return line?.congestion.isCongested === true && line.start.previous.batch !== batch && line.congestion.sheds()
+  }
+
+  /** Calls `giveUp` if the server falls silent before a wait for it has ended. */
+  watch(server: S, giveUp: Waiting["giveUp"]): Waiting {
+    return this.#append(this.#lineOf(server), giveUp)
+  }
+
+  /**
+   * Like `watch`, for a request that is sent now, and so lengthens the server's queue. A read is also given up if it
+   * waits too long in a congestion. Consecutive requests with the same `batch` count as one.
+   */
+  enqueue(server: S, giveUp: Waiting["giveUp"], isRead: boolean, batch?: object): Waiting {
+    const line = this.#lineOf(server)
+    const waiting = this.#append(line, giveUp)
+    waiting.isRead = isRead
+    waiting.batch = batch ?? waiting
+    if (waiting.previous.batch === batch) return waiting
+    waiting.countedIn = line.congestion
+    line.congestion.sent()
+    return waiting
+  }
+
+  #append(line: Line, giveUp: Waiting["giveUp"]): Waiting {
     const waiting = new Waiting(line.owedSince ?? this.#ticks, giveUp)
     line.owedSince = undefined
     waiting.previous = line.start.previous
@@ -115,8 +157,18 @@ export class Breaker<S> {
     if (line !== undefined && !this.#silent.has(server)) line.owedSince ??= since
   }
 
+  #lineOf(server: S): Line {
+    return this.#lines.get(server) ?? this.#open(server)
+  }
+
   #open(server: S): Line {
-    const line = { start: new Waiting(0, () => {}), progress: this.servers.progress(server), heardAt: 0, isUsed: true }
+    const line = {
+      start: new Waiting(0, () => {}),
+      congestion: new Congestion.Congestion(ticksOfTimeout),
+      progress: this.servers.progress(server),
+      heardAt: 0,
+      isUsed: true
+    }
     this.#lines.set(server, line)
     if (!this.#isTicking) {
       this.#isTicking = true
@@ -139,11 +191,11 @@ export class Breaker<S> {
     })
   }
 
-  /** Checks whether a server has fallen silent. It answers in order, so only its oldest request is judged. */
+  /** Checks whether a server is silent or congested. It answers in order, so only its oldest request is judged. */
   #check(server: S, line: Line): void {
-    const { start } = line
+    const { congestion, start } = line
     const oldest = start.next
-    if (oldest === start && !line.isUsed) this.#lines.delete(server)
+    if (oldest === start && !line.isUsed && !congestion.isCongested) this.#lines.delete(server)
     line.isUsed = false
     line.owedSince = undefined
     const progress = this.servers.progress(server)
@@ -151,12 +203,33 @@ export class Breaker<S> {
     line.progress = progress
     // The last progress was noticed up to a tick late.
     const allowed = ticksOfTimeout - 1 + Math.floor(oldest.bytes / bytesPerMilli / this.#interval)
-    if (oldest === start || this.#ticks - Math.max(oldest.since, line.heardAt) < allowed) return
+    const waited = this.#ticks - oldest.since
+    const isOverdue = oldest !== start && waited >= allowed
+    congestion.tick(oldest === start ? undefined : { batch: oldest.batch, waited, isOverdue })
+    if (isOverdue && this.#ticks - line.heardAt >= allowed) this.#fallSilent(server, line)
+    else if (isOverdue && congestion.isCongested) this.#shedLateReads(line)
+  }
+
+  /** The oldest request is kept, since it shows when the replies of those that were given up have passed. */
+  #shedLateReads({ start }: Line): void {
+    const late: Array<Waiting> = []
+    const sentBy = this.#ticks - timeoutsToShed * ticksOfTimeout + 1
+    for (let waiting = start.next; waiting !== start && waiting.since <= sentBy; waiting = waiting.next) {
+      if (waiting.isRead && waiting.batch !== start.next.batch) late.push(waiting)
+    }
+    // A caller that goes on may end or begin other requests, so the list is not changed while it is walked.
+    for (const waiting of late) {
+      waiting.end()
+      waiting.giveUp(Congestion.fault)
+    }
+  }
+
+  #fallSilent(server: S, { start }: Line): void {
     const wasSilent = this.#silent.has(server)
     this.#silent.add(server)
-    for (let waiting = oldest; waiting !== start; waiting = start.next) {
+    for (let waiting = start.next; waiting !== start; waiting = start.next) {
       waiting.end()
-      waiting.giveUp()
+      waiting.giveUp(this.fault)
     }
     if (!wasSilent && this.servers.probe !== undefined) this.fork(this.#recover(server, this.servers.probe))
   }

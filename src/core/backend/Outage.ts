@@ -7,6 +7,7 @@ import type { NoMoreServers } from "../model/GhostDBError.js"
 import * as ClientMetrics from "../telemetry/ClientMetrics.js"
 import type { KeyResult } from "./Backend.js"
 import type * as ClientContext from "./ClientContext.js"
+import * as Congestion from "./Congestion.js"
 import { warn } from "./WarningLog.js"
 
 /** Whether an error is an outage. */
@@ -16,9 +17,13 @@ export const isOutage = (error: unknown): error is NoMoreServers =>
 export const isOutageResult = <A>(result: KeyResult<A>): result is Either.Left<NoMoreServers, A> =>
   result._tag === "Left" && isOutage(result.left)
 
+const isDown = "GhostDB does not answer: going on without the cache"
+const isCongested =
+  "GhostDB is congested: some reads skip the cache, since its replies come too slowly; to let them wait, raise the store's readTimeout"
+
 /** Counts and logs that no node has served `count` commands, whose callers continue without the cache. */
 export const record = (context: ClientContext.ClientContext, error: NoMoreServers, count = 1): Effect.Effect<void> =>
   Effect.zipRight(
     Metric.incrementBy(ClientMetrics.outages, count),
-    warn(context, "GhostDB does not answer: going on without the cache", error.message)
+    warn(context, Congestion.isCauseOf(error) ? isCongested : isDown, error.message)
   )

@@ -17,7 +17,7 @@ import { escaped, quoted, shown } from "./shown.js"
  * - `Deadline`: the command's `deadline` passed while this node was being tried.
  * - `ReplyTooLarge`: a reply of more than `maxReplyBytes`.
  * - `QueueTimeout`: the command's `deadline` passed while its request waited in this client, behind others for the
- *   node.
+ *   node. Or a store's read was shed, because the node or its link is congested.
  * - `Overloaded`: this client could not send, or read the reply, in time: it is out of file descriptors, or its event
  *   loop was blocked.
  *

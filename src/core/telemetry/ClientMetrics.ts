@@ -208,7 +208,7 @@ export const storeFailedAudits = (store: string): Metric.Metric.Counter<number> 
   Instrument.counter("ghostdb.client.store.failed_audits", "Entries whose audits' loads have failed", { store })
 
 /**
- * `ghostdb.client.outages`: how often the cache was bypassed because no node served a command.
+ * `ghostdb.client.outages`: how often the cache was bypassed because no node served a command, or a read was shed.
  *
  * @category metrics
  * @since 0.1.0

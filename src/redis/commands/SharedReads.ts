@@ -21,17 +21,18 @@ const endTick = () => readersThisTick.clear()
 /**
  * Starts the read of a key. If the key is a tag version that this turn is reading already, the caller joins that read.
  */
-export const start: Start<Read> = (env, key, request, startedAt, caller, reader) => {
-  if (!ReservedKeys.isTagVersion(key)) return startAlone(env, key, request, startedAt, caller, reader)
+export const start: Start<Read> = (env, key, request, startedAt, caller, reader, batch) => {
+  if (!ReservedKeys.isTagVersion(key)) return startAlone(env, key, request, startedAt, caller, reader, batch)
   if (readersThisTick.size === 0) process.nextTick(endTick)
   const byKey = readersThisTick.get(env) ?? new Map<string, Array<Reader>>()
   if (byKey.size === 0) readersThisTick.set(env, byKey)
   if (byKey.get(key)?.push(reader) !== undefined) return
   const readers = [reader]
   byKey.set(key, readers)
-  // The read belongs to no single caller, so it goes on if the first is interrupted.
-  startAlone(env, key, request, startedAt, undefined, (result) => {
+  const answerAll: Reader = (result) => {
     byKey.delete(key)
     for (const one of readers.splice(0)) one(result)
-  })
+  }
+  // The read belongs to no single caller, so it goes on if the first is interrupted.
+  startAlone(env, key, request, startedAt, undefined, answerAll, batch)
 }
