@@ -44,6 +44,7 @@ const routesOf = ({ query, read, write }: Taught) => ({
   unwrittenHit: () => unwrittenHit,
   mostQueries: () => mostQueries,
   loads: () => Effect.map(GhostDB.storeStats, (stores) => stores.reduce((sum, { loads }) => sum + loads, 0)),
+  outages: () => Effect.map(Metric.value(ClientMetrics.outages), ({ count }) => count),
   nodes: () => Effect.map(GhostDB.ring, (ring) => Ring.nodes(ring).length),
   deadNodes: () => Effect.map(Metric.value(ClientMetrics.nodes("dead")), ({ count }) => count),
   nearHits: () => Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits)),

@@ -1,5 +1,6 @@
 /** The rows of the drill, and the cases that run for each change. */
 import type { Incident } from "./Incident.js"
+import * as Congestion from "./incidents/congestion.js"
 import * as Nodes from "./incidents/nodes.js"
 import * as Overload from "./incidents/overload.js"
 import * as Postgres from "./incidents/postgres.js"
@@ -13,6 +14,7 @@ export const incidents: ReadonlyArray<Incident> = [
   ...Overload.all,
   ...Redis.all,
   ...Nodes.all,
+  ...Congestion.all,
   ...Processes.all
 ]
 
