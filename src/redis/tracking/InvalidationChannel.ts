@@ -18,6 +18,7 @@ import { tag } from "../../GhostDB.js"
 import type { Deployment } from "../deployment/Deployment.js"
 import { defaultPrefix, type RedisOptions, urlsOf, warnings } from "../RedisOptions.js"
 import type { Servers } from "../servers/Servers.js"
+import type { CommandServer } from "./Followed.js"
 import * as Tracking from "./Tracking.js"
 
 /** Where a Redis client keeps its entries: the key prefix and the servers' addresses. */
@@ -48,6 +49,12 @@ interface ClientInfo {
    * COMPAT(0.6.0, programs): It is missing if a copy of that release has made the client.
    */
   readonly masters?: () => ReadonlyArray<string>
+  /**
+   * The server of a client with a single address.
+   *
+   * COMPAT(0.10.0, programs): It is also missing if a copy of that release has made the client.
+   */
+  readonly single?: CommandServer | undefined
 }
 
 const addressesOf = (options: RedisOptions) => Arr.getRights(urlsOf(options)).map(({ host, port }) => `${host}:${port}`)
@@ -66,7 +73,8 @@ export const register = (client: ClientContext, options: RedisOptions, servers: 
     warned: warnings(options),
     onDoubt: servers.onDoubt,
     onImport: servers.onImport,
-    masters: () => servers.masters.map(({ name }) => name)
+    masters: () => servers.masters.map(({ name }) => name),
+    single: servers.single
   })
 }
 
@@ -133,19 +141,19 @@ export const make = Effect.fnUntraced(function* (
       Effect.sync(() => listeners.delete(listener))
     )
   })
-  const subscribersFor = Effect.fnUntraced(function* (clientInfo: ClientInfo | undefined) {
+  const trackingFor = Effect.fnUntraced(function* (clientInfo: ClientInfo | undefined) {
     const prefix = prefixFor(options, clientInfo)
     const tracking = trackings.get(prefix) ?? (yield* Scope.extend(Tracking.make(deployment, prefix), scope))
     trackings.set(prefix, tracking)
     yield* join(clientInfo?.onImport, tracking.importing)
     yield* join(clientInfo?.onDoubt, tracking.onPossibleLoss)
-    return tracking.subscribers
+    return tracking
   })
   // Which client a near cache uses is certain only when it subscribes. Until then, the `GhostDB` in the current
   // context, if any, is taken for that client, so that the tracking connections can be opened at once.
   const guess = yield* providedClientInfo
   yield* logWarnings(Arr.difference(warnings(options, prefixFor(options, guess)), guess?.warned ?? []))
-  yield* Effect.asVoid(subscribersFor(guess))
+  yield* Effect.asVoid(trackingFor(guess))
   let servesOtherClient = false
   /** The clients that discover their masters where the channel does, and so know them by the same names. */
   const matchingClients = new Set<ClientInfo>()
@@ -156,17 +164,19 @@ export const make = Effect.fnUntraced(function* (
         matchingClients.add(clientInfo)
       return logWarnings(clientInfo === undefined ? [] : mismatches(options, clientInfo))
     }),
-    Effect.flatMap(subscribersFor)
+    Effect.flatMap((clientInfo) =>
+      Effect.tap(trackingFor(clientInfo), ({ followed }) => followed.add(clientInfo?.single))
+    )
   )
   const confirm: Confirm = (ticket, refuse) => {
     if (servesOtherClient) return refuse("Redis.invalidations confirms only for a near cache in front of Redis.layer")
     const needed = [...matchingClients].flatMap(({ masters }) => masters?.() ?? [])
     for (const tracking of trackings.values()) tracking.confirm(ticket, refuse, needed)
   }
-  const stream = Stream.unwrap(Effect.map(subscribed, (subscribers) => subscribers.stream()))
+  const stream = Stream.unwrapScoped(Effect.map(subscribed, ({ subscribers }) => subscribers.stream()))
   const direct: Direct = {
     replaces: stream,
-    listen: (receive) => Effect.flatMap(subscribed, (subscribers) => subscribers.listen(receive))
+    listen: (receive) => Effect.scoped(Effect.flatMap(subscribed, ({ subscribers }) => subscribers.listen(receive)))
   }
   // A new shard can get a key before any client of this process knows that shard.
   return { publish: () => Effect.void, confirm, missesNewKeys: deployment.isCluster, stream, direct }

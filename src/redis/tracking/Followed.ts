@@ -1,0 +1,45 @@
+/**
+ * The clients whose commands a channel follows at a single address. That address may move to another server while the
+ * old one runs, and each connection stays where it was made. A server that the commands do not use goes on confirming,
+ * but reports none of their writes.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import type { Server } from "../servers/Server.js"
+
+/** The server of a client's commands. Other copies of the package read these members by their names. */
+export type CommandServer = Pick<Server, "connection" | "name" | "process">
+
+export const otherServer: Fault = {
+  reason: "Reset",
+  detail: "the address has led the channel to another server than the commands: close the old server's connections"
+}
+
+export class Followed {
+  /** A server is listed once for each near cache of its client. */
+  readonly #servers: Array<CommandServer> = []
+
+  /** `own` is the channel's server; undefined under Sentinel and in a Cluster, where discovery finds the masters. */
+  constructor(private readonly own: Server | undefined) {}
+
+  /** Follows a client until the scope closes, unless it has another address: a channel may listen to a replica. */
+  add(server: CommandServer | undefined): Effect.Effect<void, never, Scope.Scope> {
+    if (server === undefined || server.name !== this.own?.name) return Effect.void
+    return Effect.acquireRelease(
+      Effect.sync(() => void this.#servers.push(server)),
+      () => Effect.sync(() => this.#servers.splice(this.#servers.indexOf(server), 1))
+    )
+  }
+
+  /** Whether a client's commands are known to reach another Redis process than the channel does. */
+  get areElsewhere(): boolean {
+    const own = this.own?.process
+    return own !== undefined && this.#servers.some(({ process = own }) => process !== own)
+  }
+
+  /** Whether the channel's server may confirm. Commands without a connection may be on their way to another server. */
+  get allowConfirming(): boolean {
+    return this.#servers.every(({ connection }) => connection !== undefined) && !this.areElsewhere
+  }
+}
