@@ -143,6 +143,22 @@ it.scoped("gives a repair up that is refused 60 times, and logs that", () =>
   })
 )
 
+it.scoped("removes the marker of local values once for each loss, however many tag versions are missing", () =>
+  Effect.gen(function* () {
+    const { doubt, reply, seen, settled, writes } = yield* repairsOf(keysOn("shop:\u0001tag:", 1000))
+    const onlyMarker = (key: string): Parameters<OnReply> => [
+      undefined,
+      key === "shop:\u0001tag:outbox-local" ? "made again" : null
+    ]
+    for (const losses of [1, 2]) {
+      doubt()
+      reply(onlyMarker)
+      expect(seen.removed).toBe(losses)
+      for (const [key, checksum] of settled.take()) writes.add(key, checksum)
+    }
+  })
+)
+
 describe("the repair of a key whose last write was the value new", () => {
   type Scene = Effect.Effect.Success<ReturnType<typeof repairsOf>>
   const answer = ({ open }: Scene, value: string) => open.shift()?.[1](undefined, value)

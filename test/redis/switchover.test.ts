@@ -204,3 +204,60 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
     })
   )
 })
+
+describe.skipIf(!isInstalled)("a local value on the new server", () => {
+  const tagKey = "ghostdb:\u0001tag:outbox-table:todos/id=1"
+  const markerKey = "ghostdb:\u0001tag:outbox-local"
+
+  /** What a writer does on the old server, and what the new one has under the key of the row's tag. */
+  const losses = {
+    "an expiry of a tag without a version": [write(1), undefined],
+    "an expiry of a tag whose key a load has claimed": [write(1), ["rpush", tagKey, "ghostdb-claim:any"]],
+    "an expiry of a tag with an older version": [write(1), ["set", tagKey, '{"at":1,"id":"old"}']],
+    "an expiry with keepStale": [GhostDB.expireTags(["outbox-table:todos/id=1"], { keepStale: true }), undefined],
+    "a flush": [Effect.asVoid(GhostDB.flush), undefined]
+  } as const
+
+  /** The writer reaches the new server. It has finished its repair there when this ends. */
+  const afterLoss = Effect.fnUntraced(function* (
+    lost: Effect.Effect<unknown, unknown, GhostDB>,
+    command?: readonly [string, ...Array<string>]
+  ) {
+    const { address, blue, green, options } = yield* twoServers()
+    if (command !== undefined) yield* call(green, ...command)
+    const [writer, reader] = [inProcess(yield* Redis.make(options)), yield* readerOn(optionsOf(green))]
+    const before = yield* reader.holdsLocal
+    yield* writer(lost)
+    address.to = green
+    yield* kill(blue, "normal")
+    // Each step of a repair is one round trip on the writer's connection.
+    yield* Effect.replicateEffect(writer(Effect.all([GhostDB.get("any"), GhostDB.awaitIdle])), 10)
+    return { before, green, reader }
+  })
+
+  for (const [name, [lost, command]] of Object.entries(losses)) {
+    it.scoped(`ends when a writer repairs ${name}`, () =>
+      Effect.gen(function* () {
+        const { before, reader } = yield* afterLoss(lost, command)
+        expect(yield* Effect.all([reader.readLocal, reader.readLocal])).toEqual([before + 1, before + 1])
+      }).pipe(quiet)
+    )
+  }
+
+  it.scoped("stays when a writer repairs only entries", () =>
+    Effect.gen(function* () {
+      const { before, reader } = yield* afterLoss(Effect.all([prices.put("tea", 1), prices.delete("coffee")]))
+      expect(yield* reader.readLocal).toBe(before)
+    }).pipe(quiet)
+  )
+
+  it.scoped("stays when a writer without INFO reconnects, and finds its versions", () =>
+    Effect.gen(function* () {
+      const server = yield* serverFor(["-info"])
+      const [writer, reader] = [yield* writerOn(server), yield* readerOn({ url: urlOf(server), ...patient })]
+      const before = yield* Effect.zipRight(writer(write(2)), reader.holdsLocal)
+      yield* Effect.all([kill(server, "normal"), Effect.replicateEffect(writer(GhostDB.get("any")), 10)])
+      expect([yield* reader.readLocal, yield* call(server, "exists", markerKey)]).toEqual([before, 1])
+    })
+  )
+})

@@ -3,16 +3,18 @@
  * the server that may have lost it, a few times at most, and with a line in the log.
  *
  * The repetition does not remove tag versions. An old version that has come back does no harm, since the entries that
- * it was made for are gone from all servers.
+ * it was made for are gone from all servers. Local values record no versions, so their marker is removed.
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Runtime from "effect/Runtime"
 import * as ClientContext from "../../core/backend/ClientContext.js"
+import { markerFor } from "../consistency/LocalMarker.js"
 import { maxAttempts, type Warn } from "../consistency/Repairs.js"
 import type { Server } from "../servers/Server.js"
 import { type CallEnvironment, now } from "./Call.js"
 import { entryScans } from "./Flush.js"
+import { ask } from "./ServerCall.js"
 
 /**
  * How often a flush is repeated at most. A server may lose the repetition too. But a server that restarts again and
@@ -47,8 +49,13 @@ export const make = Effect.fnUntraced(function* (
    */
   const repeat = Effect.fnUntraced(function* (server: Server) {
     const scans = entryScans(env)
+    const deadline = () => now(env) + env.settings.deadline
+    const removeMarkers = (versions: ReadonlyArray<string>) => {
+      const markers = versions.filter((key) => key === markerFor(key, env.servers))
+      return markers.length === 0 ? Effect.void : ask(env, server, deadline(), [["unlink", ...markers]])
+    }
     for (let attempts = 1; env.servers.masters.includes(server); attempts++) {
-      const result = yield* Effect.either(scans.run(server, () => now(env) + env.settings.deadline))
+      const result = yield* Effect.either(Effect.tap(scans.run(server, deadline), removeMarkers))
       // The flush is recorded again at its end, since the server may lose the last removals, however long ago the scan
       // began.
       if (Either.isRight(result)) return server.flushed(repetitionsOn(server) ?? 0)

@@ -10,8 +10,7 @@ import { entryArgs } from "./Claims.js"
 /**
  * Wraps the callback of the `SET` of a tag's version, and writes the version by a script if the server is full. If the
  * script fails too, the version is removed, which invalidates the entries that have recorded it. The callback then
- * still gets the refusal, so the write is retried. The removal of a missing version is not reported, so the `marker` of
- * local values goes too, if there can be any.
+ * still gets the refusal, so the write is retried. `marker` is that of `LocalMarker.ts`, and goes with the version.
  */
 export const withOomFallback =
   (
