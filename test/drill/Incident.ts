@@ -2,6 +2,7 @@
 import type { Effect, Scope } from "effect"
 import type { Cache, Start } from "./caches.js"
 import type { Database } from "./Database.js"
+import type { History } from "./History.js"
 import type { Exception } from "./judge.js"
 import type { Process } from "./Process.js"
 import type { BackEnd } from "./setUps.js"
@@ -12,6 +13,7 @@ export type Step = Effect.Effect<unknown, unknown, Scope.Scope>
 export interface Scene<C> {
   readonly database: Database
   readonly cache: C
+  readonly history: History
   readonly processes: ReadonlyArray<Process>
   /** Lets each process write cached keys that all then read, and waits until many requests have been answered. */
   readonly serve: Step

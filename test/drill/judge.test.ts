@@ -49,6 +49,16 @@ it("V18 also excuses the writer, but only if a process has given a node up durin
   expect(afterDeathAt(9)).toHaveLength(1)
 })
 
+it.each([
+  ["V25", "until a repair", "B", "GhostDB: Redis may have lost writes"],
+  ["V29", "until its process has left a replica", "A", "READONLY: the server is a replica"]
+] as const)("%s excuses a read only %s", (exception, _, by, text) => {
+  const history = { writes: [seen("B", 1, 12)], reads: [seen("A", 0, 15)] }
+  const loggedAt = (at: number) => oldReads(history, { ...excuse, exceptions: [exception], logged: [{ by, at, text }] })
+  expect(loggedAt(16)).toEqual([])
+  expect(loggedAt(14)).toHaveLength(1)
+})
+
 it("finds a lost and a repeated write, and lets a failed one commit", () => {
   const versions = new Map([[7, 2]])
   const failed = { route: "write", key: 7, at: 0, error: "lost" } as const

@@ -3,7 +3,7 @@ import { describe, Judge, type Old } from "../lab/fresh/judge.js"
 import type { History } from "./History.js"
 
 /** The exceptions of the specification that a row may name. */
-export type Exception = "V16" | "V17" | "V18" | "V20"
+export type Exception = "V16" | "V17" | "V18" | "V20" | "V25" | "V29"
 
 /** Something that a process or PostgreSQL has logged. */
 export interface Logged {
@@ -50,7 +50,10 @@ export const oldReads = (
       V17: unexplainedWrites.has(old.write) && unexplainedWrites.size <= lostNotes,
       // Another process may have applied the writer's note on a fallback node, so the writer can be old too.
       V18: logging("node died").some(({ at }) => at > began),
-      V20: logging("the list of nodes has changed").some(({ at }) => at > began)
+      V20: logging("the list of nodes has changed").some(({ at }) => at > began),
+      // A repair ends the old values, so it must come after the read has begun.
+      V25: logging("may have lost writes").some(({ at }) => at > readAt),
+      V29: logging("the server is a replica").some(({ at, by }) => at > readAt && by === old.read[4])
     }
     return writtenAt > began && readAt < recovered && exceptions.some((exception) => applies[exception])
   }

@@ -61,6 +61,7 @@ const drill = ({ backEnd, hold, incident, setUp }: Case, built: string, log: Tel
     const scene = {
       cache,
       database,
+      history,
       processes,
       replace,
       serve: traffic.serve(),

@@ -16,7 +16,9 @@ const missedUnder: Readonly<Record<Exception, string>> = {
   V16: "other processes'",
   V17: "its own too",
   V18: "its own too",
-  V20: "those to keys that move"
+  V20: "those to keys that move",
+  V25: "its own too",
+  V29: "its own too"
 }
 
 const lineOf = (name: string, ...outcome: ReadonlyArray<string>) => [name.replaceAll(",", ""), ...outcome].join(" | ")

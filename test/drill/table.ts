@@ -6,6 +6,7 @@ import * as Overload from "./incidents/overload.js"
 import * as Postgres from "./incidents/postgres.js"
 import * as Processes from "./incidents/processes.js"
 import * as Redis from "./incidents/redis.js"
+import * as Switchovers from "./incidents/switchovers.js"
 import type { Case } from "./run.js"
 import { backEnds, setUps } from "./setUps.js"
 
@@ -13,6 +14,7 @@ export const incidents: ReadonlyArray<Incident> = [
   ...Postgres.all,
   ...Overload.all,
   ...Redis.all,
+  ...Switchovers.all,
   ...Nodes.all,
   ...Congestion.all,
   ...Processes.all
