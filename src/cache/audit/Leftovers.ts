@@ -47,7 +47,8 @@ export const remember = <A, E, R>(
       Effect.acquireUseRelease(
         // `inContext` returns what the function does.
         Effect.sync(() => inContext(() => Runtime.runFork(runtime)(Effect.interruptible(effect))) as Fiber.Fiber<B>),
-        Fiber.join,
+        // On Effect 3, a join would give the running test the services of that caller, which may be an earlier test.
+        (fiber) => Effect.flatten(Fiber.await(fiber)),
         (fiber) => Fiber.interruptFork(fiber)
       )
     /** Finds the entries of some keys, and forgets the keys that no later test has to check. */

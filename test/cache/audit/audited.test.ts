@@ -251,6 +251,15 @@ describe("an entry that a test leaves behind", () => {
     })
   )
 
+  it("does not give a later test the services of the test that has read it", async () => {
+    class User extends Context.Tag("test/audited/User")<User, string>() {}
+    const runtime = ManagedRuntime.make(Audited)
+    const read = GhostDB.auditAll(Effect.flatMap(User, (own) => names.getOrElse(own, Effect.succeed(own))))
+    for (const user of ["ann", "bea", "cy"])
+      expect(await runtime.runPromise(Effect.provideService(read, User, user))).toBe(user)
+    await runtime.dispose()
+  })
+
   it.effect("does not keep a test from ending while the nodes hang", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
