@@ -1,6 +1,6 @@
 /** The address of a single Redis moves to another server, while the old one keeps running. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schema, TestClock } from "effect"
+import { Effect, Fiber, Option, Schema, TestClock } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { counted, watch, write } from "../near/local/todos.js"
@@ -112,7 +112,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
         yield* Effect.replicateEffect(call(blue, "ping"), 20)
         expect(yield* reader.hits).toBe(before)
         address.to = blue
-        yield* Effect.forEach(reads, (read) => read.await)
+        yield* Effect.forEach(reads, Fiber.join)
         yield* reader.holds(1)
       }).pipe(quiet)
     )
