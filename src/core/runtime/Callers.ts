@@ -1,7 +1,7 @@
 /**
  * Tells callers apart by the services and references that their code can read, such as a tenant's name. Work that is
- * done once for several callers runs in one fiber, so it is right only for callers that are alike. Spans and scopes do
- * not count.
+ * done once for several callers runs in one fiber, so it is right only for callers that are alike. Spans, scopes,
+ * interruptions and the attempts of `Effect.retry` do not count.
  */
 import type * as Context from "effect/Context"
 import type * as Fiber from "effect/Fiber"
@@ -27,7 +27,8 @@ const names = /* @__PURE__ */ new WeakMap<object, string>()
 
 /** A text that is equal for contexts with the same services. */
 export const ofContext = (context: Context.Context<never>): string => {
-  const name = names.get(context) ?? nameOfAll(Fibers.callerServices(context))
+  const name =
+    names.get(context) ?? nameOfAll([...Fibers.callerServices(context)].filter(([key]) => key !== Fibers.attemptKey))
   names.set(context, name)
   return name
 }

@@ -48,6 +48,9 @@ export const optional = <Self, S>(context: Context.Context<never>, tag: Context.
 /** All services of a context. */
 export const servicesOf = (context: Context.Context<never>): Iterable<unknown> => context.unsafeMap.values()
 
+/** `Effect.retry` and `Effect.repeat` give each attempt its own service with this key. */
+export const attemptKey = "effect/Schedule/CurrentIterationMetadata"
+
 /** The services that may identify a caller, such as a tenant, with their keys: all but the span and the scope. */
 export const callerServices = (context: Context.Context<never>): Iterable<readonly [unknown, unknown]> =>
   [...context.unsafeMap].filter(([key]) => key !== Tracer.ParentSpan.key && key !== Scope.Scope.key)
@@ -66,7 +69,8 @@ export const callerReferences = (
     FiberRef.currentRuntimeFlags,
     FiberRef.currentScheduler,
     FiberRef.currentTracerSpanAnnotations,
-    FiberRef.currentTracerSpanLinks
+    FiberRef.currentTracerSpanLinks,
+    FiberRef.interruptedCause
   ]
   return Array.from(fiber.getFiberRefs().locals.keys(), (ref) => [ref, fiber.getFiberRef(ref)] as const).filter(
     ([ref, value]) =>

@@ -45,6 +45,9 @@ export const optional = <Self, S>(context: Context.Context<never>, tag: Context.
 /** All services of a context. */
 export const servicesOf = (context: Context.Context<never>): Iterable<unknown> => context.mapUnsafe.values()
 
+/** `Effect.retry` and `Effect.repeat` give each attempt its own reference with this key. */
+export const attemptKey = "effect/Schedule/CurrentMetadata"
+
 /** The names of this package's own references. */
 const ownNames = /* @__PURE__ */ new Set<string>()
 
