@@ -25,7 +25,7 @@ export const withoutRetries = (): Sender => ({ place: "\0outbox", cancel: () => 
 const listenersOf = /* @__PURE__ */ perOwner("Unsent/1/listeners", () => new Set<(key: string) => void>())
 
 export class Unsent {
-  /** Failed removals are numbered in order, and this is the latest number. */
+  /** The moments at which removals and writes are sent are numbered in order, and this is the latest number. */
   count = 0
   /** The number of keys that wait for a retry. A key counts once for each of its senders. */
   size = 0
@@ -42,10 +42,11 @@ export class Unsent {
     return waiting.length === 0 ? undefined : new Set(waiting)
   }
 
-  add(key: string, sender: Sender): void {
+  /** Hides a key whose removal was last sent at the moment `sentAt`. */
+  add(key: string, sender: Sender, sentAt = ++this.count): void {
     const senders = this.#keys.get(key) ?? new Map<Sender, number>()
     if (!senders.has(sender)) this.size++
-    this.#keys.set(key, senders.set(sender, ++this.count))
+    this.#keys.set(key, senders.set(sender, Math.max(sentAt, senders.get(sender) ?? 0)))
   }
 
   delete(key: string, sender: Sender): void {
@@ -58,7 +59,7 @@ export class Unsent {
 
   /**
    * Cancels the retries of a key after a confirmed write, since they would only remove the new entry. `began` is the
-   * value of {@link count} when the write began; removals that failed later are still retried.
+   * value of {@link count} when the write began; the calls that were sent later are still retried.
    */
   overwritten(key: string, place: string, began: number): void {
     for (const [sender, number] of this.#keys.get(key) ?? []) {

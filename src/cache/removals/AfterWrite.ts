@@ -49,12 +49,12 @@ const sendSteps = /* @__PURE__ */ Effect.fnUntraced(function* (
   const isWrapped = steps.some(({ backend }) => backend.wrapper !== undefined)
   for (const [at, step] of steps.entries()) {
     const later = () => steps.slice(at + 1)
-    if (yield* sendStep(step, new Sending(step, caller, isWrapped), later)) continue
+    if (yield* sendStep(step, new Sending(step, caller, { isWrapped }), later)) continue
     // The remaining steps are sent anyway, since one dead server must not keep the entries of other servers alive.
     // Their order does not matter here, because the retry queue sends them again in order later.
     for (const rest of Order.together(later())) {
       const once = { ...rest, isSentOnce: true }
-      yield* sendStep(once, new Sending(once, caller, isWrapped), () => [])
+      yield* sendStep(once, new Sending(once, caller, { isWrapped }), () => [])
     }
     return
   }

@@ -10,6 +10,8 @@ export interface Hold {
    * is being sent.
    */
   readonly kind: "write" | "removal"
+  /** True for a removal that is retried if it fails. */
+  readonly isOwed?: boolean
   /** The keys whose invalidations are lost if the client does not wait. */
   readonly keys: () => ReadonlyArray<string>
   /**
@@ -37,6 +39,11 @@ export class Holds {
 
   get keys(): ReadonlyArray<string> {
     return [...this.#open].flatMap((hold) => hold.keys())
+  }
+
+  get hasOwed(): boolean {
+    for (const hold of this.#open) if (hold.isOwed === true) return true
+    return false
   }
 
   /** Whether a fiber is part of a write that has a hold. */

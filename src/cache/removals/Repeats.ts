@@ -81,6 +81,11 @@ export class Repeats {
       this.#due = this.#merged(due).reverse()
       if (this.#later.length === 0) this.#limit = firstLimit
     }
+    return this.current
+  }
+
+  /** The removal that {@link next} has given, without the keys that were spared since. */
+  get current(): Removal | undefined {
     const step = this.#due.at(-1)
     return step && this.#unspared(step).removal
   }

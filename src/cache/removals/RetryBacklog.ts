@@ -4,9 +4,9 @@
 import * as Effect from "effect/Effect"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ClientContext from "../../core/backend/ClientContext.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
 import * as PendingRemovals from "../flight/PendingRemovals.js"
-import { attempt, batchSize, capacity, type Kind, type Removal } from "./Removals.js"
+import type { Exclusion } from "./Exclusion.js"
+import { batchSize, capacity, type Kind, type Removal } from "./Removals.js"
 import { Repeats } from "./Repeats.js"
 
 const kinds: ReadonlyArray<Kind> = ["entries", "tags"]
@@ -48,12 +48,15 @@ export class Retries {
     return number >= this.#oldest && !this.isEmpty
   }
 
-  /** Adds the keys that a call has failed to remove, and returns those for which there is no room. */
-  add(removal: Removal, place: string, number: number): ReadonlyArray<string> {
+  /**
+   * Adds the keys that a call has failed to remove, and returns those for which there is no room. Writes that begin
+   * after the moment `sentAt` replace their retries.
+   */
+  add(removal: Removal, place: string, number: number, sentAt: number): ReadonlyArray<string> {
     const backlog = this.#backlogs.get(removal.backend) ?? new Backlog(removal.backend, place)
     this.#backlogs.set(removal.backend, backlog)
     this.#oldest = Math.min(this.#oldest, number)
-    return backlog.add(removal, number)
+    return backlog.add(removal, number, sentAt)
   }
 
   /** Holds `repeats` back until `others` has had all its keys confirmed, up to the call with this `number`. */
@@ -73,14 +76,14 @@ export class Retries {
   round(exclusion: Exclusion): Effect.Effect<boolean> {
     return Effect.gen(this, function* () {
       let isStuck = false
-      const send = (removal: Removal) =>
-        Effect.map(exclusion.retry(removal), (left) => {
+      const send = (removal: Removal, stillDue: () => Iterable<string>) =>
+        Effect.map(exclusion.retry(removal, stillDue), (left) => {
           isStuck ||= left.length > 0
           return left
         })
       for (const [backend, backlog] of [...this.#backlogs]) {
         for (const kind of kinds)
-          backlog.settle(kind, yield* send({ backend, kind, keys: backlog.take(kind, batchSize) }))
+          backlog.settle(kind, yield* send({ backend, kind, keys: backlog.take(kind, batchSize) }, () => backlog.taken))
         if (backlog.size === 0) this.#backlogs.delete(backend)
       }
       for (const [others, number] of this.#after) if (others.#waiting() > number) this.#after.delete(others)
@@ -88,7 +91,8 @@ export class Retries {
       // A repeat may be for another client. If that client has closed, the repeat would hold up all later repeats for
       // good.
       const isClosed = repeat !== undefined && ClientContext.tasksOf(repeat.backend.context).isClosed
-      if (repeat !== undefined) this.repeats.settle(isClosed ? [] : yield* send(repeat))
+      if (repeat !== undefined)
+        this.repeats.settle(isClosed ? [] : yield* send(repeat, () => this.repeats.current?.keys ?? []))
       this.#oldest = Math.min(this.#waiting(), this.repeats.oldest)
       return isStuck || this.#after.size > 0
     })
@@ -130,19 +134,24 @@ class Backlog implements PendingRemovals.Sender {
     return oldest
   }
 
+  /** The keys of the batch that was taken, without those whose retries were cancelled since. */
+  get taken(): Iterable<string> {
+    return this.inFlight.keys()
+  }
+
   has(key: string): boolean {
     return this.all.some((keys) => keys.has(key))
   }
 
   /** Adds the keys of a call, and returns the keys for which there is no room. */
-  add({ keys, kind }: Removal, number: number): ReadonlyArray<string> {
+  add({ keys, kind }: Removal, number: number, sentAt: number): ReadonlyArray<string> {
     const refused: Array<string> = []
     for (const key of keys) {
       const known = this.waiting[kind].get(key)
       if (this.unsent.size >= capacity && known === undefined && !this.inFlight.has(key)) refused.push(key)
       else {
         this.waiting[kind].set(key, known ?? number)
-        this.unsent.add(key, this)
+        this.unsent.add(key, this, sentAt)
       }
     }
     return refused
@@ -183,51 +192,5 @@ class Backlog implements PendingRemovals.Sender {
 
   private get all(): ReadonlyArray<Keys> {
     return [this.waiting.entries, this.waiting.tags, this.inFlight]
-  }
-}
-
-/**
- * Keeps the retry of a removal and a later write of its key apart. A command may be sent again for as long as its
- * deadline lasts, so the retry could arrive after the write, and remove a value that lives only in the cache.
- */
-export class Exclusion {
-  readonly #writes = new Set<ReadonlyArray<string>>()
-  readonly #retries = new Set<{ readonly keys: ReadonlySet<string>; readonly ended: Effect.Latch }>()
-
-  /** Runs a write when no retry of its keys is on its way. */
-  write<A, E, R>(given: ReadonlyArray<string>, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
-    const keys = [...given]
-    const afterRetries = () => {
-      const running = [...this.#retries].filter((retry) => keys.some((key) => retry.keys.has(key)))
-      if (running.length === 0) return write
-      return Effect.zipRight(Fibers.stay(Effect.forEach(running, ({ ended }) => ended.await)), write)
-    }
-    return Effect.acquireUseRelease(
-      Effect.sync(() => this.#writes.add(keys)),
-      afterRetries,
-      () => Effect.sync(() => this.#writes.delete(keys))
-    )
-  }
-
-  /** Tries a removal again, and gives the keys that are left: those that have failed, or are being written. */
-  retry(removal: Removal): Effect.Effect<ReadonlyArray<string>> {
-    const begin = Effect.sync(() => {
-      const written = new Set([...this.#writes].flat())
-      const retry = { keys: new Set(removal.keys.filter((key) => !written.has(key))), ended: Effect.unsafeMakeLatch() }
-      this.#retries.add(retry)
-      return retry
-    })
-    return Effect.acquireUseRelease(
-      begin,
-      ({ keys }) =>
-        Effect.map(attempt({ ...removal, keys: [...keys] }), (failure) =>
-          removal.keys.filter((key) => !keys.has(key)).concat(failure?.keys ?? [])
-        ),
-      (retry) =>
-        Effect.zipRight(
-          Effect.sync(() => this.#retries.delete(retry)),
-          retry.ended.open
-        )
-    )
   }
 }
