@@ -1,8 +1,9 @@
 /** The rest of the model test's short run, which `model.test.ts` begins. */
 import { expect, it } from "vitest"
 import { firstConsistentSeed } from "./lab/model/generate/consistency.js"
+import { firstReloadSeed } from "./lab/model/generate/reloads.js"
 import { serverKinds } from "./lab/model/Program.js"
-import { consistentSeeds, shortRun } from "./lab/model/shortRun.js"
+import { consistentSeeds, reloadSeeds, shortRun } from "./lab/model/shortRun.js"
 import { isInstalled } from "./redis/programs.js"
 import { expectNoFinding, quickSeeds, replay, timeout } from "./support/model.js"
 
@@ -18,6 +19,9 @@ for (const [at, { name, seeds, servers }] of shortRun.entries()) {
   )
 }
 
-it.skipIf(!isInstalled)("the programs with consistent near caches break no rule", { timeout }, () =>
-  expectNoFinding(serverKinds.join(), firstConsistentSeed, firstConsistentSeed + consistentSeeds - 1)
+it.skipIf(!isInstalled).each([
+  ["consistent near caches", firstConsistentSeed, consistentSeeds],
+  ["limited reloads, replacing failures and retried writes", firstReloadSeed, reloadSeeds]
+])("the programs with %s break no rule", { timeout }, (_, first, seeds) =>
+  expectNoFinding(serverKinds.join(), first, first + seeds - 1)
 )

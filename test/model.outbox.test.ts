@@ -1,8 +1,8 @@
 /** The short run of the outbox's model, which `lab/model/README.md` describes. */
 import { readFileSync } from "node:fs"
 import { describe, expect, it } from "vitest"
-import { firstCrowdedSeed, seedsOfQueries } from "./lab/model/outbox/generate.js"
-import { crowdedSeeds, outboxSeeds, querySeeds } from "./lab/model/shortRun.js"
+import { firstCrowdedSeed, firstStaleSeed, seedsOfQueries } from "./lab/model/outbox/generate.js"
+import { crowdedSeeds, outboxSeeds, querySeeds, staleSeeds } from "./lab/model/shortRun.js"
 import * as Redis from "./redis/programs.js"
 import { model, timeout } from "./support/model.js"
 import * as Postgres from "./support/postgres.js"
@@ -25,7 +25,8 @@ describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("with the outbox", 
       firstCrowdedSeed,
       crowdedSeeds
     ],
-    ["shared and local queries", seedsOfQueries.first, querySeeds]
+    ["shared and local queries", seedsOfQueries.first, querySeeds],
+    ["such queries with stale values, limited reloads and replacing failures", firstStaleSeed, staleSeeds]
   ])("nor do %s", async (_, first, seeds) => {
     const output = await model("--outbox", "--from", `${first}`, "--seeds", `${seeds}`, "--stories", "0")
     expect(output.trim()).toMatch(/^\d+ programs, .*: no finding$/)

@@ -2,12 +2,13 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { expect, it } from "vitest"
 import { optionNames } from "../src/cache/options/checkOptions.js"
+import { limitOption } from "./lab/model/generate/reloads.js"
 import { storeOptions } from "./lab/model/generate/setting.js"
 import { shortRun } from "./lab/model/shortRun.js"
 import { expectNoFinding, quickSeeds, replay } from "./support/model.js"
 
 it("the generator knows every option of a store", () => {
-  expect(Object.keys(storeOptions).sort()).toEqual(optionNames().toSorted())
+  expect([...Object.keys(storeOptions), limitOption].sort()).toEqual(optionNames().toSorted())
 })
 
 it("each number that the judges cite is in the specification", () => {

@@ -13,6 +13,7 @@ export interface Caller {
   readonly isWrapped: boolean
   readonly nearCaches: ReadonlyArray<NearPlan>
   readonly isConsistent: boolean
+  readonly isReleased: boolean
 }
 
 /** A key of a store of a tenant. There is one object for each. */
@@ -28,6 +29,15 @@ export interface Entry {
 
 export const versionOf = ({ client }: Caller, { options }: Entry): number =>
   options.version === "by client" ? client % 2 : 0
+
+/** The options of R26 and R27 that a caller's store has. The last release knows neither. */
+export const reloadOptionsOf = (
+  { isReleased }: Caller,
+  { failure, maxReloads, replacesStale }: StorePlan
+): { readonly maxReloads?: number; readonly replacesStale?: true } =>
+  isReleased
+    ? {}
+    : { ...(maxReloads && { maxReloads }), ...(failure !== undefined && replacesStale && { replacesStale }) }
 
 /** What a load or a write has produced. */
 export interface Value {
@@ -77,6 +87,8 @@ export interface Read {
   readonly version: number
   /** Whether it loads what it misses, and whether its loader may leave keys out. A resolver knows only fresh values. */
   readonly way: "look" | "load" | "load many" | "resolve"
+  /** The name under which its store counts reloads. */
+  readonly storeName: string
   /** The tags that its store and its call name. A load that misses the entry gets them, as if it had read the data itself. */
   readonly fixedTags: ReadonlyArray<string>
   /** The entries that its call asks for. */
@@ -125,6 +137,8 @@ export interface Change extends Target {
   value?: Value
   began: number
   ended: number
+  /** When its call has returned, or was interrupted. */
+  returnedAt?: number
   /** Whether it has answered that the old entries are gone. */
   isDone: boolean
   /** Whether its client has to send it again if it fails (R15). */

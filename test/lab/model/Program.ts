@@ -54,6 +54,9 @@ export interface StorePlan {
   readonly refreshAhead?: true
   /** The TTL of cached failures. */
   readonly failure?: number
+  /** It counts only with `failure`. */
+  readonly replacesStale?: true
+  readonly maxReloads?: number
   readonly absenceTtl?: number
   /** A list has one tag. A function gives each key a tag of its own. */
   readonly tags?: "list" | "function"
@@ -259,6 +262,7 @@ export const effective = (store: StorePlan): StorePlan => {
     extraTags,
     failure,
     inheritTags,
+    maxReloads,
     refreshAhead,
     reloadBackoff,
     staleFor,

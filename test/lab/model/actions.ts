@@ -158,6 +158,7 @@ const begin = (
   const end = (isDone: boolean, hasAnswered: boolean) => {
     for (const change of changes) {
       change.isDone = isDone
+      change.returnedAt = scene.moment()
       // What was sent for a caller who has given up still arrives.
       if (!isInTransaction) change.ended = scene.moment() + (hasAnswered ? 0 : 10)
     }
@@ -208,6 +209,7 @@ const read = (scene: Scene, action: Read): Act => {
       way: isLook ? "look" : way === "resolver" ? "resolve" : isMany ? "load many" : "load",
       fixedTags: [...fixedTagsOf(entry), ...callTags, ...(options.tags === "function" ? [tagOfKey(keys[at]!)] : [])],
       asked: entries,
+      storeName: options.name ?? (way === "cached" ? "" : `s${action.store}`),
       isNested: scene.isNested === true,
       namespace: scene.namespace,
       hasOwnNamespace: action.namespace !== undefined,

@@ -7,6 +7,9 @@ export const shortRun = [
 /** So many of the seeds that may have consistent near caches run for each change, on all kinds of servers. */
 export const consistentSeeds = 40
 
+/** So do so many of the seeds with `maxReloads`, `replacesStale` and writes that are made again. */
+export const reloadSeeds = 30
+
 /** So many seeds of the outbox's model run for each change, beside its saved programs. */
 export const outboxSeeds = 16
 
@@ -15,3 +18,6 @@ export const crowdedSeeds = 4
 
 /** So many of its seeds with `Outbox.query` run too. */
 export const querySeeds = 7
+
+/** So many of its seeds whose queries have stale values run too. */
+export const staleSeeds = 5

@@ -6,6 +6,8 @@ import { withGuesses } from "./guesses.js"
 import { mixed } from "./mixed.js"
 import { withNamespaces } from "./namespaces.js"
 import { races } from "./races.js"
+import { firstReloadSeed, withReloadOptions, withStalePage } from "./reloads.js"
+import { withRetriedWrite } from "./retriedWrites.js"
 import { type Choices, settingOf } from "./setting.js"
 
 /** Without a server, the first client takes the steps of all, and has no troubles. */
@@ -31,9 +33,13 @@ const withOperator = (program: Program): Program => ({
 export const generate = (seed: number, choices: Choices): Program => {
   const random = Random.make(seed, "model")
   const draw = { mixed, races }[choices.kind ?? (seed % 4 === 0 ? "mixed" : "races")]
-  const setting = settingOf(random, choices)
+  const hasReloads = seed >= firstReloadSeed && random.chance(0.7)
+  const usual = settingOf(random, choices)
+  const setting = hasReloads ? withReloadOptions(random, usual) : usual
   const isConsistent = seed >= firstConsistentSeed && random.chance(0.7)
-  const drawn = { seed, ...draw(random, isConsistent ? withConsistentClients(random, setting) : setting) }
+  const first = { seed, ...draw(random, isConsistent ? withConsistentClients(random, setting) : setting) }
+  const paged = hasReloads ? withStalePage(random, first) : first
+  const drawn = seed >= firstReloadSeed && random.chance(0.5) ? withRetriedWrite(random, paged) : paged
   const program = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
   if (isInProcess(program.server)) return inOneProcess(program)
   return seed % 3 === 0 ? withOperator(program) : program

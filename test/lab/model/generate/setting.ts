@@ -6,7 +6,7 @@ export type Setting = Pick<Program, "clients" | "hasManyTags" | "server" | "stor
 
 /** How each option of a store is drawn, and in which share of the stores. A test compares the names with the package's. */
 export const storeOptions: {
-  readonly [Name in Exclude<keyof StorePlan, "isNamed">]-?: readonly [
+  readonly [Name in Exclude<keyof StorePlan, "isNamed" | "maxReloads" | "replacesStale">]-?: readonly [
     share: number,
     draw: (random: Draw) => NonNullable<StorePlan[Name]>
   ]

@@ -1,15 +1,15 @@
 /** The judge of the second guarantee, R9 to R12: when a read may miss, load or wait. */
-import { type Change, type Read, type Value, versionOf } from "../History.js"
+import { type Change, type Read, reloadOptionsOf, type Value, versionOf } from "../History.js"
 import { contentsFor, freshUntil, type Held, mayBeLate, ofNamedTags, startOf, threats } from "./Contents.js"
 import { type Finding, shown } from "./Finding.js"
 import { isOrderly } from "./oldValues.js"
 import { isPrivate, latenessOf, type Timeline } from "./Timeline.js"
 
 /** The bounds of the default pause after a failed reload (R12). */
-const [shortestBackoff, longestBackoff] = [700, 6000]
+export const [shortestBackoff, longestBackoff] = [700, 6000]
 
 /** Callers wait for a reload until it has run for so long (L10). */
-const reloadPatience = 5000
+export const reloadPatience = 5000
 
 /** They wait for any other load until it has run for so long (L10). */
 const loadPatience = 60_000
@@ -28,7 +28,9 @@ export const excuseForMiss = (time: Timeline, read: Read, until: number): string
 /** R12: a caller who has a stale value does not wait for its reload. */
 const needlessWait = (time: Timeline, read: Read, load: Value): Objection => {
   const { lock, staleFor, timeout } = read.entry.options
-  const hasWaited = read.got.includes(load) && (timeout?.soft === undefined || load.kind === "failure")
+  // R27: who waits for a reload gets its failure only if that replaces the value.
+  const replaces = load.kind !== "failure" || reloadOptionsOf(load.by, load.entry.options).replacesStale
+  const hasWaited = read.got.includes(load) && (timeout?.soft === undefined || !replaces)
   // R6: a load does wait. L15: a resolver knows only fresh values.
   if (staleFor === undefined || !hasWaited || read.isNested || read.way === "resolve") return undefined
   // R12: the failure may be that of another key of the call, which had no value.
@@ -158,23 +160,8 @@ const waste = (time: Timeline, read: Read, load: Value | undefined): Objection =
   return [needlessWait(time, read, load), ...seconds].find((found) => found !== undefined)
 }
 
-/** R12: a value that is served past its TTL is reloaded, unless a load has just failed or another client has the lock. */
-const isNeglected = (time: Timeline, read: Read): boolean => {
-  const { began, by, ended, entry, got, isNested, step } = read
-  const [value] = got
-  if (value?.kind !== "value" || value.ttl === 0 || began < time.storedBy(value) + value.ttl + 1) return false
-  // L8: the reload of a caller who is interrupted may not begin.
-  if (isNested || step.givesUpAfter !== undefined || entry.options.lock) return false
-  const isReloaded = time.history.values.some(
-    (other) => other !== value && other.entry === entry && other.ended > began - longestBackoff - latenessOf(by)
-  )
-  return !isReloaded && time.isCalm(by, read, began, ended + time.margin(by, ended))
-}
-
 export const needlessLoads = (time: Timeline): ReadonlyArray<Finding> =>
   time.history.reads.flatMap((read) => {
-    if (isNeglected(time, read))
-      return { rule: "R12, a stale value that nobody reloads", detail: `${shown(read)} got #${read.got[0]?.id}` }
     const load = time.history.values.find((value) => value.read === read)
     // R7, R19: in a transaction and without a cache, every read loads.
     if (

@@ -8,6 +8,7 @@ import { falseAlarms } from "./falseAlarms.js"
 import { falseReports } from "./falseReports.js"
 import { excuseForMiss, needlessLoads } from "./needlessLoads.js"
 import { ends, oldValues } from "./oldValues.js"
+import { reloads } from "./reloads.js"
 import { Timeline } from "./Timeline.js"
 import { unsafeReads } from "./unsafeReads.js"
 
@@ -23,7 +24,7 @@ export const judge = (history: History): ReadonlyArray<Finding> => {
   const time = new Timeline(history)
   return [
     ...history.breaches,
-    ...[oldValues, falseAlarms, needlessLoads, errors, unsafeReads, falseReports].flatMap((one) => one(time))
+    ...[oldValues, falseAlarms, needlessLoads, reloads, errors, unsafeReads, falseReports].flatMap((one) => one(time))
   ]
 }
 

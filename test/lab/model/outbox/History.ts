@@ -1,6 +1,6 @@
 /** What has happened in a run. The commits come from the database itself, and the rest from the callers. */
 import type { Namespace } from "../Program.js"
-import type { Program, Row, Trouble } from "./Program.js"
+import type { Read as Plan, Program, Row, Trouble } from "./Program.js"
 
 /** What has not ended has the end `Infinity`. */
 export interface Span {
@@ -70,7 +70,7 @@ export interface Read extends Span {
   origin?: Load | undefined
 }
 
-export interface Load extends Span {
+export interface Load extends Span, Pick<Plan, "failure" | "isBrief"> {
   readonly read: Read
   /** The keys that were loaded together. */
   readonly batch: ReadonlyArray<number>

@@ -63,7 +63,16 @@ export interface StorePlan {
     readonly isLocal?: true
     /** Its option `reads` names only the first source. The load declares each other one before or after its query. */
     readonly declaresRest?: "before" | "after"
+    /** Its values are served for an hour past their TTL, and it caches the failure `Gone`. */
+    readonly reloads?: ReloadPlan
   }
+}
+
+export interface ReloadPlan {
+  readonly maxReloads?: number
+  readonly replacesStale?: true
+  /** Without this, the failures have a TTL of 0. */
+  readonly failureTtl?: number
 }
 
 export interface ProcessPlan {
@@ -134,6 +143,10 @@ export interface Read {
   readonly times?: number
   /** It calls a query of the same name whose `reads` names too few rows or the wrong ones, as before a correction. */
   readonly isMisdeclared?: true
+  /** In a query with `reloads`, what it loads has the TTL `briefTtl`. */
+  readonly isBrief?: true
+  /** In such a query, its load fails in the end. The failure has the rows, so that it can be judged as a value. */
+  readonly failure?: "Gone" | "Down"
 }
 
 /** Changes the rows with this id. `put` inserts a row if there is none, and `merge` is an update by `MERGE`. */
@@ -194,6 +207,14 @@ export const usualPollInterval = 200
 
 /** A near cache that does not listen is late by its TTL. */
 export const nearTtl = 300
+
+export const briefTtl = 300
+
+/** The options for reloads that a process gives a store. The previous release has neither R26 nor R27. */
+export const reloadPlanOf = (store: StorePlan | undefined, { isReleased }: ProcessPlan): ReloadPlan | undefined => {
+  const plan = store?.query?.reloads
+  return plan && isReleased ? { failureTtl: plan.failureTtl ?? 0 } : plan
+}
 
 /** The values that a row must have in each of some columns. */
 export type Selection = { readonly [Column in keyof Row]?: ReadonlyArray<Row[Column]> }

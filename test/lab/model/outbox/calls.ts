@@ -7,7 +7,7 @@ import * as Driver from "./driver.js"
 import { type History, type Life, type Load, type Read, textOf, type Version, type Write } from "./History.js"
 import type * as Plan from "./Program.js"
 import { appliesOwnNotes, type Call, isSelected, namedSources, type Source, selectionOf, sourcesOf } from "./Program.js"
-import { Loader, type Service, sources, tagOf, type Value } from "./service.js"
+import { isFailure, Loader, type Service, sources, tagOf, type Value } from "./service.js"
 import * as Sql from "./sql.js"
 
 /** Where a call is made. */
@@ -62,8 +62,10 @@ const inTransaction = (scene: Scene, call: Plan.Transaction, body: Run<unknown>)
 
 const pause = (millis: number | undefined) => (millis === undefined ? Effect.void : Effect.sleep(millis))
 
+const rowsOfFailure = (error: unknown) => (isFailure(error) ? Effect.succeed(error.value) : Effect.fail(error))
+
 /** Reads some keys of a store, and gives the record of each. */
-const read = (scene: Scene, { isMisdeclared, ...call }: Plan.Read): Run<ReadonlyArray<Read>> =>
+const read = (scene: Scene, { failure, isMisdeclared, ...call }: Plan.Read): Run<ReadonlyArray<Read>> =>
   Effect.gen(function* () {
     const { history, isInLoad = false, isUntracked = false, mark, moment, process, say } = scene
     const { namespace, store: at } = call
@@ -74,6 +76,10 @@ const read = (scene: Scene, { isMisdeclared, ...call }: Plan.Read): Run<Readonly
     const name = (keys: ReadonlyArray<number>) => `${namespace ? `${namespace}/` : ""}s${at}:${keys.join()}`
     const query = service.queries[at]?.[isMisdeclared ? "misdeclared" : "correct"]
     const how = { isInTransaction: mark !== undefined, isUntracked, isInLoad, isMisdeclared: isMisdeclared === true }
+    const result = plan.query?.reloads && {
+      ...(call.isBrief && { isBrief: call.isBrief }),
+      ...(failure && { failure })
+    }
     const reads = new Map<number, Read>(
       call.keys.map((key) => [key, { life, store: at, key, namespace, ...how, began: moment(), ended: Infinity }])
     )
@@ -96,10 +102,10 @@ const read = (scene: Scene, { isMisdeclared, ...call }: Plan.Read): Run<Readonly
 
     const load = (batch: ReadonlyArray<number>) =>
       Effect.gen(function* () {
-        say(`  loads ${name(batch)}`)
+        say(`  loads ${name(batch)}${result?.failure ? ` (${result.failure})` : ""}`)
         const parts: Array<Read> = []
         const loads = batch.map(
-          (key): Load => ({ read: reads.get(key)!, batch, parts, began: moment(), ended: Infinity })
+          (key): Load => ({ read: reads.get(key)!, batch, parts, ...result, began: moment(), ended: Infinity })
         )
         const first = history.loads.push(...loads) - loads.length
         const texts = batch.map((): Array<string> => [])
@@ -116,14 +122,17 @@ const read = (scene: Scene, { isMisdeclared, ...call }: Plan.Read): Run<Readonly
         yield* pause(call.takes)
         return loads.map((load, at): readonly [number, Value] => {
           load.ended = moment()
-          return [load.read.key, { rows: [...texts[at]!, ...(parts[at]?.got ?? [])], load: first + at }]
+          const rows = [...texts[at]!, ...(parts[at]?.got ?? [])]
+          return [load.read.key, { rows, load: first + at, isBrief: load.isBrief === true }]
         })
       })
 
     const answer = (key: number, value: Value | undefined) => {
       const got = value?.rows ?? sourcesOf(history.program, at).map(() => "")
-      Object.assign(reads.get(key)!, { got, origin: value && history.loads[value.load], ended: moment() })
-      say(`read ${name([key])} -> ${got.map((rows) => rows || "none").join(" | ")}`)
+      const origin = value && history.loads[value.load]
+      Object.assign(reads.get(key)!, { got, origin, ended: moment() })
+      const kind = origin?.failure ?? (origin?.isBrief && "a brief value")
+      say(`read ${name([key])} -> ${kind ? `${kind} of ` : ""}${got.map((rows) => rows || "none").join(" | ")}`)
     }
 
     const keys = [...reads.keys()]
@@ -134,9 +143,14 @@ const read = (scene: Scene, { isMisdeclared, ...call }: Plan.Read): Run<Readonly
       )
       for (const key of keys) answer(key, values.get(key))
     } else {
-      const loadOne = (key: number) => Effect.map(load([key]), ([loaded]) => loaded![1])
+      const loadOne = (key: number) =>
+        Effect.flatMap(load([key]), ([loaded]) =>
+          result?.failure ? Effect.fail({ failure, value: loaded![1] }) : Effect.succeed(loaded![1])
+        )
       const get = (key: number): Run<Value> =>
-        query ? Effect.provideService(query(key), Loader, loadOne) : store.getOrElse(key, loadOne(key))
+        query
+          ? Effect.catchAll(Effect.provideService(query(key), Loader, loadOne), rowsOfFailure)
+          : store.getOrElse(key, loadOne(key))
       const one = (key: number) => Effect.map(get(key), (value) => answer(key, value))
       yield* Effect.forEach(keys, one, { concurrency: "unbounded" })
     }

@@ -8,12 +8,14 @@ import type { Choices } from "../generate/setting.js"
 import { namespaces, recoveryTime } from "../Program.js"
 import {
   type Action,
+  briefTtl,
   type Call,
   counters,
   keys,
   type ProcessPlan,
   type Program,
   type Read,
+  type ReloadPlan,
   type Source,
   type Statement,
   type Step,
@@ -507,6 +509,31 @@ class Episode {
     return this
   }
 
+  /** A page of a query's values becomes stale, and is visited while its reloads overlap or fail, and its rows change. */
+  stalePage(store: number): this {
+    const { random } = this
+    const page = { ...this.subject, store, keys }
+    const visit = (more?: Partial<Read>) => this.processes.map((process) => ({ process, ...page, ...more }))
+    const [first, shareOfFailures] = [random.pick(this.processes), random.pick([0.2, 0.7])]
+    this.step(400, this.by({ do: "flush" }))
+    this.step(100, ...visit({ isBrief: true }))
+    this.now += briefTtl + 100
+    for (const _ of several(random.int(2, 4), () => 0)) {
+      const read: Action = {
+        process: random.chance(0.7) ? first : random.pick(this.processes),
+        ...page,
+        ...maybe(random, 0.5, () => ({ keys: [random.pick(keys)] })),
+        ...flag(random, 0.3, "isBrief"),
+        ...maybe(random, shareOfFailures, () => ({ failure: random.pick(["Gone", "Gone", "Down"] as const) })),
+        takes: random.pick([1, 80])
+      }
+      this.step(random.pick([10, 300, 300]), read, ...(random.chance(0.3) ? [read] : []))
+      if (random.chance(0.2)) this.step(random.int(0, 60), ...this.write(), ...visit())
+    }
+    for (const after of [300, 300]) this.step(after, ...visit())
+    return this
+  }
+
   /** An episode of a program with queries. The second reads show whether the first have stored their values. */
   drawForQueries(): this {
     this.step(400, ...this.readsOfAllStores(), ...this.reads())
@@ -565,7 +592,16 @@ const deployed = ({ processes, seed }: Program, released: Choices["released"]): 
 /** The seeds whose programs have queries. The range has an end, since the seeds that go by the date lie above it. */
 export const seedsOfQueries = { first: 2_000_001, last: 3_000_000 }
 
-const queryPlan = (random: Draw, isLast: boolean): StorePlan => {
+/** From this one of them on, most queries have stale values. */
+export const firstStaleSeed = 2_500_001
+
+const reloadPlan = (random: Draw): ReloadPlan => ({
+  ...maybe(random, 0.75, () => ({ maxReloads: random.pick([1, 1, 2]) })),
+  ...flag(random, 0.7, "replacesStale"),
+  ...maybe(random, 0.7, () => ({ failureTtl: random.pick([500, 3_600_000]) }))
+})
+
+const queryPlan = (random: Draw, isLast: boolean, mayBeStale: boolean): StorePlan => {
   const isLocal = random.chance(0.65)
   return {
     sources: several(random.pick([1, 1, 2, 2, 3]), () => source(random, 0)),
@@ -573,7 +609,8 @@ const queryPlan = (random: Draw, isLast: boolean): StorePlan => {
     ...flag(random, isLocal ? 0 : 0.2, "lock"),
     query: {
       ...(isLocal && { isLocal }),
-      ...maybe(random, 0.5, () => ({ declaresRest: random.pick(["before", "after"] as const) }))
+      ...maybe(random, 0.5, () => ({ declaresRest: random.pick(["before", "after"] as const) })),
+      ...(mayBeStale && maybe(random, 0.9, () => ({ reloads: reloadPlan(random) })))
     }
   }
 }
@@ -581,7 +618,9 @@ const queryPlan = (random: Draw, isLast: boolean): StorePlan => {
 /** A short program, most of whose stores are queries. Its first process has a consistent near cache. */
 const withQueries = (seed: number, server: Program["server"], released: Choices["released"]): Program => {
   const random = Random.make(seed, "queries")
-  const stores = several(3, (at) => (random.chance(0.8) ? queryPlan(random, at === 2) : storePlan(random, 0, at === 2)))
+  const stores = several(3, (at) =>
+    random.chance(0.8) ? queryPlan(random, at === 2, seed >= firstStaleSeed) : storePlan(random, 0, at === 2)
+  )
   const plans = several(
     random.pick([1, 2, 2, 2, 3]),
     (at): ProcessPlan => ({
@@ -599,7 +638,11 @@ const withQueries = (seed: number, server: Program["server"], released: Choices[
   const episodes: Array<Episode> = []
   const end = () => episodes.at(-1)?.now ?? 0
   const next = () => new Episode(random, setting, end())
-  while (end() < 6000) episodes.push(next().drawForQueries())
+  const stale = stores.flatMap(({ query }, at) => (query?.reloads ? at : []))
+  while (end() < 6000) {
+    if (stale.length > 0) episodes.push(next().stalePage(random.pick(stale)))
+    episodes.push(next().drawForQueries())
+  }
   for (const [at, { hasDriver }] of processes.entries()) if (hasDriver) episodes.push(next().untracked(setting, at))
   const ofRedis = server.kind === "redis" ? (["refused", "rewound"] as const) : []
   if (random.chance(0.2)) episodes.push(next()[random.pick(["restarted", "slowStart", ...ofRedis] as const)]())

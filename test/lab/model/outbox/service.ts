@@ -2,7 +2,7 @@
 import type { Duplex } from "node:stream"
 import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
-import { Context, Effect, Layer, Redacted, Schema } from "effect"
+import { Context, Duration, Effect, Layer, Redacted, Schema } from "effect"
 import * as Package from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -10,12 +10,15 @@ import { backendOf } from "../../../../src/core/backend/Service.js"
 import type { Cache, Code as CacheCode } from "../Servers.js"
 import * as Driver from "./driver.js"
 import {
+  briefTtl,
   columnOfRule,
   keys,
   namedSources,
   nearTtl,
   type ProcessPlan,
   type Program,
+  type ReloadPlan,
+  reloadPlanOf,
   type Selection,
   type Source,
   schemaOf,
@@ -31,8 +34,20 @@ export type Code = CacheCode & { readonly Outbox: typeof Outbox }
 export const sources: Code = { ...Package, Outbox, Redis }
 
 /** The text of the rows of each source, and the number of the load that has read them. */
-const Value = Schema.Struct({ rows: Schema.Array(Schema.String), load: Schema.Number })
+const Value = Schema.Struct({ rows: Schema.Array(Schema.String), load: Schema.Number, isBrief: Schema.Boolean })
 export type Value = typeof Value.Type
+
+/** Only this failure fits the option `failure`. */
+const Gone = Schema.Struct({ failure: Schema.Literal("Gone"), value: Value })
+
+export const isFailure = Schema.is(Schema.Struct({ failure: Schema.Literal("Gone", "Down"), value: Value }))
+
+const optionsForReloads = ({ failureTtl = 0, replacesStale, ...limit }: ReloadPlan) => ({
+  ...limit,
+  ttl: ({ isBrief }: Value) => Duration.millis(isBrief ? briefTtl : 3_600_000),
+  staleFor: "1 hour" as const,
+  failure: { schema: Gone, ttl: Duration.millis(failureTtl), ...(replacesStale && { replacesStale }) }
+})
 
 /** The load of a query. Its caller provides it, since the history records each load with its read. */
 export class Loader extends Context.Tag("model/Loader")<
@@ -75,8 +90,10 @@ export const make = (program: Program, plan: ProcessPlan, released: Code | undef
     const [{ lock, query }, [first, ...rest]] = [store, namedSources(store)]
     if (query === undefined || first === undefined) return undefined
     const load = (key: number) => Effect.flatMap(Loader, (load) => load(key))
+    const reloads = reloadPlanOf(store, plan)
     const reading = (reads: Outbox.QueryOptions<[number]>["reads"]) => {
-      const options = { args: Schema.Number, schema: Value, ttl: "1 hour", namespace: "optional", reads } as const
+      const usual = { args: Schema.Number, schema: Value, ttl: "1 hour", namespace: "optional", reads } as const
+      const options = { ...usual, ...(reloads && optionsForReloads(reloads)) }
       return query.isLocal
         ? Outbox.query(`s${at}`, load, { ...options, local: true })
         : Outbox.query(`s${at}`, load, { ...options, lock })

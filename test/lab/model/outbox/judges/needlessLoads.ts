@@ -4,6 +4,7 @@ import type { Commit, Load, Read, Touch } from "../History.js"
 import { isSelected, type Row, type Selection, schemaOf, selectionOf } from "../Program.js"
 import { shown } from "./oldValues.js"
 import { declaresMore, mayMeet, pathOf, settling } from "./queries.js"
+import { changesNothing, mayHaveExpired, storedBy } from "./reloads.js"
 import { nameOf, type Timeline, type Watched } from "./Timeline.js"
 
 /** L23: a write with more values in a column invalidates all loads that name the column. */
@@ -13,6 +14,8 @@ interface Dependency {
   readonly source: Watched
   readonly selection: Selection
 }
+
+const endOf = (load: Load) => Math.min(storedBy(load), load.read.life.gone)
 
 /** The earlier loads of a read's entry that may have been stored. A neighbour's cache ends with its process. */
 const loadsOf = (timeline: Timeline, read: Read, before: number) => {
@@ -99,7 +102,7 @@ const endOfLocal = (timeline: Timeline, load: Load, until: number): string | und
   // The declarations of one table have tags in common, whichever rows they name.
   const writesVersions = (other: Load) =>
     other.read.began < until &&
-    from < Math.min(other.read.ended, other.read.life.gone) + settling &&
+    from < endOf(other) + settling &&
     (!other.read.isInTransaction || other.read.isUntracked) &&
     pathOf(timeline, other.read) !== "local" &&
     dependenciesOf(timeline, other).some(({ source }) => sources.some(({ table }) => table === source.table))
@@ -107,15 +110,16 @@ const endOfLocal = (timeline: Timeline, load: Load, until: number): string | und
 }
 
 /** {@link excuseOf}, if these `earlier` loads are those that may have been stored. */
-const excuseAfter = (timeline: Timeline, { began, read }: Load, earlier: ReadonlyArray<Load>): string | Load => {
+const excuseAfter = (timeline: Timeline, load: Load, earlier: ReadonlyArray<Load>): string | Load => {
+  const { began, read } = load
   const { commits, flushes, program, restarts, troubles } = timeline.history
   const { process } = read.life
   if (read.isInTransaction) return "R7"
   const last = earlier.at(-1)
   if (last === undefined) return "R9"
-  const [from, stored, loader] = [last.read.began, last.read.ended, last.read.life.process]
-  if (stored === Infinity) return "L1"
-  const endOf = ({ read }: Load) => Math.min(read.ended, read.life.gone)
+  const [from, stored, loader] = [last.read.began, storedBy(last), last.read.life.process]
+  if (stored === Infinity || (stored > last.read.ended && stored > last.read.life.ended)) return "L1"
+  if (mayHaveExpired(timeline, last, load)) return "R3"
   if (stored > read.began || earlier.some((other) => other !== last && endOf(other) > from)) return "L3"
   if (timeline.heardBy(process, stored) > read.began) return "L7"
   if (!timeline.isCalm(loader, from, stored, ["backlog", "refusal"])) return "L12"
@@ -158,9 +162,9 @@ const excuseAfter = (timeline: Timeline, { began, read }: Load, earlier: Readonl
  * A process with a backlog or in a refusal may store nothing, but must not spoil what others have stored.
  */
 export const excuseOf = (timeline: Timeline, load: Load): string | Load => {
-  const earlier = loadsOf(timeline, load.read, load.began)
+  const earlier = loadsOf(timeline, load.read, load.began).filter((one) => !changesNothing(timeline, one))
   const excuse = excuseAfter(timeline, load, earlier)
-  const ofCalm = earlier.filter(({ read }) => timeline.isCalm(read.life.process, read.began, read.ended))
+  const ofCalm = earlier.filter((one) => timeline.isCalm(one.read.life.process, one.read.began, storedBy(one)))
   return typeof excuse === "string" || ofCalm.at(-1) === excuse ? excuse : excuseAfter(timeline, load, ofCalm)
 }
 

@@ -3,6 +3,7 @@ import type { Finding } from "../../judges/Finding.js"
 import type { History } from "../History.js"
 import { excuseOf, needlessLoads } from "./needlessLoads.js"
 import { oldValues } from "./oldValues.js"
+import { reloads } from "./reloads.js"
 import { Timeline } from "./Timeline.js"
 
 export const judge = (history: History): ReadonlyArray<Finding> => {
@@ -21,7 +22,8 @@ export const judge = (history: History): ReadonlyArray<Finding> => {
       detail: `process ${process}'s awaitApplied at ${began.toFixed(1)} has failed`
     })),
     ...reads.flatMap((read) => oldValues(timeline, read)),
-    ...loads.flatMap((load) => needlessLoads(timeline, load))
+    ...loads.flatMap((load) => needlessLoads(timeline, load)),
+    ...reloads(timeline)
   ]
 }
 
