@@ -1,11 +1,15 @@
 /** The rest of the model test's short run, which `model.test.ts` begins. */
+import { mkdtempSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
 import { expect, it } from "vitest"
+import { firstCongestedSeed } from "./lab/model/generate/congestion.js"
 import { firstConsistentSeed } from "./lab/model/generate/consistency.js"
 import { firstReloadSeed } from "./lab/model/generate/reloads.js"
 import { serverKinds } from "./lab/model/Program.js"
-import { consistentSeeds, reloadSeeds, shortRun } from "./lab/model/shortRun.js"
+import { congestedSeeds, consistentSeeds, reloadSeeds, shortRun } from "./lab/model/shortRun.js"
 import { isInstalled } from "./redis/programs.js"
-import { expectNoFinding, quickSeeds, replay, timeout } from "./support/model.js"
+import { expectNoFinding, model, quickSeeds, replay, timeout } from "./support/model.js"
 
 it.skipIf(!isInstalled)("on Redis, the programs that once failed break no rule", async () => {
   expect((await replay("redis")).filter((line) => !line.endsWith(": no finding"))).toEqual([])
@@ -21,7 +25,25 @@ for (const [at, { name, seeds, servers }] of shortRun.entries()) {
 
 it.skipIf(!isInstalled).each([
   ["consistent near caches", firstConsistentSeed, consistentSeeds],
-  ["limited reloads, replacing failures and retried writes", firstReloadSeed, reloadSeeds]
+  ["limited reloads, replacing failures and retried writes", firstReloadSeed, reloadSeeds],
+  ["congestion", firstCongestedSeed, congestedSeeds]
 ])("the programs with %s break no rule", { timeout }, (_, first, seeds) =>
   expectNoFinding(serverKinds.join(), first, first + seeds - 1)
 )
+
+it("a congestion of the model makes a client shed a read that would be a hit", async () => {
+  const step = (at: number, way: string) => ({ at, client: 0, actions: [{ do: way, store: 0, key: 0 }] })
+  const program = {
+    seed: 1,
+    server: { kind: "nodes" },
+    stores: [{ isNamed: true }, {}, {}],
+    clients: [{ layers: [] }],
+    steps: [step(100, "put"), step(2200, "lookup"), step(12_000, "lookup")],
+    troubles: [{ at: 200, is: "congestion", client: 0, lasts: 3000 }]
+  }
+  const file = join(mkdtempSync(join(tmpdir(), "congestion-")), "program.jsonl")
+  writeFileSync(file, JSON.stringify(program))
+  expect(await model("--programs", file, "--servers", "nodes", "--trace")).toMatch(
+    /no finding.*is congested.*"reason":"outage".*"outcome":"hit"/s
+  )
+})

@@ -232,6 +232,8 @@ export type Trouble = { readonly at: number; readonly node?: number } & (
   | { readonly is: "cut"; readonly lasts: number; readonly client: number }
   /** Each reply to the client takes `delay` longer. Nothing fails by that, so the judges only allow for the time. */
   | { readonly is: "lag"; readonly lasts: number; readonly client: number; readonly delay: number }
+  /** The replies to the client come later and later, and it keeps reading a further store, so that its queue grows. */
+  | { readonly is: "congestion"; readonly lasts: number; readonly client: number }
   /** What the client's channels get is `delay` late, or else held until the end. Its commands are not disturbed. */
   | { readonly is: "stall"; readonly lasts: number; readonly client: number; readonly delay?: number }
   | { readonly is: "pause"; readonly lasts: number; readonly client: number }

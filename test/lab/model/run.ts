@@ -1,5 +1,5 @@
 /** Runs a program: starts its servers and clients, and lets its steps and troubles happen at their times. */
-import { Cause, Deferred, Effect, Exit, Fiber, Layer, Scope } from "effect"
+import { Cause, Deferred, Effect, Exit, Fiber, Layer, Schema, Scope } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
 import type { Process } from "../simulation/Process.js"
 import { phase } from "../simulation/VirtualTime.js"
@@ -43,6 +43,7 @@ class Run {
   readonly loop: Loop
   private readonly entries = new Map<string, Entry>()
   readonly processes: Array<Process> = []
+  readonly floods: Array<(key: string) => void> = []
   private readonly open = new Map<Step, () => void>()
   /** The scope of the audited clients' checks, which report a changed shared value when it closes. */
   private readonly audits = Effect.runSync(Scope.make())
@@ -106,6 +107,15 @@ class Run {
     const built = Effect.runSync(Deferred.make<ReadonlyArray<GhostDBService>, unknown>())
     const building = Effect.flatMap(Effect.exit(Scope.extend(build, scope)), (exit) => Deferred.done(built, exit))
     if (!plan.isPerRequest) process.after(0, phase.io, () => process.fork(building))
+
+    // Each read timeout has a circuit breaker of its own.
+    const flooded = [250, 500].map((millis) =>
+      code.GhostDB.store(`flood-${millis}`, Schema.Null, { ttl: 1, readTimeout: `${millis} millis` })
+    )
+    this.floods.push((key) => {
+      const reads = Effect.forEach(flooded, (store) => store.get(key), atOnce)
+      process.fork(Effect.flatMap(Deferred.await(built), ([db]) => Effect.provideService(reads, code.GhostDB, db!)))
+    })
 
     const effectOf = (step: Step, all: ReadonlyArray<GhostDBService>) => {
       const one = (at: number) => {

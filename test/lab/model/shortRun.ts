@@ -10,6 +10,9 @@ export const consistentSeeds = 40
 /** So do so many of the seeds with `maxReloads`, `replacesStale` and writes that are made again. */
 export const reloadSeeds = 30
 
+/** So do so many of the seeds of which one in three has a congestion. */
+export const congestedSeeds = 15
+
 /** So many seeds of the outbox's model run for each change, beside its saved programs. */
 export const outboxSeeds = 16
 

@@ -1,5 +1,6 @@
 /** Lets a trouble happen at its time, and records what it may do: whom it disturbs, which keys, and what it loses. */
 import type { Process } from "../simulation/Process.js"
+import { phase } from "../simulation/VirtualTime.js"
 import type { Disturbance, Entry, History, Strikes, Target } from "./History.js"
 import type { Loop } from "./Loop.js"
 import {
@@ -19,9 +20,14 @@ interface World {
   readonly history: History
   readonly loop: Loop
   readonly processes: ReadonlyArray<Process>
+  /** Each client's function that starts reads of a key which no program uses. */
+  readonly floods: ReadonlyArray<(key: string) => void>
   entryOf(tenant: number, store: number, key: number, namespace: Namespace | undefined): Entry
   say(who: string, line: string): void
 }
+
+/** In a congestion, the delay of replies grows by so much of the time that passes, and reads begin at this interval. */
+const [delayPerMilli, floodInterval] = [0.75, 20]
 
 /** Whether a key on a server is that of an entry, of its lock, or of a tag's version, for any tenant. */
 const isKeyOf = ({ stores }: Program, { entry, tag }: Target, key: string): boolean => {
@@ -110,6 +116,16 @@ export const schedule = (world: World, servers: Servers, trouble: Trouble): void
       history.lags.push({ from: at, until: ends + trouble.delay, client, delay: trouble.delay })
       loop.at(at, () => loop.at(ends, servers.lag(process, node, trouble.delay)))
       return
+    case "congestion": {
+      const longest = lasts * delayPerMilli
+      history.lags.push({ from: at, until: ends + longest, client, delay: longest })
+      disturbs({ client, until: until + longest })
+      for (let time = at; time < ends; time += floodInterval) {
+        loop.at(time, () => loop.at(ends, servers.lag(process, node, floodInterval * delayPerMilli)))
+        process.after(time, phase.timer, () => world.floods[client]?.(`${time}`))
+      }
+      return
+    }
     case "stall": {
       const { delay } = trouble
       history.stalls.push({ from: at, until: ends + (delay ?? 0), client, delay })

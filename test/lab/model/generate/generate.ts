@@ -1,6 +1,7 @@
 /** The program of a seed. */
 import * as Random from "../../simulation/Random.js"
 import { isInProcess, type Program } from "../Program.js"
+import { firstCongestedSeed, withCongestion } from "./congestion.js"
 import { firstConsistentSeed, withConsistentClients, withRequests } from "./consistency.js"
 import { withGuesses } from "./guesses.js"
 import { mixed } from "./mixed.js"
@@ -42,5 +43,6 @@ export const generate = (seed: number, choices: Choices): Program => {
   const drawn = seed >= firstReloadSeed && random.chance(0.5) ? withRetriedWrite(random, paged) : paged
   const program = withRequests(random, withNamespaces(random, seed % 5 === 2 ? withGuesses(random, drawn) : drawn))
   if (isInProcess(program.server)) return inOneProcess(program)
+  if (seed % 3 === 1 && seed >= firstCongestedSeed) return withCongestion(random, program)
   return seed % 3 === 0 ? withOperator(program) : program
 }
