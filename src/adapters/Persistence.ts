@@ -95,7 +95,9 @@ export const layer = (options?: PersistenceOptions): Layer.Layer<Persistence.Bac
  * @since 0.1.0
  */
 export const layerResult = (options?: PersistenceOptions): Layer.Layer<Persistence.ResultPersistence, never, GhostDB> =>
-  Layer.provide(Persistence.layerResult, layer(options))
+  // Effect builds a constant layer once in a program. Without `Layer.fresh`, all persistences would get the first one's
+  // storage, also those of Effect's own layers.
+  Layer.provide(Layer.fresh(Persistence.layerResult), layer(options))
 
 const millis = Option.match({ onNone: () => Infinity, onSome: Duration.toMillis })
 

@@ -89,7 +89,9 @@ export const layerBackingGhostDB = (
  * const layer = GhostDBPersistence.layerGhostDB().pipe(Layer.provide(GhostDBLive("gdb.conf")))
  */
 export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persistence.Persistence, never, GhostDB> =>
-  Layer.provide(Persistence.layer, layerBackingGhostDB(options))
+  // Effect builds a constant layer once in a program. Without `Layer.fresh`, all persistences would get the first one's
+  // storage, also those of Effect's own layers.
+  Layer.provide(Layer.fresh(Persistence.layer), layerBackingGhostDB(options))
 
 /**
  * {@link layerBackingGhostDB}, by its name in the edition for Effect 3.
