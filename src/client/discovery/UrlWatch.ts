@@ -10,6 +10,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Encoding from "effect/Encoding"
+import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Ref from "effect/Ref"
 import type * as Schedule from "effect/Schedule"
@@ -244,6 +245,9 @@ export const watchUrl = Effect.fnUntraced(function* (
   return result
 })
 
-/** {@link watchUrl} with `fetch`. */
+/**
+ * {@link watchUrl} with `fetch`. The layer is fresh because Effect 4 would reuse one that another service has built,
+ * with that service's `Fetch` and its credentials.
+ */
 export const fetchNodes = (url: string, options?: WatchUrlOptions): Effect.Effect<Watched, NodesFileError> =>
-  Effect.provide(watchUrl(url, options), FetchHttpClient.layer)
+  Effect.provide(watchUrl(url, options), Layer.fresh(FetchHttpClient.layer))
