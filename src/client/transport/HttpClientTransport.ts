@@ -46,9 +46,10 @@ export const layerWith = ({
   )
 
 /**
- * {@link layerWith} the default options.
+ * {@link layerWith} the default options. It is built anew for each use, so that each client sends its requests through
+ * the `HttpClient` that it was given.
  *
  * @category layers
  * @since 0.1.0
  */
-export const layer: Layer.Layer<Transport, never, HttpClient.HttpClient> = layerWith({})
+export const layer: Layer.Layer<Transport, never, HttpClient.HttpClient> = Layer.fresh(layerWith({}))
