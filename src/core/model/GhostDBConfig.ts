@@ -74,7 +74,7 @@ export interface GhostDBOptions {
   readonly failureThreshold?: number | undefined
   /**
    * The number of connections to each node, over sockets. Requests are pipelined, so that more than one seldom helps.
-   * Default 1.
+   * With more, an interrupted write can overtake the next, and leave its older value. Default 1.
    */
   readonly connections?: number | undefined
   /**
