@@ -387,12 +387,12 @@ const makeCluster = Effect.fnUntraced(function* (
  * A cluster in memory whose nodes a test can stop, start, disturb and inspect.
  *
  * @example
- * import { Effect } from "effect"
- * import { GhostDB, TestCluster } from "effect-ghostdb"
+ * import { Effect, Option } from "effect"
+ * import { GhostDB, Ring, TestCluster } from "effect-ghostdb"
  *
  * const test = Effect.gen(function* () {
  *   const cluster = yield* TestCluster
- *   yield* cluster.stop("node-1")
+ *   yield* cluster.stop(Option.getOrThrow(Ring.lookup(yield* GhostDB.ring, "key")))
  *   yield* GhostDB.put("key", "value") // goes to the next live node
  *   yield* cluster.inject("node-2", "hang", { command: "get" })
  *   yield* cluster.inject("node-3", { latency: "2 seconds" })
