@@ -47,7 +47,6 @@ export const files: Readonly<Record<string, string>> = {
   "test/docs/commands.test.ts": "the main line's scripts",
   "test/docs/effect4.test.ts": "the main line's documents",
   "test/docs/links.test.ts": "the main line's documents",
-  "test/docs/public.ts": "the main line's reference",
   "test/docs/reference.test.ts": "the main line's reference",
   "test/editions.test.ts": "the main line builds both packages",
   "test/growth.test.ts": "also reads the sources of the command, which are the main line's",
