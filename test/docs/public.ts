@@ -52,6 +52,11 @@ const namesOf = (node: ts.Statement): ReadonlyArray<string> => {
   return isNamed && node.name !== undefined ? [node.name.text] : []
 }
 
+/** Whether a statement follows the first signature of an overloaded function, whose comment describes that export. */
+const isLaterOverload = (node: ts.Statement, { statements }: ts.SourceFile) =>
+  ts.isFunctionDeclaration(node) &&
+  statements.find((other) => ts.isFunctionDeclaration(other) && other.name?.text === node.name?.text) !== node
+
 /** The declarations that a module exports: all of them, or only the one called `wanted`. */
 const exportedBy = (file: string, wanted?: string): ReadonlyArray<PublicDeclaration> => {
   const source = parse(file)
@@ -72,7 +77,7 @@ const exportedBy = (file: string, wanted?: string): ReadonlyArray<PublicDeclarat
         return isTypeOnly ? declarations.filter(({ node }) => !ts.isVariableStatement(node)) : declarations
       })
     }
-    if (!isExported(statement)) return []
+    if (!isExported(statement) || isLaterOverload(statement, source)) return []
     return namesOf(statement).flatMap((name) =>
       wanted === undefined || name === wanted ? [declaration(source, statement, name)] : []
     )
