@@ -19,7 +19,7 @@ type Call = Effect.Effect<unknown, unknown, GhostDB>
 
 const both = (value: string) => ["1", "2"].map((key) => [key, value] as const)
 const cart = (key = "1") => Effect.map(carts.get(key), Option.getOrNull)
-const abort = (call: Call) => Effect.flatMap(start(call), Fiber.interrupt)
+const abort = (call: Call) => Effect.flatMap(start(call), (fiber) => Fiber.interrupt(fiber))
 
 /** Lets the test clock run until all retries are over. */
 const drained = Effect.flatMap(Effect.fork(GhostDB.awaitIdle), (idle) =>

@@ -42,15 +42,22 @@ export class Limit {
     return this.#isReached(own, ({ storedBy }, { began }) => began < own.ended && own.began < storedBy)
   }
 
-  /** Whether a read may start no reload: at the limit, or while another key that was held back waits for its turn. */
+  /** Whether a read may start no reload: at the limit, or while a key waits that was held back before its last turn. */
   mayHoldBack(own: Demand): boolean {
     const hadTurn = ({ ended, key }: Demand) =>
       this.demands.some(
         ({ began, reload, ...later }) =>
           later.key === key && ended < began && reload && reload.from < Math.min(reload.until, own.began)
       )
+    const ownTurns = this.demands.flatMap(
+      ({ began, key, reload }) => (key === own.key && began < own.ended && reload) || []
+    )
     const waits = (other: Demand) =>
-      other.key !== own.key && other.began < own.ended && this.#mayBeFull(other) && !hadTurn(other)
+      other.key !== own.key &&
+      other.began < own.ended &&
+      ownTurns.some(({ storedBy }) => other.began < storedBy) &&
+      this.#mayBeFull(other) &&
+      !hadTurn(other)
     return this.#mayBeFull(own) || this.demands.some(waits)
   }
 }

@@ -510,25 +510,27 @@ class Episode {
   }
 
   /** A page of a query's values becomes stale, and is visited while its reloads overlap or fail, and its rows change. */
-  stalePage(store: number): this {
+  stalePage(store: number, table: Table): this {
     const { random } = this
     const page = { ...this.subject, store, keys }
     const visit = (more?: Partial<Read>) => this.processes.map((process) => ({ process, ...page, ...more }))
-    const [first, shareOfFailures] = [random.pick(this.processes), random.pick([0.2, 0.7])]
+    const [first, shareOfFailures] = [random.pick(this.processes), random.pick([0.3, 0.9])]
     this.step(400, this.by({ do: "flush" }))
     this.step(100, ...visit({ isBrief: true }))
     this.now += briefTtl + 100
     for (const _ of several(random.int(2, 4), () => 0)) {
+      const meetsWrite = random.chance(0.3)
       const read: Action = {
         process: random.chance(0.7) ? first : random.pick(this.processes),
         ...page,
         ...maybe(random, 0.5, () => ({ keys: [random.pick(keys)] })),
         ...flag(random, 0.3, "isBrief"),
         ...maybe(random, shareOfFailures, () => ({ failure: random.pick(["Gone", "Gone", "Down"] as const) })),
-        takes: random.pick([1, 80])
+        takes: meetsWrite ? 80 : random.pick([1, 80])
       }
       this.step(random.pick([10, 300, 300]), read, ...(random.chance(0.3) ? [read] : []))
-      if (random.chance(0.2)) this.step(random.int(0, 60), ...this.write(), ...visit())
+      if (meetsWrite)
+        this.step(random.int(0, 60), ...this.write({ do: "put", table, id: random.pick(keys) }), ...visit())
     }
     for (const after of [300, 300]) this.step(after, ...visit())
     return this
@@ -598,7 +600,7 @@ export const firstStaleSeed = 2_500_001
 const reloadPlan = (random: Draw): ReloadPlan => ({
   ...maybe(random, 0.75, () => ({ maxReloads: random.pick([1, 1, 2]) })),
   ...flag(random, 0.7, "replacesStale"),
-  ...maybe(random, 0.7, () => ({ failureTtl: random.pick([500, 3_600_000]) }))
+  ...maybe(random, 0.5, () => ({ failureTtl: random.pick([500, 3_600_000]) }))
 })
 
 const queryPlan = (random: Draw, isLast: boolean, mayBeStale: boolean): StorePlan => {
@@ -638,9 +640,9 @@ const withQueries = (seed: number, server: Program["server"], released: Choices[
   const episodes: Array<Episode> = []
   const end = () => episodes.at(-1)?.now ?? 0
   const next = () => new Episode(random, setting, end())
-  const stale = stores.flatMap(({ query }, at) => (query?.reloads ? at : []))
+  const stale = stores.flatMap(({ query, sources }, at) => (query?.reloads ? [[at, sources[0]!.table] as const] : []))
   while (end() < 6000) {
-    if (stale.length > 0) episodes.push(next().stalePage(random.pick(stale)))
+    if (stale.length > 0) episodes.push(next().stalePage(...random.pick(stale)))
     episodes.push(next().drawForQueries())
   }
   for (const [at, { hasDriver }] of processes.entries()) if (hasDriver) episodes.push(next().untracked(setting, at))
