@@ -3,7 +3,7 @@
  * changes nothing.
  */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Duration, Effect, Either, Fiber, Layer, Option, Schema, TestClock } from "effect"
+import { Clock, Duration, Effect, Either, Fiber, Layer, Option, Schema, type Scope, TestClock } from "effect"
 import { GhostDB, NearCache, NodeServer } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { ownPrefix } from "../redis/observed.js"
@@ -80,7 +80,11 @@ for (const [name, server, isSkipped] of [
   ["a node", node, false],
   ["Redis", redis, !isInstalled]
 ] as const) {
-  const test = (title: string, body: (scene: Scene) => Effect.Effect<void, unknown, never>, near = Layer.empty) =>
+  const test = (
+    title: string,
+    body: (scene: Scene) => Effect.Effect<unknown, unknown, GhostDB | Scope.Scope>,
+    near: Layer.Layer<never, never, GhostDB> = Layer.empty
+  ) =>
     it.scoped(title, () =>
       Effect.gen(function* () {
         const { clientAt, port } = yield* server

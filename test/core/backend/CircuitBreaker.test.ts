@@ -4,8 +4,8 @@ import * as CircuitBreaker from "../../../src/core/backend/CircuitBreaker.js"
 import * as Clocks from "../../support/Clocks.js"
 import { pass } from "../../support/logged.js"
 
-/** Whether a server that was silent still counts as such, if each probe waits and then blocks for so many milliseconds. */
-const staysSilent = ({ blocks, waits }: { readonly waits: number; readonly blocks: number }) =>
+/** A breaker with a timeout of 320 ms, in a process that `block` stops for so many milliseconds. */
+const inBusyProcess = (servers: (block: (millis: number) => void) => CircuitBreaker.Servers<string>) =>
   Effect.gen(function* () {
     const clock = yield* Effect.clock
     let blocked = 0
@@ -14,12 +14,20 @@ const staysSilent = ({ blocks, waits }: { readonly waits: number; readonly block
       monotonic: () => clock.unsafeCurrentTimeNanos() + BigInt(blocked * 1e6),
       sleep: (duration) => clock.sleep(duration)
     })
-    const probe = () =>
-      Effect.map(Effect.sleep(waits), () => {
-        blocked += blocks
-      })
-    const breakers = CircuitBreaker.breakers({ progress: (_: string) => 0, probe }, (breaker) => breaker)
-    const breaker = (yield* Effect.withClock(breakers, busyClock))(320)
+    const block = (millis: number) => {
+      blocked += millis
+    }
+    const breakers = CircuitBreaker.breakers(servers(block), (breaker) => breaker)
+    return { block, breaker: (yield* Effect.withClock(breakers, busyClock))(320) }
+  })
+
+/** Whether a server that was silent still counts as such, if each probe waits and then blocks for so many milliseconds. */
+const staysSilent = ({ blocks, waits }: { readonly waits: number; readonly blocks: number }) =>
+  Effect.gen(function* () {
+    const { breaker } = yield* inBusyProcess((block) => ({
+      progress: () => 0,
+      probe: () => Effect.map(Effect.sleep(waits), () => block(blocks))
+    }))
     breaker.watch("server", () => {})
     yield* pass(320)
     expect(breaker.isSilent("server")).toBe(true)
@@ -33,4 +41,27 @@ it.effect("a silence ends although the process is blocked for longer than the ti
 
 it.effect("a silence lasts while the server answers later than the timeout", () =>
   Effect.map(staysSilent({ waits: 400, blocks: 0 }), (isSilent) => expect(isSilent).toBe(true))
+)
+
+/** Whether reads are shed if ever more of them come, and each is answered after four turns of the event loop. */
+const sheds = ({ blocks, waits }: { readonly waits: number; readonly blocks: number }) =>
+  Effect.gen(function* () {
+    const turns: Array<ReadonlyArray<CircuitBreaker.Waiting>> = []
+    const { block, breaker } = yield* inBusyProcess(() => ({ progress: () => turns.length, probe: () => Effect.void }))
+    while (turns.length < 20) {
+      if (breaker.isCongested("server")) return true
+      turns.push(Array.from({ length: 10 * turns.length + 1 }, () => breaker.enqueue("server", () => {}, true)))
+      block(blocks)
+      yield* pass(waits)
+      for (const waiting of turns.at(-4) ?? []) waiting.end(true)
+    }
+    return false
+  }).pipe(Effect.scoped)
+
+it.effect("a queue that grows while the process is short of CPU is no congestion", () =>
+  Effect.map(sheds({ waits: 20, blocks: 180 }), (isCongested) => expect(isCongested).toBe(false))
+)
+
+it.effect("the same queue is one while the process waits for the server", () =>
+  Effect.map(sheds({ waits: 200, blocks: 0 }), (isCongested) => expect(isCongested).toBe(true))
 )
