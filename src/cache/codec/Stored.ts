@@ -4,7 +4,7 @@ import type { Json } from "../../core/model/Json.js"
 /** An encoded type with the JSON forms of its dates, bigints, bytes and `undefined`. */
 export type Stored<I> = [I] extends [Json] ? I : PartsStored<I>
 
-/** A subclass with further members, such as `Buffer`, has no JSON form, since it would not be read back. */
+/** A subclass with further members has no JSON form, since it would not be read back. */
 type PartsStored<I> = I extends bigint | undefined
   ? string
   : I extends Date | Uint8Array
