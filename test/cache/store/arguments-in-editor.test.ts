@@ -17,6 +17,7 @@ declare const one: (id: number) => Count
 declare const two: (id: number, page?: number) => Count
 const base = { args: Schema.Number, schema: Schema.Number, ttl: "1 hour", reads: () => [rows] as const } as const
 const listed = { ...base, args: ${tuple("Schema.Number")} }
+const bare = { ...base, args: ${tuple("")} }
 `
 
 const marked = [
@@ -33,7 +34,7 @@ const marked = [
 
 const unmarked = [
   'const prefixed: typeof DEFINE = (name, f, options) => DEFINE("app-" + name, f, options)',
-  `DEFINE("f", (request: void) => one(1), { ...base, args: ${tuple("")} })()`,
+  'DEFINE("f", (request: void) => one(1), bare)()',
   'const length: Parameters<typeof DEFINE>["length"] = 3',
   'const ttl: Parameters<typeof DEFINE>[2]["ttl"] = 3',
   'const count: Count<GhostDB> = DEFINE("f", one, base)(1)',
