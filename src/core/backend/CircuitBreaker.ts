@@ -11,6 +11,7 @@ import type { Fault } from "../model/GhostDBError.js"
 import * as AsyncContext from "../runtime/AsyncContext.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as Congestion from "./Congestion.js"
+import type { Totals } from "./QueueGrowth.js"
 
 /** What a breaker needs to know of a client's servers, which have the type `S`. */
 export interface Servers<S> {
@@ -89,6 +90,7 @@ export class Breaker<S> {
   readonly fault: Fault
   readonly #lines = new Map<S, Line>()
   readonly #silent = new Set<S>()
+  readonly #totals: Totals = { queued: 0, unanswered: 0 }
   readonly #interval: number
   #ticks = 0
   #isTicking = false
@@ -164,7 +166,7 @@ export class Breaker<S> {
   #open(server: S): Line {
     const line = {
       start: new Waiting(0, () => {}),
-      congestion: new Congestion.Congestion(ticksOfTimeout),
+      congestion: new Congestion.Congestion(ticksOfTimeout, this.#totals),
       progress: this.servers.progress(server),
       heardAt: 0,
       isUsed: true
@@ -195,7 +197,7 @@ export class Breaker<S> {
   #check(server: S, line: Line): void {
     const { congestion, start } = line
     const oldest = start.next
-    if (oldest === start && !line.isUsed && !congestion.isCongested) this.#lines.delete(server)
+    if (oldest === start && !line.isUsed && congestion.isOpen) this.#lines.delete(server)
     line.isUsed = false
     line.owedSince = undefined
     const progress = this.servers.progress(server)

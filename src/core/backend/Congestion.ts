@@ -1,107 +1,131 @@
 /**
  * Load shedding for a server that answers, but more slowly than requests come, as over a full link. It is **congested**
- * once its oldest request is overdue and the queue behind that keeps growing. It then gets only as many reads at a time
- * as it has answered within the last read timeout, so the link stays in use, and the rest fail at once.
+ * once its queue is overdue and keeps growing (`QueueGrowth.ts`). It then gets only as many reads at a time as it has
+ * answered within the last read timeout, so the link stays in use, and the rest fail at once.
  *
- * A long queue alone is no congestion: that of one burst shrinks, and that of a fixed number of callers keeps its length.
- * Times are the ticks of `CircuitBreaker.ts`, and a batch counts as one request.
+ * A fixed number of callers can keep that going, since a caller who is shed comes back sooner. So a **trial** now and
+ * then admits all reads again. Times are the ticks of `CircuitBreaker.ts`, and a batch counts as one request.
  */
 import type { Fault, NoMoreServers } from "../model/GhostDBError.js"
+import { type Oldest, QueueGrowth, type Totals } from "./QueueGrowth.js"
 
 /** A read that is shed fails with this fault. Its reason counts against no node, and is not retried. */
 export const fault: Fault = {
   reason: "QueueTimeout",
-  detail: "congested: more reads wait than the server and its link answer within the store's readTimeout"
+  detail: "congested: more requests wait than the server and its link answer within the store's readTimeout"
 }
 
-/** Whether a command has failed only because it was shed. */
+/** Whether a command has failed only because of a congestion. */
 export const isCauseOf = ({ failures }: NoMoreServers): boolean =>
   failures.length > 0 && failures.every(({ detail }) => detail === fault.detail)
 
-/** An overdue queue may grow by this share of its length, since a fixed number of callers are not all in it at once. */
-const growth = 1 / 2
-
-/** A queue that shrinks may first grow by chance: by this share of its length, and by `spare` requests. */
-const [noise, spare] = [1 / 16, 2]
-
-/** A congestion ends after this many timeouts without shedding, counted from the last read that was shed behind a slow one. */
-const timeoutsToEnd = 2
-
-/** The oldest request that waits. */
-export interface Oldest {
-  /** It is the same for all requests of a batch. */
-  readonly batch: object
-  readonly waited: number
-  readonly isOverdue: boolean
+/** The durations, in read timeouts. */
+const timeouts = {
+  /** Shedding ends after so long without a shed read. */
+  quiet: 2,
+  /** The first trial comes after so long, and each further one after twice the last pause, up to the longest. */
+  firstPause: 8,
+  longestPause: 32,
+  /** A trial succeeds after so long, and fails early if its queue would take longer than `trialQueue`. */
+  trial: 8,
+  trialQueue: 6
 }
 
-/** What is known of a queue while its oldest request is overdue. */
-interface Overdue {
-  /** The request that was overdue first, until it has ended. */
-  first: Oldest | undefined
-  /** A backlog above this is congestion. */
-  ceiling: number
-}
+/** The fields that end in `Left` count down by ticks. `pause` is the time before a trial, in read timeouts. */
+type State =
+  | { readonly is: "open" }
+  | { readonly is: "shedding"; readonly pause: number; pauseLeft: number; quietLeft: number; hasShed: boolean }
+  | { readonly is: "trial"; readonly pause: number; readonly longestQueue: number; trialLeft: number }
+
+const open: State = { is: "open" }
 
 /** The queue of one server. */
 export class Congestion {
-  /** The requests that wait now, those that were ever sent, and those that were ever answered. */
+  #state: State = open
+  /** The requests that wait now, and those that were ever answered. */
   #queued = 0
-  #sent = 0
   #answered = 0
   /** The values of `#answered` at the ticks of the last timeout, the oldest first. */
   readonly #history: Array<number> = []
-  #overdue: Overdue | undefined
-  /** The ticks until the congestion ends; 0 if there is none. */
-  #ticksLeft = 0
-  #hasShed = false
+  readonly #growth: QueueGrowth
 
-  constructor(private readonly ticksOfTimeout: number) {}
-
-  get isCongested(): boolean {
-    return this.#ticksLeft > 0
+  constructor(
+    private readonly ticksOfTimeout: number,
+    private readonly totals: Totals
+  ) {
+    this.#growth = new QueueGrowth(ticksOfTimeout, totals)
   }
 
-  /** Whether a further read must fail at once. One may always wait, and each answer makes room for one more. */
+  get isCongested(): boolean {
+    return this.#state.is === "shedding"
+  }
+
+  get isOpen(): boolean {
+    return this.#state.is === "open"
+  }
+
+  /** Whether a further read must fail at once. */
   sheds(): boolean {
-    if (!this.isCongested || this.#queued < Math.max(this.#answered - (this.#history[0] ?? 0), 1)) return false
-    this.#hasShed = true
+    if (this.#state.is !== "shedding" || this.#queued < this.#limit) return false
+    this.#state.hasShed = true
     return true
   }
 
   sent(): void {
     this.#queued++
-    this.#sent++
+    this.totals.queued++
+    this.totals.unanswered++
   }
 
-  /** A request has left the queue. Without an answer, it stays part of the backlog, since the server may still have it. */
   ended(isAnswered: boolean): void {
     this.#queued--
-    if (isAnswered) this.#answered++
+    this.totals.queued--
+    if (!isAnswered) return
+    this.#answered++
+    this.totals.unanswered--
   }
 
   tick(oldest: Oldest | undefined): void {
     if (this.#history.push(this.#answered) > this.ticksOfTimeout) this.#history.shift()
-    // Shedding alone only stops the countdown. If it restarted it, a healthy server would never get a whole burst again.
-    const goesOn = this.#hasShed && oldest !== undefined && oldest.waited >= this.ticksOfTimeout / 2
-    if (this.#isGrowing(oldest) || goesOn) this.#ticksLeft = timeoutsToEnd * this.ticksOfTimeout
-    else if (this.isCongested && !this.#hasShed) this.#ticksLeft--
-    this.#hasShed = false
+    this.#state = this.#next(this.#state, oldest)
   }
 
-  #isGrowing(oldest: Oldest | undefined): boolean {
-    if (oldest?.isOverdue !== true || this.isCongested) {
-      this.#overdue = undefined
-      return false
+  /** The answers of the last timeout. One read may always wait, and each answer makes room for one more. */
+  get #limit(): number {
+    return Math.max(this.#answered - (this.#history[0] ?? 0), 1)
+  }
+
+  #next(state: State, oldest: Oldest | undefined): State {
+    const { ticksOfTimeout } = this
+    const isSlow = oldest !== undefined && oldest.waited >= ticksOfTimeout / 2
+    switch (state.is) {
+      case "open":
+        return this.#growth.isGrowing(oldest) ? this.#shedding(timeouts.firstPause) : state
+      case "trial": {
+        // In the first timeout any queue grows, since the callers who were shed come back.
+        const hasSettled = state.trialLeft <= (timeouts.trial - 1) * ticksOfTimeout
+        if ((hasSettled && this.#growth.isGrowing(oldest)) || (isSlow && this.#queued > state.longestQueue))
+          return this.#shedding(Math.min(2 * state.pause, timeouts.longestPause))
+        return --state.trialLeft > 0 ? state : open
+      }
+      case "shedding": {
+        // A read that is shed behind quick ones only holds the count, or a healthy server would never get a whole burst.
+        if (!state.hasShed) state.quietLeft--
+        else if (isSlow) state.quietLeft = timeouts.quiet * ticksOfTimeout
+        state.hasShed = false
+        if (state.quietLeft === 0) return open
+        // The pause stands still while the link carries the queue from before the shedding.
+        const isDrained = oldest === undefined || oldest.waited < 2 * ticksOfTimeout
+        if (!isDrained || --state.pauseLeft > 0) return state
+        const [longestQueue, trialLeft] = [timeouts.trialQueue * this.#limit, timeouts.trial * ticksOfTimeout]
+        return { is: "trial", pause: state.pause, longestQueue, trialLeft }
+      }
     }
-    const backlog = this.#sent - this.#answered
-    this.#overdue ??= { first: oldest, ceiling: backlog + this.#queued * growth + spare }
-    const overdue = this.#overdue
-    if (overdue.first === undefined) return backlog > overdue.ceiling
-    // Requests pile up behind one large value or batch, and are answered soon after it. So the queue must
-    // still grow when that has ended.
-    overdue.ceiling = Math.max(overdue.ceiling, backlog + this.#queued * noise + spare)
-    if (overdue.first.batch !== oldest.batch) overdue.first = undefined
-    return false
+  }
+
+  #shedding(pause: number): State {
+    const [pauseLeft, quietLeft] = [pause * this.ticksOfTimeout, timeouts.quiet * this.ticksOfTimeout]
+    this.#growth.forget()
+    return { is: "shedding", pause, pauseLeft, quietLeft, hasShed: false }
   }
 }

@@ -65,3 +65,39 @@ it.effect("a queue that grows while the process is short of CPU is no congestion
 it.effect("the same queue is one while the process waits for the server", () =>
   Effect.map(sheds({ waits: 200, blocks: 0 }), (isCongested) => expect(isCongested).toBe(true))
 )
+
+/** Whether a server is congested while `lengths` gives the length of its queue, and that of another server's. */
+const isCongestedBy = (lengths: (turn: number) => readonly [own: number, other: number], emptiesEvery = Infinity) =>
+  Effect.gen(function* () {
+    let turn = 0
+    const { breaker } = yield* inBusyProcess(() => ({ progress: () => turn, probe: () => Effect.void }))
+    const queues = new Map<string, Array<CircuitBreaker.Waiting>>([
+      ["own", []],
+      ["other", []]
+    ])
+    for (; turn < 40; turn++) {
+      for (const [at, [server, queue]] of [...queues].entries()) {
+        const length = lengths(turn)[at]!
+        const answers = turn % emptiesEvery === 0 ? queue.length : Math.max(queue.length - length, 0) + 1
+        for (const waiting of queue.splice(0, answers)) waiting.end(true)
+        while (queue.length < length) queue.push(breaker.enqueue(server, () => {}, true))
+      }
+      yield* pass(100)
+      if (breaker.isCongested("own")) return true
+    }
+    return false
+  }).pipe(Effect.scoped)
+
+it.effect("a queue that grows is no congestion if its callers come from another server's", () =>
+  Effect.gen(function* () {
+    expect(yield* isCongestedBy((turn) => [10 + turn, 50 - turn])).toBe(false)
+    expect(yield* isCongestedBy((turn) => [10 + turn, 10])).toBe(true)
+  })
+)
+
+it.effect("a queue that grows is a congestion also if it is answered in convoys", () =>
+  Effect.map(
+    isCongestedBy((turn) => [10 + turn, 0], 5),
+    (isCongested) => expect(isCongested).toBe(true)
+  )
+)
