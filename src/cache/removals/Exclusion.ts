@@ -1,14 +1,32 @@
 /**
- * Keeps the retry of a removal and a write of its key apart: whichever comes later waits for the other. A command may
- * be sent again for as long as its deadline lasts, so a retry beside a write could remove a value that was just stored.
+ * Keeps the retry of a removal from following a write of its key, whose new value it would remove.
+ *
+ * A retry skips the keys that are being written. A write that begins later goes out behind the retry, and a connection
+ * keeps that order. But a command may be sent again for as long as its deadline lasts, so a write that stores the only
+ * copy of a value waits until the retry has ended. Other writes must not: a caller's timeout would then end them, and
+ * each would leave a new retry for the next one to wait for.
  */
 import * as Effect from "effect/Effect"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import { attempt, type Removal } from "./Removals.js"
 
-/** A write or a retry, from when it begins to wait until its end. */
-interface Turn {
+/** A retry that writes have postponed for this many milliseconds is overdue, and goes ahead of the next write. */
+const patience = 1000
+
+/** The time since which the retry of each key has been skipped. */
+export type Postponed = Map<string, number>
+
+interface Write {
   readonly keys: ReadonlySet<string>
+  readonly isOnlyCopy: boolean
+  readonly ended: Effect.Latch
+}
+
+interface Retry {
+  readonly keys: ReadonlySet<string>
+  /** Opens when a later write wants to go out behind this retry. */
+  readonly followed: Effect.Latch
+  readonly started: Effect.Latch
   readonly ended: Effect.Latch
 }
 
@@ -18,50 +36,88 @@ export interface Place {
   readonly leave: Effect.Effect<void>
 }
 
-const lineUp = (keys: ReadonlyArray<string>, own: Set<Turn>, others: ReadonlySet<Turn>): Place => {
-  const turn: Turn = { keys: new Set(keys), ended: Effect.unsafeMakeLatch() }
-  const ahead = [...others].filter((other) => keys.some((key) => other.keys.has(key)))
-  own.add(turn)
-  return {
-    ready:
-      ahead.length === 0 ? Effect.void : Fibers.stay(Effect.asVoid(Effect.forEach(ahead, ({ ended }) => ended.await))),
-    leave: Effect.suspend(() => {
-      own.delete(turn)
-      return turn.ended.open
-    })
-  }
-}
+const sharing = <A extends Write | Retry>(keys: ReadonlyArray<string>, all: ReadonlySet<A>): ReadonlyArray<A> =>
+  [...all].filter((other) => keys.some((key) => other.keys.has(key)))
+
+const inTurn = <A>(all: ReadonlyArray<A>, wait: (one: A) => Effect.Effect<void>): Effect.Effect<void> =>
+  all.length === 0 ? Effect.void : Fibers.stay(Effect.asVoid(Effect.forEach(all, wait)))
+
+const untilEnded = (all: ReadonlyArray<Write | Retry>) => inTurn(all, ({ ended }) => ended.await)
 
 export class Exclusion {
-  readonly #writes = new Set<Turn>()
-  readonly #retries = new Set<Turn>()
+  readonly #writes = new Set<Write>()
+  readonly #retries = new Set<Retry>()
 
   /** Lines a write up behind the retries of its keys. Writes do not wait for each other. */
-  write(keys: ReadonlyArray<string>): Place {
-    return lineUp(keys, this.#writes, this.#retries)
+  write(keys: ReadonlyArray<string>, isOnlyCopy: boolean): Place {
+    const write: Write = { keys: new Set(keys), isOnlyCopy, ended: Effect.unsafeMakeLatch() }
+    const ahead = sharing(keys, this.#retries)
+    this.#writes.add(write)
+    return {
+      ready: isOnlyCopy
+        ? untilEnded(ahead)
+        : inTurn(ahead, ({ followed, started }) => Effect.zipRight(followed.open, started.await)),
+      leave: Effect.suspend(() => {
+        this.#writes.delete(write)
+        return write.ended.open
+      })
+    }
   }
 
   /**
-   * Tries a removal again, and gives the keys that have failed. Keys that are being written go last, once those writes
-   * have ended. Later writes wait for that, so they cannot postpone it for ever. `stillDue` gives the keys whose retries
-   * no write has replaced by then.
+   * Tries a removal again, and gives the keys that are left: those that have failed, or were skipped. `stillDue` gives
+   * the keys whose retries no write has replaced so far.
    */
-  retry(removal: Removal, stillDue: () => Iterable<string>): Effect.Effect<ReadonlyArray<string>> {
-    const send = (keys: ReadonlyArray<string>) =>
-      Effect.acquireUseRelease(
-        Effect.sync(() => lineUp(keys, this.#retries, this.#writes)),
-        ({ ready }) =>
-          Effect.flatMap(ready, () => {
-            const due = new Set(stillDue())
-            return attempt({ ...removal, keys: keys.filter((key) => due.has(key)) })
-          }),
-        ({ leave }) => leave
-      )
-    return Effect.gen(this, function* () {
+  retry(
+    removal: Removal,
+    stillDue: () => Iterable<string>,
+    postponed: Postponed
+  ): Effect.Effect<ReadonlyArray<string>> {
+    const send = (keys: ReadonlyArray<string>) => this.#send({ ...removal, keys }, stillDue)
+    return Effect.flatMap(Effect.clock, (clock) => {
+      const now = Fibers.now(clock)
       const written = new Set([...this.#writes].flatMap(({ keys }) => [...keys]))
-      const parts = [removal.keys.filter((key) => !written.has(key)), removal.keys.filter((key) => written.has(key))]
-      const failures = yield* Effect.forEach(parts, send)
-      return failures.flatMap((failure) => failure?.keys ?? [])
+      const parts: Record<"free" | "overdue" | "skipped", Array<string>> = { free: [], overdue: [], skipped: [] }
+      for (const key of removal.keys) {
+        const since = postponed.get(key) ?? now
+        const part = !written.has(key) ? "free" : now - since >= patience ? "overdue" : "skipped"
+        parts[part].push(key)
+        if (part === "skipped") postponed.set(key, since)
+        else postponed.delete(key)
+      }
+      // Each overdue key has its own moment, and a write of one must not set off the removal of another.
+      const overdue = Effect.forEach(parts.overdue, (key) => send([key]), { concurrency: "unbounded" })
+      return Effect.zipWith(send(parts.free), overdue, (failed, others) => parts.skipped.concat(failed, others.flat()))
     })
+  }
+
+  /**
+   * Sends a removal when the running writes of its keys have ended, and gives the keys that have failed. If another
+   * write begins first, the removal goes just ahead of it, since that write would replace their values anyway.
+   */
+  #send(removal: Removal, stillDue: () => Iterable<string>): Effect.Effect<ReadonlyArray<string>> {
+    const lineUp = Effect.sync(() => {
+      const latch = () => Effect.unsafeMakeLatch()
+      const retry: Retry = { keys: new Set(removal.keys), followed: latch(), started: latch(), ended: latch() }
+      this.#retries.add(retry)
+      return { retry, ahead: sharing(removal.keys, this.#writes) }
+    })
+    return Effect.acquireUseRelease(
+      lineUp,
+      ({ ahead, retry }) =>
+        Effect.gen(function* () {
+          if (ahead.length > 0) yield* Effect.raceFirst(untilEnded(ahead), retry.followed.await)
+          yield* untilEnded(ahead.filter(({ isOnlyCopy }) => isOnlyCopy))
+          yield* retry.started.open
+          const due = new Set(stillDue())
+          const failure = yield* attempt({ ...removal, keys: removal.keys.filter((key) => due.has(key)) })
+          return failure?.keys ?? []
+        }),
+      ({ retry }) =>
+        Effect.suspend(() => {
+          this.#retries.delete(retry)
+          return Effect.zipRight(retry.started.open, retry.ended.open)
+        })
+    )
   }
 }

@@ -29,18 +29,18 @@ const mostKeys = (mostRounds + 2) * capacity
 
 const sizeOf = (steps: ReadonlyArray<Step>): number => steps.reduce((sum, { removal }) => sum + removal.keys.length, 0)
 
-const hasSameKeys = (one: Backend, other: Backend): boolean =>
-  one === other || (one.context === other.context && !one.wrapper && !other.wrapper)
+/** Equal keys mean the same entry for all back ends of a client, except that a wrapper may rename them. */
+const ownerOf = (backend: Backend): object => (backend.wrapper ? backend : backend.context)
 
 export class Repeats {
   /** The steps that are being sent, the next one last. */
   #due: Array<Step> = []
   #later: Array<Step> = []
   /**
-   * The keys that have been given a new value since the call with the stored `number`. They are left out of the steps
-   * up to that number, since sending those again would only remove the new value.
+   * The keys of the steps, by their owner, each with the moment at which a call last sent it. A key that is missing has
+   * been given a new value since, and is left out of the steps, which would only remove that value.
    */
-  readonly #spared = new Map<string, { readonly backend: Backend; readonly number: number }>()
+  #sentAt = new Map<object, Map<string, number>>()
   #size = 0
   #limit = firstLimit
 
@@ -53,20 +53,20 @@ export class Repeats {
     return (this.#due.at(-1) ?? this.#later[0])?.number ?? Infinity
   }
 
-  /** Adds a step, and says whether there was room. */
-  add(removal: Removal, number: number): boolean {
+  /** Adds a step whose call was last sent at the moment `sentAt`, and says whether there was room. */
+  add(removal: Removal, number: number, sentAt: number): boolean {
     if (this.#size >= mostKeys) return false
     this.#later.push({ removal, number })
+    this.#note(removal, () => sentAt)
     this.#size += removal.keys.length
     this.#keepSmall()
     return true
   }
 
-  /** Leaves these keys out of all steps up to `number`, because the keys have been given new values since. */
-  spare(backend: Backend, keys: ReadonlyArray<string>, number: number): void {
-    if (this.isEmpty) return
-    for (const key of keys) this.#spared.set(key, { backend, number })
-    this.#keepSmall()
+  /** Leaves out the keys that a write has given new values, unless a call has sent them since the moment `began`. */
+  spare(backend: Backend, keys: ReadonlyArray<string>, began: number): void {
+    const moments = this.#sentAt.get(ownerOf(backend))
+    for (const key of keys) if ((moments?.get(key) ?? Infinity) <= began) moments?.delete(key)
   }
 
   /**
@@ -94,6 +94,7 @@ export class Repeats {
   settle(failed: ReadonlyArray<string>): void {
     const step = this.#due.pop()
     if (step !== undefined && failed.length > 0) this.#due.push({ ...step, removal: { ...step.removal, keys: failed } })
+    if (this.isEmpty) this.#sentAt.clear()
   }
 
   /** Gives up all steps, and returns their keys. */
@@ -107,11 +108,14 @@ export class Repeats {
    * duplicates must not fill the queue.
    */
   #keepSmall(): void {
-    if (this.#size + this.#spared.size < this.#limit) return
+    if (this.#size < this.#limit) return
     const [kept, merged] = [this.#later.map((step) => this.#unspared(step)), this.#merged(this.#later)]
     this.#later = sizeOf(merged) <= sizeOf(kept) ? merged : kept
     this.#due = this.#due.map((step) => this.#unspared(step))
-    this.#spared.clear()
+    const known = this.#sentAt
+    this.#sentAt = new Map()
+    for (const { removal } of [...this.#due, ...this.#later])
+      this.#note(removal, (key) => known.get(ownerOf(removal.backend))?.get(key) ?? Infinity)
     this.#size = sizeOf(this.#later)
     this.#limit = Math.max(firstLimit, 1.5 * this.#size)
   }
@@ -122,13 +126,14 @@ export class Repeats {
     return Order.steps(removals, mostRounds).map((removal) => ({ removal, number }))
   }
 
-  #unspared(step: Step): Step {
-    const { number, removal } = step
-    if (this.#spared.size === 0) return step
-    const keys = removal.keys.filter((key) => {
-      const spared = this.#spared.get(key)
-      return spared === undefined || spared.number < number || !hasSameKeys(spared.backend, removal.backend)
-    })
-    return { number, removal: { ...removal, keys } }
+  #note({ backend, keys }: Removal, sentAt: (key: string) => number): void {
+    const moments = this.#sentAt.get(ownerOf(backend)) ?? new Map<string, number>()
+    this.#sentAt.set(ownerOf(backend), moments)
+    for (const key of keys) moments.set(key, Math.max(sentAt(key), moments.get(key) ?? 0))
+  }
+
+  #unspared({ number, removal }: Step): Step {
+    const moments = this.#sentAt.get(ownerOf(removal.backend))
+    return { number, removal: { ...removal, keys: removal.keys.filter((key) => moments?.has(key) === true) } }
   }
 }

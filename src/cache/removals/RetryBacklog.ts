@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ClientContext from "../../core/backend/ClientContext.js"
 import * as PendingRemovals from "../flight/PendingRemovals.js"
-import type { Exclusion } from "./Exclusion.js"
+import type { Exclusion, Postponed } from "./Exclusion.js"
 import { batchSize, capacity, type Kind, type Removal } from "./Removals.js"
 import { Repeats } from "./Repeats.js"
 
@@ -19,6 +19,8 @@ export class Retries {
    * sent.
    */
   readonly #after = new Map<Retries, number>()
+  /** The keys of the current repeat that writes have postponed. */
+  readonly #postponed: Postponed = new Map()
   /** All calls before this number are confirmed, and have been repeated if they had to be. */
   #oldest = 0
 
@@ -76,14 +78,16 @@ export class Retries {
   round(exclusion: Exclusion): Effect.Effect<boolean> {
     return Effect.gen(this, function* () {
       let isStuck = false
-      const send = (removal: Removal, stillDue: () => Iterable<string>) =>
-        Effect.map(exclusion.retry(removal, stillDue), (left) => {
+      const send = (removal: Removal, stillDue: () => Iterable<string>, postponed: Postponed) =>
+        Effect.map(exclusion.retry(removal, stillDue, postponed), (left) => {
           isStuck ||= left.length > 0
           return left
         })
       for (const [backend, backlog] of [...this.#backlogs]) {
-        for (const kind of kinds)
-          backlog.settle(kind, yield* send({ backend, kind, keys: backlog.take(kind, batchSize) }, () => backlog.taken))
+        for (const kind of kinds) {
+          const batch = { backend, kind, keys: backlog.take(kind, batchSize) }
+          backlog.settle(kind, yield* send(batch, () => backlog.taken, backlog.postponed))
+        }
         if (backlog.size === 0) this.#backlogs.delete(backend)
       }
       for (const [others, number] of this.#after) if (others.#waiting() > number) this.#after.delete(others)
@@ -91,8 +95,11 @@ export class Retries {
       // A repeat may be for another client. If that client has closed, the repeat would hold up all later repeats for
       // good.
       const isClosed = repeat !== undefined && ClientContext.tasksOf(repeat.backend.context).isClosed
-      if (repeat !== undefined)
-        this.repeats.settle(isClosed ? [] : yield* send(repeat, () => this.repeats.current?.keys ?? []))
+      if (repeat !== undefined) {
+        const left = isClosed ? [] : yield* send(repeat, () => this.repeats.current?.keys ?? [], this.#postponed)
+        this.repeats.settle(left)
+        if (left.length === 0) this.#postponed.clear()
+      }
       this.#oldest = Math.min(this.#waiting(), this.repeats.oldest)
       return isStuck || this.#after.size > 0
     })
@@ -108,6 +115,7 @@ type Keys = Map<string, number>
 
 /** The keys of one back end that no server has confirmed, and that wait for a retry. There is no order among them. */
 class Backlog implements PendingRemovals.Sender {
+  readonly postponed: Postponed = new Map()
   private readonly waiting: Readonly<Record<Kind, Keys>> = { entries: new Map(), tags: new Map() }
   /**
    * The keys that are being sent. A batch leaves `waiting` before it is sent, so that a later failure of one of its
@@ -159,6 +167,7 @@ class Backlog implements PendingRemovals.Sender {
 
   cancel(key: string): void {
     for (const keys of this.all) keys.delete(key)
+    this.postponed.delete(key)
     this.unsent.delete(key, this)
   }
 

@@ -70,16 +70,16 @@ it("repeats have each key that no later put has spared, in order, and wait for t
     const repeats = new Repeats()
     const calls: Array<Removal> = []
     for (const call of callsOf(random, random.pick([5, 40, 1500]))) {
-      expect(repeats.add(call, calls.push(call))).toBe(true)
+      expect(repeats.add(call, calls.push(call), calls.length)).toBe(true)
       if (!random.chance(0.02 + 3 / calls.length ** 1.5)) continue
       // A key is removed, then put through either client, and perhaps removed again.
       const key = `only ${calls.length}`
       const own = { ...call, keys: [key] }
-      repeats.add(own, calls.push({ ...own, keys: [] }))
+      repeats.add(own, calls.push({ ...own, keys: [] }), calls.length)
       const [began, backend] = [calls.length, random.pick(backends)]
       if (backend !== call.backend) calls[began - 1] = own
       repeats.spare(backend, [key], began)
-      if (random.chance(0.5)) repeats.add(own, calls.push(own))
+      if (random.chance(0.5)) repeats.add(own, calls.push(own), calls.length)
     }
     expect([repeats.next(1), repeats.isEmpty]).toEqual([undefined, false])
     expectSame(random, calls, drain(random, repeats, Infinity))
@@ -87,10 +87,18 @@ it("repeats have each key that no later put has spared, in order, and wait for t
   }
 })
 
+it("a put spares its key in steps that were merged with later ones, unless it began before the key was sent", () => {
+  const [repeats, [backend]] = [new Repeats(), backends]
+  for (const at of [1, 2, 3]) repeats.add({ backend, kind: "entries", keys: [`${at}`] }, at, at)
+  repeats.next(Infinity)
+  repeats.spare(backend, ["1", "2"], 1)
+  expect(repeats.clear().toSorted()).toEqual(["2", "3"])
+})
+
 it("a program that repeats its writes all through an outage leaves few repeats", () => {
   const repeats = new Repeats()
   const keys = Array.from({ length: 100 }, (_, at) => `${at}`)
   for (let number = 1; number <= 500; number++)
-    repeats.add({ backend: backends[0], kind: "entries", store: `${number % 2}`, keys }, number)
+    repeats.add({ backend: backends[0], kind: "entries", store: `${number % 2}`, keys }, number, number)
   expect(repeats.clear().length).toBeLessThan(15_000)
 })

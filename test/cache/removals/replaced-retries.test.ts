@@ -9,7 +9,7 @@ import { recorder } from "../../support/recorder.js"
 import { busy, tapped } from "../../support/tapped.js"
 import { poll } from "../../support/until.js"
 import { passingOn } from "../../support/wrappers.js"
-import { elsewhere, retry, start } from "../tables/scenes.js"
+import { elsewhere, retry, start, within } from "../tables/scenes.js"
 
 const carts = GhostDB.store("cart", Schema.String, { ttl: (cart) => (cart === "" ? 0 : "1 hour") })
 const sessions = GhostDB.store("session", Schema.String, { ttl: "1 hour", transactional: false })
@@ -25,6 +25,9 @@ const abort = (call: Call) => Effect.flatMap(start(call), (fiber) => Fiber.inter
 const drained = Effect.flatMap(Effect.fork(GhostDB.awaitIdle), (idle) =>
   poll(Effect.zipRight(retry, Fiber.poll(idle)), Option.isSome)
 )
+
+/** Lets more than a second pass, after which writes no longer postpone a retry. */
+const overdue = Effect.all(Array.from({ length: 5 }, () => retry))
 
 const aborted: Record<string, Call> = {
   put: carts.put("1", "first"),
@@ -55,6 +58,18 @@ for (const [server, connect, isSkipped] of servers) {
           expect(yield* resumed(at, yield* start(carts.put("1", "new")))).toBe("STORED")
           const seen = yield* inProcess(at.direct)(Effect.all([cart("1"), cart("2")]))
           expect(seen).toEqual(["new", name.endsWith("Many") ? null : "old"])
+        })
+      )
+    }
+
+    for (const [name, wait] of Object.entries({ "on its way": retry, overdue })) {
+      paused(`a put stays if it begins when the retry is ${name}`, (at) =>
+        Effect.gen(function* () {
+          yield* abort(carts.delete("1"))
+          if (wait === overdue) yield* start(carts.put("1", "slow"))
+          yield* wait
+          expect(yield* resumed(at, yield* start(carts.put("1", "new")))).toBe("STORED")
+          expect(yield* inProcess(at.direct)(cart())).toBe("new")
         })
       )
     }
@@ -122,14 +137,54 @@ const steered = Effect.gen(function* () {
   return { deleted, here, hold, refused }
 })
 
-test("a put does not overtake a retry that is on its way", () =>
+test("a put of the only copy does not overtake a retry that is on its way", () =>
+  Effect.gen(function* () {
+    const { here, hold, refused } = yield* steered
+    yield* refused("delete session:1", sessions.delete("1"))
+    const decide = yield* Effect.zipLeft(hold("delete session:1"), retry)
+    const put = yield* start(here(sessions.put("1", "new")))
+    yield* decide("sent")
+    expect([yield* Fiber.join(put), yield* elsewhere(sessions.get("1"))]).toEqual(["STORED", Option.some("new")])
+  }))
+
+test("any other put does not wait for the answer to such a retry, and cancels it", () =>
   Effect.gen(function* () {
     const { here, hold, refused } = yield* steered
     yield* refused("delete cart:1", carts.delete("1"))
     const decide = yield* Effect.zipLeft(hold("delete cart:1"), retry)
-    const put = yield* start(here(carts.put("1", "new")))
-    yield* decide("sent")
-    expect([yield* Fiber.join(put), yield* elsewhere(cart())]).toEqual(["STORED", "new"])
+    expect(yield* within(0, here(carts.put("1", "new")))).toBe("STORED")
+    yield* Effect.zipRight(decide("refused"), retry)
+    expect(yield* elsewhere(cart())).toBe("new")
+  }))
+
+test("a put waits neither for an overdue retry nor for the puts that have postponed it", () =>
+  Effect.gen(function* () {
+    const { deleted, here, hold, refused } = yield* steered
+    for (const key of ["1", "2"]) yield* refused(`delete cart:${key}`, carts.delete(key))
+    const [one, two] = [yield* hold("put cart:1"), yield* hold("put cart:2")]
+    yield* Effect.all([start(here(carts.put("1", "slow"))), start(here(carts.put("2", "slow"))), overdue])
+    expect(yield* within(0, here(carts.put("1", "new")))).toBe("STORED")
+    expect([deleted, yield* elsewhere(cart())]).toEqual([["cart:1"], "new"])
+    yield* Effect.all([one("sent"), two("sent"), retry])
+    expect(yield* elsewhere(cart("2"))).toBe("slow")
+  }))
+
+test("a repeat spares a put that has begun while the failed call was waiting", () =>
+  Effect.gen(function* () {
+    const { here, hold, refused } = yield* steered
+    yield* refused("delete page:home", pages.delete("home"))
+    const [removal, put] = [yield* hold("delete cart:1"), yield* hold("put cart:1")]
+    yield* Effect.all([start(here(carts.delete("1"))), start(here(carts.put("1", "new")))])
+    yield* Effect.all([removal("refused"), put("sent"), retry])
+    expect(yield* elsewhere(cart())).toBe("new")
+  }))
+
+test("the retry follows a put that has ended before the earlier call fails", () =>
+  Effect.gen(function* () {
+    const { here, hold } = yield* steered
+    const decide = yield* hold("delete cart:1")
+    yield* Effect.all([start(here(carts.delete("1"))), here(carts.put("1", "new")), decide("refused"), retry])
+    expect(yield* elsewhere(cart())).toBe(null)
   }))
 
 test("neither a put of another key nor a delete waits for such a retry", () =>
@@ -216,13 +271,13 @@ test("a put stays although an earlier removal of its key is to be repeated meanw
   }))
 
 for (const [command, write] of Object.entries({ put: carts.put("1", "new"), add: carts.add("1", "new") })) {
-  test(`steady calls of ${command} that overlap and store nothing do not postpone the retry`, () =>
+  test(`steady calls of ${command} that overlap and store nothing do not postpone the retry for ever`, () =>
     Effect.gen(function* () {
       const { here, hold, refused } = yield* steered
       yield* refused("delete cart:1", carts.delete("1"))
       const next = Effect.zipLeft(hold(`${command} cart:1`), start(here(write)))
       let running = yield* next
-      for (let round = 0; round < 3; round++) {
+      for (let round = 0; round < 7; round++) {
         const following = yield* Effect.zipRight(retry, next)
         yield* running("refused")
         running = following
