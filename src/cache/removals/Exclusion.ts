@@ -2,18 +2,18 @@
  * Keeps the retry of a removal from following a write of its key, whose new value it would remove.
  *
  * A retry skips the keys that are being written. A write that begins later goes out behind the retry, and a connection
- * keeps that order. But a command may be sent again for as long as its deadline lasts, so a write that stores the only
- * copy of a value waits until the retry has ended. Other writes must not: a caller's timeout would then end them, and
- * each would leave a new retry for the next one to wait for.
+ * keeps that order. But a command may be sent again for as long as its deadline lasts. So a write that stores the only
+ * copy of a value waits until the retry has ended, and any other write interrupts it. If those waited too, a caller's
+ * timeout could end them, and each would leave a new retry for the next one to wait for.
  */
 import * as Effect from "effect/Effect"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import { attempt, type Removal } from "./Removals.js"
 
-/** A retry that writes have postponed for this many milliseconds is overdue, and goes ahead of the next write. */
+/** A retry that writes have postponed for this many milliseconds is overdue, and no longer gives way to them. */
 const patience = 1000
 
-/** The time since which the retry of each key has been skipped. */
+/** The time since which the retry of each key has been skipped or interrupted. */
 export type Postponed = Map<string, number>
 
 interface Write {
@@ -65,37 +65,48 @@ export class Exclusion {
   }
 
   /**
-   * Tries a removal again, and gives the keys that are left: those that have failed, or were skipped. `stillDue` gives
-   * the keys whose retries no write has replaced so far.
+   * Tries a removal again, and gives the keys that are left: those that have failed, or were postponed. `stillDue`
+   * gives the keys whose retries no write has replaced so far.
    */
   retry(
     removal: Removal,
     stillDue: () => Iterable<string>,
     postponed: Postponed
   ): Effect.Effect<ReadonlyArray<string>> {
-    const send = (keys: ReadonlyArray<string>) => this.#send({ ...removal, keys }, stillDue)
     return Effect.flatMap(Effect.clock, (clock) => {
       const now = Fibers.now(clock)
+      for (const key of removal.keys) if (!postponed.has(key)) postponed.set(key, now)
+      const isOverdue = (key: string) => now - (postponed.get(key) ?? now) >= patience
+      const send = (keys: ReadonlyArray<string>) => {
+        // An interrupted command may still arrive, so a write of an only copy must be able to wait for its answer.
+        const givesWay = removal.isSentOnce !== true && !keys.some(isOverdue)
+        return Effect.map(this.#send({ ...removal, keys }, stillDue, givesWay), (failed) => {
+          if (failed === "interrupted") return keys
+          for (const key of keys) postponed.delete(key)
+          return failed
+        })
+      }
       const written = new Set([...this.#writes].flatMap(({ keys }) => [...keys]))
       const parts: Record<"free" | "overdue" | "skipped", Array<string>> = { free: [], overdue: [], skipped: [] }
-      for (const key of removal.keys) {
-        const since = postponed.get(key) ?? now
-        const part = !written.has(key) ? "free" : now - since >= patience ? "overdue" : "skipped"
-        parts[part].push(key)
-        if (part === "skipped") postponed.set(key, since)
-        else postponed.delete(key)
-      }
+      for (const key of removal.keys)
+        parts[!written.has(key) ? "free" : isOverdue(key) ? "overdue" : "skipped"].push(key)
       // Each overdue key has its own moment, and a write of one must not set off the removal of another.
       const overdue = Effect.forEach(parts.overdue, (key) => send([key]), { concurrency: "unbounded" })
-      return Effect.zipWith(send(parts.free), overdue, (failed, others) => parts.skipped.concat(failed, others.flat()))
+      return Effect.zipWith(send(parts.free), overdue, (left, others) => parts.skipped.concat(left, others.flat()))
     })
   }
 
   /**
    * Sends a removal when the running writes of its keys have ended, and gives the keys that have failed. If another
-   * write begins first, the removal goes just ahead of it, since that write would replace their values anyway.
+   * write begins first, the removal goes just ahead of it, since that write would replace their values anyway. With
+   * `givesWay`, such a write also interrupts the removal, so that it is not sent again.
    */
-  #send(removal: Removal, stillDue: () => Iterable<string>): Effect.Effect<ReadonlyArray<string>> {
+  #send(
+    removal: Removal,
+    stillDue: () => Iterable<string>,
+    givesWay: boolean
+  ): Effect.Effect<ReadonlyArray<string> | "interrupted"> {
+    if (removal.keys.length === 0) return Effect.succeed([])
     const lineUp = Effect.sync(() => {
       const latch = () => Effect.unsafeMakeLatch()
       const retry: Retry = { keys: new Set(removal.keys), followed: latch(), started: latch(), ended: latch() }
@@ -108,10 +119,14 @@ export class Exclusion {
         Effect.gen(function* () {
           if (ahead.length > 0) yield* Effect.raceFirst(untilEnded(ahead), retry.followed.await)
           yield* untilEnded(ahead.filter(({ isOnlyCopy }) => isOnlyCopy))
-          yield* retry.started.open
-          const due = new Set(stillDue())
-          const failure = yield* attempt({ ...removal, keys: removal.keys.filter((key) => due.has(key)) })
-          return failure?.keys ?? []
+          const sent = Effect.flatMap(retry.started.open, () => {
+            const due = new Set(stillDue())
+            const keys = removal.keys.filter((key) => due.has(key))
+            return Effect.map(attempt({ ...removal, keys }), (failure) => failure?.keys ?? [])
+          })
+          return yield* givesWay
+            ? Effect.raceFirst(sent, Effect.as(retry.followed.await, "interrupted" as const))
+            : sent
         }),
       ({ retry }) =>
         Effect.suspend(() => {

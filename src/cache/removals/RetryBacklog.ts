@@ -85,7 +85,7 @@ export class Retries {
         })
       for (const [backend, backlog] of [...this.#backlogs]) {
         for (const kind of kinds) {
-          const batch = { backend, kind, keys: backlog.take(kind, batchSize) }
+          const batch = { backend, kind, keys: backlog.take(kind, batchSize), isSentOnce: backlog.hasOnlyCopies }
           backlog.settle(kind, yield* send(batch, () => backlog.taken, backlog.postponed))
         }
         if (backlog.size === 0) this.#backlogs.delete(backend)
@@ -116,6 +116,8 @@ type Keys = Map<string, number>
 /** The keys of one back end that no server has confirmed, and that wait for a retry. There is no order among them. */
 class Backlog implements PendingRemovals.Sender {
   readonly postponed: Postponed = new Map()
+  /** Whether it has had a key whose value may live only in the cache. */
+  hasOnlyCopies = false
   private readonly waiting: Readonly<Record<Kind, Keys>> = { entries: new Map(), tags: new Map() }
   /**
    * The keys that are being sent. A batch leaves `waiting` before it is sent, so that a later failure of one of its
@@ -152,7 +154,8 @@ class Backlog implements PendingRemovals.Sender {
   }
 
   /** Adds the keys of a call, and returns the keys for which there is no room. */
-  add({ keys, kind }: Removal, number: number, sentAt: number): ReadonlyArray<string> {
+  add({ isSentOnce, keys, kind }: Removal, number: number, sentAt: number): ReadonlyArray<string> {
+    this.hasOnlyCopies ||= isSentOnce === true
     const refused: Array<string> = []
     for (const key of keys) {
       const known = this.waiting[kind].get(key)

@@ -1,7 +1,7 @@
 /** A later `put` that answers `STORED` replaces the retry of its key, also if that is due while the `put` waits. */
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber, Option, Schema } from "effect"
-import { GhostDB, type GhostDBService } from "effect-ghostdb"
+import { Deferred, Effect, Fiber, Option, Schedule, Schema } from "effect"
+import { GhostDB, type GhostDBOptions, type GhostDBService } from "effect-ghostdb"
 import { inProcess } from "../../support/clusters.js"
 import { type Linked, servers } from "../../support/linked.js"
 import { pass, test } from "../../support/logged.js"
@@ -116,14 +116,16 @@ for (const [server, connect, isSkipped] of servers) {
 }
 
 /** A client whose next write of a key can be refused, or held until the test decides on it. */
-const steered = Effect.gen(function* () {
+const steeredWith = Effect.fnUntraced(function* (options: GhostDBOptions) {
   const plans = new Map<string, Array<Effect.Effect<"sent" | "refused">>>()
   const deleted: Array<string> = []
-  const client = yield* tapped((command, key, send) =>
-    Effect.flatMap(plans.get(`${command} ${key}`)?.shift() ?? Effect.succeed("sent"), (fate) => {
-      if (fate === "sent" && command === "delete") deleted.push(key)
-      return fate === "sent" ? send : busy
-    })
+  const client = yield* tapped(
+    (command, key, send) =>
+      Effect.flatMap(plans.get(`${command} ${key}`)?.shift() ?? Effect.succeed("sent"), (fate) => {
+        if (fate === "sent" && command === "delete") deleted.push(key)
+        return fate === "sent" ? send : busy
+      }),
+    options
   )
   const hold = (request: string) =>
     Effect.map(Deferred.make<"sent" | "refused">(), (fate) => {
@@ -137,6 +139,8 @@ const steered = Effect.gen(function* () {
   return { deleted, here, hold, refused }
 })
 
+const steered = steeredWith({})
+
 test("a put of the only copy does not overtake a retry that is on its way", () =>
   Effect.gen(function* () {
     const { here, hold, refused } = yield* steered
@@ -147,14 +151,45 @@ test("a put of the only copy does not overtake a retry that is on its way", () =
     expect([yield* Fiber.join(put), yield* elsewhere(sessions.get("1"))]).toEqual(["STORED", Option.some("new")])
   }))
 
-test("any other put does not wait for the answer to such a retry, and cancels it", () =>
+/** Leaves retries of both carts, which the server refuses once, so that the client waits to send them again. */
+const resending = Effect.gen(function* () {
+  const client = yield* steeredWith({ retry: Schedule.spaced("10 seconds"), deadline: "1 hour" })
+  const refuseBoth = Effect.forEach(["1", "2"], (key) =>
+    Effect.flatMap(client.hold(`delete cart:${key}`), (decide) => decide("refused"))
+  )
+  yield* Effect.all([refuseBoth, abort(client.here(carts.deleteMany(["1", "2"]))), refuseBoth])
+  return client
+})
+
+test("any other put does not wait for such a retry, and keeps it from being sent again for its key", () =>
+  Effect.gen(function* () {
+    const { here } = yield* Effect.zipLeft(resending, retry)
+    expect(yield* within(0, here(carts.put("1", "new")))).toBe("STORED")
+    yield* pass(20_000)
+    expect(yield* elsewhere(Effect.all([cart("1"), cart("2")]))).toEqual(["new", null])
+  }))
+
+test("a put does not interrupt a retry that puts have postponed for a second", () =>
+  Effect.gen(function* () {
+    const { deleted, here, hold } = yield* resending
+    const [decide, late] = [yield* hold("put cart:1"), yield* hold("delete cart:1")]
+    const slow = yield* start(here(carts.put("1", "slow")))
+    yield* Effect.all([retry, here(carts.put("2", "new")), overdue, Fiber.interrupt(slow), late("refused")])
+    yield* Effect.all([hold("put cart:1"), start(here(carts.put("1", "next"))), retry])
+    expect(deleted).toEqual([])
+    yield* pass(20_000)
+    expect(deleted).toEqual(["cart:1"])
+    yield* decide("refused")
+  }))
+
+test("a put does not interrupt a retry that a put of an only copy has to wait for", () =>
   Effect.gen(function* () {
     const { here, hold, refused } = yield* steered
-    yield* refused("delete cart:1", carts.delete("1"))
-    const decide = yield* Effect.zipLeft(hold("delete cart:1"), retry)
-    expect(yield* within(0, here(carts.put("1", "new")))).toBe("STORED")
-    yield* Effect.zipRight(decide("refused"), retry)
-    expect(yield* elsewhere(cart())).toBe("new")
+    yield* Effect.all([refused("delete cart:1", carts.delete("1")), refused("delete session:1", sessions.delete("1"))])
+    const decide = yield* Effect.zipLeft(hold("delete session:1"), retry)
+    yield* here(carts.put("1", "new"))
+    expect(yield* within(0, here(sessions.put("1", "new")))).toBe("waits")
+    yield* decide("sent")
   }))
 
 test("a put waits neither for an overdue retry nor for the puts that have postponed it", () =>
