@@ -52,6 +52,8 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
       const [old, next] = [yield* start(yield* freePort), yield* start(yield* freePort)]
       yield* call(old, "mset", "ghostdb:tea", 100, "ghostdb:rice", 100)
       yield* call(next, "set", "ghostdb:rice", 120)
+      // With `INFO`, the near cache would hold nothing while its channel is on another server.
+      for (const server of [old, next]) yield* call(server, "acl", "SETUSER", "default", "-info")
       let master = old
       // An address that moves lets the test choose the order, which Sentinels leave to chance.
       const near = yield* nearProcessOf({ url: urlOf({ port: yield* forwarder(() => master) }) })
