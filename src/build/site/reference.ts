@@ -31,9 +31,9 @@ export class DescriptionFirst extends DefaultThemeRenderContext {
     this.commentSummary = once(commentSummary)
     this.commentTags = once(commentTags)
     this.memberSignatures = (member: DeclarationReflection) => {
-      const [first] = member.signatures ?? []
-      // Overloads have a description each, which stays with its signature.
-      if (first === undefined || member.signatures?.length !== 1) return memberSignatures(member)
+      const [first, ...others] = member.signatures ?? []
+      // Overloads have a description each, which stays with its signature, unless all but the first are deprecated.
+      if (first === undefined || others.some((other) => !other.isDeprecated())) return memberSignatures(member)
       const description = [commentSummary(first), commentTags(first)]
       described.add(first)
       return element(Fragment, null, ...description, memberSignatures(member))
