@@ -54,8 +54,9 @@ const uses = [
 const wrongEdition = async (folder: string, edition: Edition) => {
   const [right, wrong] = [support.nameOf(edition), support.nameOf(edition === 3 ? 4 : 3)]
   const imports = `import { Effect, Schema } from "effect"; import { GhostDB } from "${right}"`
-  // The error shows the remedies of the subpath's constants and classes.
-  const anyExport = `type Shown<A> = A extends { prototype: { remedy: infer R } } | { remedy: infer R } ? R : never
+  // The error shows the remedies of the subpath's constants, classes and functions.
+  const anyExport = `type Shown<A> = A extends (first: infer P, ...others: never) => unknown ? Shown<P>
+  : A extends { prototype: { remedy: infer R } } | { remedy: infer R } ? R : never
 const shown: never = null! as Shown<(typeof Wrong)[keyof typeof Wrong]>`
   const programs = [
     ...uses.map((use) => ({ subpath: "", use })),
