@@ -3,7 +3,7 @@
  * changes nothing.
  */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Duration, Effect, Either, Fiber, Layer, Option, Schema, type Scope, TestClock } from "effect"
+import { Clock, Duration, Effect, Fiber, Layer, Option, Schema, type Scope, TestClock } from "effect"
 import { GhostDB, NearCache, NodeServer } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { ownPrefix } from "../redis/observed.js"
@@ -148,9 +148,13 @@ for (const [name, server, isSkipped] of [
       Effect.gen(function* () {
         yield* offer(3 * perSecond, 3, read)
         const strict = Effect.suspend(() => pages.getOrElse(next(), Effect.succeed(value), { onOutage: "fail" }))
-        const failed = (yield* yield* offer(3 * perSecond, 2, Effect.either(strict))).filter(Either.isLeft)
+        const errorOf = Effect.match(strict, {
+          onFailure: ({ _tag, message }) => `${_tag}: ${message}`,
+          onSuccess: () => ""
+        })
+        const failed = (yield* yield* offer(3 * perSecond, 2, errorOf)).filter(Boolean)
         expect(failed.length).toBeGreaterThan(2 * perSecond)
-        for (const { left } of failed) expect(`${left._tag}: ${left.message}`).toMatch(/^NoMoreServers: .*congested/)
+        for (const error of failed) expect(error).toMatch(/^NoMoreServers: .*congested/)
 
         let loads = 0
         const load = Effect.suspend(() => Effect.delay(Effect.succeed(`${value}${loads++}`), 200))
