@@ -52,14 +52,14 @@ const ofFault = (fault: Phase["fault"]): ReadonlyArray<string> => {
 export const titleOf = ({ seed, setting: { driver, hasPgBouncer, setUp } }: Program): string =>
   `seed ${seed} (${driver}, ${setUp}${hasPgBouncer ? ", PgBouncer" : ""})`
 
-/** The program with its faults, the package's log, and last the first findings. */
+/** The first findings, the package's log, and the program with its faults. A log that is cut keeps the findings. */
 export const report = (program: Program, { findings, log }: Verdict): string =>
   [
+    ...findings.slice(0, 3).map(({ detail, rule }) => `${rule}: ${detail}`),
+    ...log.map((line) => `log in ${line}`),
     `${titleOf(program)}: ${JSON.stringify(program.setting)}`,
     ...program.phases.flatMap(({ callers, fault }, at) => [
       `phase ${at + 1}`,
       ...indented([...ofFault(fault), ...callers.flatMap((jobs) => ["caller", ...indented(jobs.flatMap(ofJob))])])
-    ]),
-    ...log.map((line) => `log in ${line}`),
-    ...findings.slice(0, 3).map(({ detail, rule }) => `${rule}: ${detail}`)
+    ])
   ].join("\n")
