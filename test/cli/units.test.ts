@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Cause, Duration, Either, FastCheck, Option, Schema } from "effect"
 import { KeyError, NodesFile, NodesFileError, NoMoreServers, type Topology, WatchdogMetrics } from "effect-ghostdb"
 import { commands } from "../../src/cli/commands/definitions.js"
-import { inOrderOf, totalEntries } from "../../src/cli/connect/nodeClient.js"
+import { totalEntries } from "../../src/cli/connect/nodeClient.js"
 import { read } from "../../src/cli/line/arguments.js"
 import * as values from "../../src/cli/line/values.js"
 import { type CliError, NegativeAnswer, outcome, Stopped, UsageError } from "../../src/cli/terminal/exit.js"
@@ -278,13 +278,5 @@ describe("the description of the cluster", () => {
     const topology: Topology = { live: [], dead: [], placement: "ring", leader: Option.none() }
     assert.strictEqual(totalEntries(topology, [3, 4]), 7)
     assert.strictEqual(totalEntries({ ...topology, placement: "replicated" }, [3, 3]), 3)
-  })
-
-  it("nodes are in the order of the nodes file, new ones last", () => {
-    const nodes = ["d", "c", "a", "b"].map((node) => ({ node }))
-    assert.deepStrictEqual(
-      inOrderOf(["a", "b", "c"])(nodes).map(({ node }) => node),
-      ["a", "b", "c", "d"]
-    )
   })
 })

@@ -1,7 +1,6 @@
 /** Makes a client, a probe or a monitor of nodes from the options that the commands share. */
 
 import type * as FileSystem from "@effect/platform/FileSystem"
-import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
 import * as Config from "effect/Config"
 import * as Duration from "effect/Duration"
@@ -9,7 +8,6 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import * as Order from "effect/Order"
 import * as Redacted from "effect/Redacted"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
@@ -355,10 +353,3 @@ export const allAnswered = (silent: ReadonlyArray<string>, asked: number): Effec
   silent.length === 0
     ? Effect.void
     : new NegativeAnswer({ message: `${silent.length} of ${asked} nodes do not answer: ${silent.join(", ")}` })
-
-/** Sorts by the order of the given addresses; all others come last. */
-export const inOrderOf = (addresses: ReadonlyArray<string>) => {
-  const place = new Map(addresses.map((address, i) => [address, i]))
-  return <A extends { readonly node: string }>(items: ReadonlyArray<A>): ReadonlyArray<A> =>
-    Arr.sortWith(items, ({ node }) => place.get(node) ?? addresses.length, Order.number)
-}
