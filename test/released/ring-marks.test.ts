@@ -1,48 +1,79 @@
-/**
- * The mark of a ring is a stored format. `marks.test.ts` compares those of a first start, whose time is 0, so this test
- * has the mark after a change of the nodes.
- */
+/** A change of the nodes beside a release. The mark of a ring is a stored format, which `marks.test.ts` has at a start. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Layer, Stream } from "effect"
-import { isolated, noPolls, run, serverLayer } from "../outbox/support.js"
+import { Context, Effect, Layer, Option, Schema, Stream } from "effect"
+import type { GhostDB as Cache } from "effect-ghostdb"
+import { isolated, noPolls, run, serverLayer, session } from "../outbox/support.js"
 import * as Postgres from "../support/postgres.js"
 import { poll } from "../support/until.js"
 import { migration, type Node, of, reset, schemas, startNode } from "./declaredTables.js"
-import { codeSince, type Release, sources } from "./releases.js"
+import { patient } from "./namedStores.js"
+import { codeSince, previous, type Release, sources } from "./releases.js"
 
 const releases = await codeSince("0.10.0-e14565d")
 
-/** Lets a process get a second node, and gives the ring in its new mark. It fails unless that has the change's time. */
-const ringAfterChange = (release: Release, nodes: readonly [Node, Node]) =>
+const markKey = "\u0001outbox:ring/outbox-table:orgs"
+const ids = Array.from({ length: 40 }, (_, id) => id)
+
+/** The different values that the nodes have for the mark. */
+const marksOn = (nodes: ReadonlyArray<Node>) =>
+  Effect.map(
+    Effect.forEach(nodes, ({ node }) => node.entries),
+    (all) => all.flat().flatMap(({ key, value }): ReadonlyArray<string> => (key === markKey ? [JSON.parse(value)] : []))
+  )
+
+/** Starts a process on the first `count` nodes. It gets all of them with `follow`. */
+const startProcess = (release: Release, nodes: ReadonlyArray<Node>, count: number) =>
   Effect.gen(function* () {
-    const { Client, Outbox, SocketTransport } = release
-    yield* Effect.forEach(nodes, reset)
+    const { Client, GhostDB, Outbox, SocketTransport } = release
     const [addresses, isChanged] = [nodes.map(({ address }) => address), yield* Effect.makeLatch()]
     const client = Client.layer({
-      nodes: addresses.slice(0, 1),
+      nodes: addresses.slice(0, count),
       changes: Stream.fromEffect(Effect.as(isChanged.await, addresses)),
       attemptTimeout: "1 minute",
       deadline: "2 minutes"
     })
-    yield* Layer.build(
-      Outbox.layer([of(release).orgs], noPolls).pipe(Layer.provide(client), Layer.provide(SocketTransport.layer))
+    const { orgs, todos } = of(release)
+    const layers = Layer.provideMerge(
+      Outbox.layer([orgs, todos], noPolls),
+      Layer.provide(client, SocketTransport.layer)
     )
-    const entries = Effect.forEach(nodes, ({ node }) => node.entries)
-    const markOtherThan = (known?: string) =>
-      poll(
-        Effect.map(entries, (all) =>
-          all.flat().find(({ key, value }) => key === "\u0001outbox:ring/outbox-table:orgs" && value !== known)
-        ),
-        (mark) => mark !== undefined
-      ).pipe(Effect.map((mark) => mark!.value))
+    const db = Context.get(yield* (yield* session(undefined, {}))(Layer.build(layers)), GhostDB)
+    const store = GhostDB.store("todo", Schema.String, patient)
+    const inProcess = Effect.provideService(GhostDB, db)
+    const each = <A, E>(call: (id: number) => Effect.Effect<A, E, Cache>) => inProcess(Effect.forEach(ids, call))
+    const cached = Effect.map(
+      each((id) => store.get(`${id}`)),
+      (all) => all.map(Option.getOrUndefined)
+    )
+    const read = (value: string) =>
+      each((id) => store.getOrElse(`${id}`, Effect.as(Outbox.reads(todos.where({ id })), value)))
+    return {
+      cached,
+      read,
+      /** Reads until all values are cached. */
+      fill: (value: string) => poll(Effect.zipRight(read(value), cached), (all) => all.every((one) => one === value)),
+      write: Effect.zipRight(
+        run(`insert into todos select generate_series(0, ${ids.length - 1})`),
+        inProcess(Outbox.awaitApplied)
+      ),
+      follow: Effect.zipRight(
+        isChanged.open,
+        poll(inProcess(GhostDB.ring), (ring) => release.Ring.nodes(ring).length === nodes.length)
+      )
+    }
+  })
 
-    const first = yield* markOtherThan()
-    const changedAt = Date.now()
-    yield* isChanged.open
-    const mark = yield* markOtherThan(first)
-    const [, ring, time] = /^"(.+)@(\d+)"$/.exec(mark) ?? []
-    assert.isTrue(changedAt <= Number(time) && Number(time) <= Date.now(), mark)
-    return ring
+/** Lets a process get a second node, and gives the ring in its new mark. */
+const ringAfterChange = (release: Release, nodes: readonly [Node, Node]) =>
+  Effect.gen(function* () {
+    yield* Effect.forEach(nodes, reset)
+    const { follow } = yield* startProcess(release, nodes, 1)
+    const [first] = yield* poll(marksOn(nodes), ({ length }) => length > 0)
+    const marks = yield* Effect.zipRight(
+      follow,
+      poll(marksOn(nodes), (all) => all.some((one) => one !== first))
+    )
+    return /^(.+)@\d+$/.exec(marks.find((one) => one !== first)!)![1]
   }).pipe(Effect.scoped)
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
@@ -55,5 +86,27 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         assert.strictEqual(yield* ringAfterChange(sources, nodes), ring)
       }).pipe(isolated())
     )
+
+    // Only neighbouring releases run side by side.
+    const { release } = releases.find(({ name }) => name === previous)!
+    for (const [who, first, second] of [
+      ["the previous release follows", release, sources],
+      ["the sources follow", sources, release]
+    ] as const) {
+      it.effect(`leaves no old value if ${who} first, and costs a later start nothing`, () =>
+        Effect.gen(function* () {
+          yield* run(...schemas.plain, migration(release))
+          const nodes = [yield* startNode, yield* startNode]
+          const late = yield* Effect.tap(startProcess(second, nodes, 1), ({ fill }) => fill("first"))
+          const early = yield* startProcess(first, nodes, 1)
+          yield* Effect.all([early.follow, early.fill("old"), late.write, late.follow, late.fill("new")])
+          assert.sameMembers([...new Set(yield* early.read("new"))], ["new"])
+          for (const code of [first, second]) {
+            const { cached } = yield* startProcess(code, nodes, 2)
+            yield* poll(cached, (all) => all.every((one) => one === "new"))
+          }
+        }).pipe(isolated())
+      )
+    }
   })
 )

@@ -10,5 +10,9 @@ export interface RingChanges {
   readonly listeners: Set<(change: RingChange) => void>
 }
 
-/** The client has got its `"first"` nodes, other `"nodes"`, or only another number of `"replicas"`. */
+/**
+ * The client has got its `"first"` nodes, other `"nodes"`, or only another number of `"replicas"`.
+ *
+ * COMPAT(0.10.0, programs): The outbox of a second copy of that release tells the last two apart.
+ */
 export type RingChange = "first" | "nodes" | "replicas"
