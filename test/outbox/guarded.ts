@@ -1,13 +1,13 @@
-/** A process with a layer's guard and nothing that runs by itself, so a test decides when it checks the catalog. */
+/** A process with a layer's trusted tables and nothing that runs by itself, so a test decides when it checks the catalog. */
 import { SqlClient } from "@effect/sql"
 import { Effect } from "effect"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
 import type * as Outbox from "effect-ghostdb/Outbox"
 import * as Outboxes from "../../src/cache/transactions/Outboxes.js"
 import * as Service from "../../src/core/backend/Service.js"
-import * as Guard from "../../src/outbox/check/Guard.js"
 import * as Health from "../../src/outbox/check/Health.js"
 import * as Installation from "../../src/outbox/check/Installation.js"
+import * as TrustedTables from "../../src/outbox/check/TrustedTables.js"
 import * as Pool from "../../src/outbox/connection/Pool.js"
 import * as Session from "../../src/outbox/connection/Session.js"
 import { until } from "../support/until.js"
@@ -28,7 +28,7 @@ export const guardedProcess = Effect.fnUntraced(function* (rules: ReadonlyArray<
   const reader = Installation.reader(undefined, rules, trustsRestarts)
   const read = Effect.flatMap(SqlClient.SqlClient, (sql) => reader(Session.withoutTimeout(Pool.ofClient(sql))))
   const health = yield* Health.make(rules, 200)
-  const guard = yield* Guard.make({ rules, backend, health, installation: yield* read, trustsRestarts })
+  const guard = yield* TrustedTables.make({ rules, backend, health, installation: yield* read, trustsRestarts })
   const [all, cache] = [Effect.succeed(undefined), backend.context]
   yield* Outboxes.add({ all, fromNow: () => all, warn: health.warn, clients: [cache], cache, tables: guard.tables })
   yield* Effect.zipRight(guard.start(Effect.void), nextMillisecond)

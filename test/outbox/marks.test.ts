@@ -6,12 +6,12 @@ import * as FailOpen from "../../src/core/backend/FailOpen.js"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import * as Service from "../../src/core/backend/Service.js"
 import * as Health from "../../src/outbox/check/Health.js"
-import * as Marks from "../../src/outbox/check/Marks.js"
+import * as Reconciler from "../../src/outbox/check/marks/Reconciler.js"
 import { all, settle } from "../support/cache.js"
 import { until } from "../support/until.js"
 
 /** Two tables with two marks each. Only the first ever changes. */
-const findingsOf = (values: string, isReliable = true): ReadonlyArray<Marks.TableState> =>
+const findingsOf = (values: string, isReliable = true): ReadonlyArray<Reconciler.TableState> =>
   Object.entries({ first: values, second: "aa" }).map(([table, values]) => ({
     tags: [ReservedKeys.tag(table)],
     marks: [...values].map((value, at) => ({ key: ReservedKeys.ofOutbox(`${table} ${at}`), value })),
@@ -47,7 +47,7 @@ const reader = Effect.gen(function* () {
 })
 
 /** A process whose marks work until `close`. Each of their requests first runs the effect that `ahead` has for its step. */
-const layerOf = (tableStates: ReadonlyArray<Marks.TableState>) =>
+const layerOf = (tableStates: ReadonlyArray<Reconciler.TableState>) =>
   Effect.gen(function* () {
     const { backend, hits } = yield* reader
     const ahead = new Map<Step, Effect.Effect<void>>()
@@ -66,7 +66,7 @@ const layerOf = (tableStates: ReadonlyArray<Marks.TableState>) =>
     }
     const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
     const health = yield* Health.make([], 200)
-    const marks = yield* Scope.extend(Marks.make({ backend: watched, health, tableStates }), scope)
+    const marks = yield* Scope.extend(Reconciler.make({ backend: watched, health, tableStates }), scope)
     return { ...marks, ahead, done, hits, close: Scope.close(scope, Exit.void) }
   })
 
@@ -79,7 +79,7 @@ const running = Effect.gen(function* () {
 })
 
 /** The entries that are left after a process has started with these findings. */
-const leftBy = (findings: ReadonlyArray<Marks.TableState>) =>
+const leftBy = (findings: ReadonlyArray<Reconciler.TableState>) =>
   Effect.flatMap(layerOf(findings), ({ close, hits, start }) =>
     Effect.zipRight(Effect.zipRight(start(Effect.void), close), hits)
   )
@@ -151,7 +151,7 @@ describe.each(Object.entries(changes))("if a table has changed in %s", (name, fi
 })
 
 /** For each change of the database and of a table: the steps that follow, and the entries that stay valid. */
-const updates: ReadonlyArray<readonly [Marks.Change, keyof typeof changes, ReadonlyArray<Step>, valid: string]> = [
+const updates: ReadonlyArray<readonly [Reconciler.Change, keyof typeof changes, ReadonlyArray<Step>, valid: string]> = [
   ["in place", "nothing", [], "first,second"],
   ["in place", "the first mark", steps, "second"],
   ["in place", "its reliability", ["invalidate", "record"], "second"],

@@ -7,7 +7,7 @@ import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import * as Service from "../../src/core/backend/Service.js"
 import { SnapshotRestarts } from "../../src/core/backend/SnapshotRestarts.js"
 import * as Health from "../../src/outbox/check/Health.js"
-import * as Marks from "../../src/outbox/check/Marks.js"
+import * as Reconciler from "../../src/outbox/check/marks/Reconciler.js"
 import { recorder } from "../support/recorder.js"
 import { until } from "../support/until.js"
 
@@ -15,7 +15,7 @@ const tables = ["users", "teams"]
 const tagsOf = (table: string) => [`all ${table}`, `some ${table}`]
 const tags = tables.flatMap(tagsOf)
 
-const stateOf = (table: string, value = "unchanged"): Marks.TableState => ({
+const stateOf = (table: string, value = "unchanged"): Reconciler.TableState => ({
   tags: tagsOf(table).map(ReservedKeys.tag),
   marks: [{ key: ReservedKeys.ofOutbox(table), value }],
   isReliable: true
@@ -37,7 +37,7 @@ const processWith = Effect.fnUntraced(function* (...layers: ReadonlyArray<Readon
   }
   const health = yield* Health.make([], 200)
   const marks = yield* Effect.forEach(layers, (some) =>
-    Marks.make({ backend, health, tableStates: some.map((table) => stateOf(table)) })
+    Reconciler.make({ backend, health, tableStates: some.map((table) => stateOf(table)) })
   )
   for (const { start } of marks) yield* start(Effect.void)
   yield* fill

@@ -10,7 +10,7 @@ import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.js"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import * as Service from "../../src/core/backend/Service.js"
 import * as Health from "../../src/outbox/check/Health.js"
-import * as Marks from "../../src/outbox/check/Marks.js"
+import * as Reconciler from "../../src/outbox/check/marks/Reconciler.js"
 import { poll, until } from "../support/until.js"
 import { isInstalled } from "./programs.js"
 import * as Servers from "./servers.js"
@@ -39,7 +39,7 @@ const serviceOn = (options: Redis.RedisOptions, declared = tables) =>
     const client = yield* Redis.make({ ...options, ...patient })
     const backend = Service.backendOf(client)
     const mayCompare = yield* Effect.makeLatch(true)
-    const marks = yield* Marks.make({
+    const marks = yield* Reconciler.make({
       backend: {
         ...backend,
         getMany: (...parts) => mayCompare.whenOpen(Effect.suspend(() => backend.getMany(...parts)))

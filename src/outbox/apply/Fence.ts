@@ -5,12 +5,12 @@
  * A lease needs no fence: one that crosses a change of the claim only delays the new holder.
  */
 import * as Effect from "effect/Effect"
-import type { Watch } from "../check/Watch.js"
+import type { CatalogWatch } from "../check/CatalogWatch.js"
 import type { Query, QueryError } from "../connection/Session.js"
 import type { Fenced, Notes } from "./Notes.js"
 
 /** Wraps the queries that `notes` makes for the watch's current installation. */
-export const around = (notes: () => Notes, watch: Watch): (() => Notes) => {
+export const around = (notes: () => Notes, watch: CatalogWatch): (() => Notes) => {
   const write = Effect.fnUntraced(function* <A extends { readonly rule: string }>(
     all: ReadonlyArray<A>,
     send: (own: ReadonlyArray<A>) => Query<Fenced>

@@ -3,7 +3,7 @@
  * mistaken, as after a flush. Its cache is then the holder's, whose readers must see the write when it has returned.
  */
 import * as Effect from "effect/Effect"
-import type { Watch } from "../check/Watch.js"
+import type { CatalogWatch } from "../check/CatalogWatch.js"
 import type { QueryError } from "../connection/Session.js"
 import { unknownRows } from "../declare/TableTags.js"
 import { inOrder, prepare, type Target } from "./Apply.js"
@@ -12,7 +12,7 @@ import type { Notes } from "./Notes.js"
 export interface Settings {
   readonly targets: ReadonlyArray<Target>
   readonly notes: () => Notes
-  readonly watch: Watch
+  readonly watch: CatalogWatch
 }
 
 /** Applies the notes of the transactions from the id `since` on. If the cache cannot be reached, it gives the reason. */

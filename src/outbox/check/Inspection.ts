@@ -15,9 +15,9 @@ import type { Rule } from "../declare/Rule.js"
 import * as Compat from "../install/Compat.js"
 import * as TriggerFunction from "../install/TriggerFunction.js"
 import * as Triggers from "../install/Triggers.js"
-import * as ColumnMarks from "./ColumnMarks.js"
 import * as Fingerprint from "./Fingerprint.js"
 import type * as LostCommits from "./LostCommits.js"
+import * as ColumnMarks from "./marks/ColumnMarks.js"
 import * as SharedQueues from "./SharedQueues.js"
 
 /** What the catalog says of a declared table. */

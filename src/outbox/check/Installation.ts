@@ -10,10 +10,10 @@ import * as ClaimTables from "../install/ClaimTables.js"
 import * as Compat from "../install/Compat.js"
 import * as NoteColumns from "../install/NoteColumns.js"
 import * as CatalogVersions from "./CatalogVersions.js"
+import * as Standing from "./claims/Standing.js"
 import * as Fingerprint from "./Fingerprint.js"
 import * as Inspection from "./Inspection.js"
 import * as LostCommits from "./LostCommits.js"
-import * as Standing from "./Standing.js"
 
 export interface Installation extends Inspection.Inspection, LostCommits.Observation {
   readonly schema: string
@@ -26,7 +26,7 @@ export interface Installation extends Inspection.Inspection, LostCommits.Observa
   readonly horizon: number
   readonly layout: NoteColumns.Layout
   readonly hasClaims: boolean
-  /** The catalog does not have this, so a {@link Reader} leaves it to `Claims.ts`. */
+  /** The catalog does not have this, so a {@link Reader} leaves it to `Negotiator.ts`. */
   readonly standing: Standing.Standing
   /** When a trigger last failed to write a note, and how many milliseconds ago that was. */
   readonly lastLoss: { readonly at: number; readonly age: number } | undefined

@@ -5,7 +5,7 @@
  *
  * | column         | meaning                                                                                 |
  * | -------------- | --------------------------------------------------------------------------------------- |
- * | `claims.state` | a `Claim` of `check/Claim.ts`                                                           |
+ * | `claims.state` | a `Claim` of `check/claims/Election.ts`                                                 |
  * | `claims.heir`  | the id of the cache to which an administrator hands the claim                           |
  * | `claims.epoch` | a number that grows with each change of a `state`. The highest is the outbox's epoch    |
  * | `layers.held`  | for each queue that a running layer holds, the id of its cache                          |

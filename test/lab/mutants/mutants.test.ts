@@ -28,7 +28,7 @@ describe("the arguments", () => {
 
   it.each([
     [file, "test/cache/tables/reads.test.ts", "test/outbox/tables.test.ts"],
-    ["src/outbox/check/Guard.ts", "test/outbox/tables.test.ts", "test/outbox/drain.test.ts"],
+    ["src/outbox/check/TrustedTables.ts", "test/outbox/tables.test.ts", "test/outbox/drain.test.ts"],
     ["src/cache/audit/UndeclaredTables.ts", "test/outbox/audits.test.ts", "test/cache/tags/tags.test.ts"],
     [`${file} --tests near/ --tests cache/tags`, "test/cache/tags/tags.test.ts", "test/cache/lookup/named-tags.test.ts"]
   ])("%s is judged by %s, and not by %s", (line, fit, unfit) => {

@@ -1,15 +1,15 @@
 /** Who gets a claim, over hours and days. */
 import { expect, it } from "vitest"
-import * as Claim from "../../src/outbox/check/Claim.js"
+import * as Election from "../../src/outbox/check/claims/Election.js"
 
 /** A check by a cache at some hour, while the caches in `running` have layers. Its address is its first letter. */
 type Check = readonly [hour: number, cache: string, ...running: ReadonlyArray<string>]
 
 const holdersAfter = (...checks: ReadonlyArray<Check>) => {
-  let claim: Claim.Claim | undefined
+  let claim: Election.Claim | undefined
   for (const [hour, id, ...caches] of checks) {
     const running = caches.map((cache) => ({ cache, seen: hour * 3.6e6 }))
-    claim = Claim.next(
+    claim = Election.next(
       { claim, heir: null, running },
       { id, address: id[0], owns: (one) => one === id },
       hour * 3.6e6,
@@ -37,7 +37,7 @@ it("another cache at the holder's address gives the claim back, and does not tak
   expect(holdersAfter([0, "p1"], [0, "p2"], [0, "p1", "p2"], [0, "p2", "p1"])).toBe("p1"))
 
 it("caches that have left are forgotten", () =>
-  expect(holdersAfter([0, "a"], [0, Claim.inProcess], [1, "b"], [3, "c"])).toBe("b,c"))
+  expect(holdersAfter([0, "a"], [0, Election.inProcess], [1, "b"], [3, "c"])).toBe("b,c"))
 
 it("a cache that is emptied at each restart leaves a short list", () =>
   expect(holdersAfter(...Array.from({ length: 100 }, (_, at): Check => [at, `p${at}`]))?.split(",")).toHaveLength(8))

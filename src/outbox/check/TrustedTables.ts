@@ -5,20 +5,16 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Sha256 from "../../cache/keys/Sha256.js"
 import type { Backend } from "../../core/backend/Backend.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import { quoted } from "../../core/model/shown.js"
 import * as ColumnKinds from "../declare/ColumnKinds.js"
 import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
 import * as Secrets from "../declare/Secrets.js"
-import * as TableTags from "../declare/TableTags.js"
-import * as ColumnMarks from "./ColumnMarks.js"
 import type { Health } from "./Health.js"
 import type { Installation } from "./Installation.js"
-import * as LostCommits from "./LostCommits.js"
-import * as Marks from "./Marks.js"
+import { changeOf, isGuest, isReliable, tableStatesOf } from "./marks/DatabaseMarks.js"
+import * as Reconciler from "./marks/Reconciler.js"
 import * as OwnDatabase from "./OwnDatabase.js"
 import * as SharedQueues from "./SharedQueues.js"
 
@@ -33,15 +29,11 @@ export interface Settings {
   readonly trustsRestarts: boolean
 }
 
-export interface Guard extends Pick<Marks.Marks, "start"> {
+export interface TrustedTables extends Pick<Reconciler.Reconciler, "start"> {
   /** The tables whose changes reach the cache, each with the columns by which readers can narrow it. */
   readonly tables: () => ReadonlyMap<string, ReadonlySet<string>>
   readonly onChecked: (installation: Installation) => Effect.Effect<void>
 }
-
-const isReliable = ({ name }: Rule, { broken, shared }: Installation) => !broken.includes(name) && !shared.has(name)
-
-const isGuest = ({ name }: Rule, { standing }: Installation) => standing.guests.includes(Names.queue(name))
 
 const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
   const tables = new Map<string, ReadonlySet<string>>()
@@ -52,63 +44,6 @@ const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
     tables.set(id, new Set([...(tables.get(id) ?? []), ...columns]))
   }
   return tables
-}
-
-const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
-
-/**
- * Computes each declared table's tags and three marks, which are texts whose change invalidates the table. The first
- * mark covers the database's history, the last lost note and the partitions, and all declarations of the table share
- * it. The second covers one declaration's triggers and columns, so a deploy with other columns does not change it. The
- * third is that of `ColumnMarks.ts`.
- *
- * If restarts are trusted, the last recovery is a fourth mark. The server forgets it at a clean restart, which must
- * change nothing, so the mark is then left out. A cache that has missed notes also has the mark of its claim.
- */
-const tableStatesOf = (
-  rules: ReadonlyArray<Rule>,
-  installation: Installation,
-  trustsRestarts: boolean
-): ReadonlyArray<Marks.TableState> => {
-  const { declared, file, lastLoss, serverInfo } = installation
-  const history = `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
-  const recovery =
-    trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
-  const members = new Map<string, ReadonlyArray<string>>()
-  const columns = new Map<string, ReadonlyArray<string>>()
-  for (const { name } of rules) {
-    const queue = Names.queue(name)
-    const all = [...(members.get(queue) ?? []), declared.get(name)?.members ?? ""]
-    members.set(queue, [...new Set(all)].sort())
-    columns.set(queue, [...(columns.get(queue) ?? []), ...(declared.get(name)?.columns ?? [])])
-  }
-  return rules.map((rule) => {
-    const [queue, { exact, triggers } = {}] = [Names.queue(rule.name), declared.get(rule.name)]
-    const kinds = rule.columns.map((column) => rule.kinds?.get(column))
-    const claim = installation.standing.held.get(queue)?.mark
-    return {
-      tags: TableTags.keysOfAllReaders(rule),
-      marks: [
-        { key: ReservedKeys.ofOutbox(queue), value: hash([history, lastLoss?.at, members.get(queue)]) },
-        {
-          key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
-          value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
-        },
-        ColumnMarks.of(queue, columns.get(queue) ?? []),
-        ...recovery.map((value) => ({ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value })),
-        ...(claim === undefined ? [] : [{ key: ReservedKeys.ofOutbox(`${queue}/claim`), value: claim }])
-      ],
-      isReliable: isReliable(rule, installation),
-      isGuest: isGuest(rule, installation)
-    }
-  })
-}
-
-const changeOf = (earlier: Installation, later: Installation, trustsRestarts: boolean): Marks.Change => {
-  // An old copy has the marks of a trusted restart, but has lower transaction ids until writes have caught up.
-  if (trustsRestarts && earlier.serverInfo.startedAt !== later.serverInfo.startedAt && later.horizon < earlier.horizon)
-    return "rewound"
-  return LostCommits.isSuccessor(earlier, later) ? "in place" : "moved"
 }
 
 /**
@@ -171,14 +106,14 @@ const warnOfChanges = (rules: ReadonlyArray<Rule>, { declared, shared }: Install
   return Effect.forEach(warnings, (warning) => Effect.logWarning(warning))
 }
 
-/** Makes the guard, which works until the scope closes. */
+/** Follows the layer's checks until the scope closes. */
 export const make = ({
   backend,
   health,
   installation,
   rules: all,
   trustsRestarts
-}: Settings): Effect.Effect<Guard, never, Scope.Scope> =>
+}: Settings): Effect.Effect<TrustedTables, never, Scope.Scope> =>
   Effect.gen(function* () {
     const rules = all.filter(({ kinds }) => kinds !== undefined)
     yield* advise(rules, installation)
@@ -189,7 +124,7 @@ export const make = ({
     if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
     let [latest, tables] = [installation, tablesOf(rules, installation)]
     const tableStates = tableStatesOf(rules, installation, trustsRestarts)
-    const { start, update } = yield* Marks.make({ backend, health, tableStates })
+    const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
     const onChecked = (checked: Installation) =>
       Effect.suspend(() => {
         const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]

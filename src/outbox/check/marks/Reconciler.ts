@@ -9,16 +9,16 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type * as Scope from "effect/Scope"
-import * as PendingRemovals from "../../cache/flight/PendingRemovals.js"
-import * as TagVersions from "../../cache/tags/TagVersions.js"
-import type { Backend } from "../../core/backend/Backend.js"
-import * as Batch from "../../core/backend/Batch.js"
-import { fromEither } from "../../core/model/fromEither.js"
-import { ttlForServer } from "../../core/model/Ttl.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../connection/RealTime.js"
+import * as PendingRemovals from "../../../cache/flight/PendingRemovals.js"
+import * as TagVersions from "../../../cache/tags/TagVersions.js"
+import type { Backend } from "../../../core/backend/Backend.js"
+import * as Batch from "../../../core/backend/Batch.js"
+import { fromEither } from "../../../core/model/fromEither.js"
+import { ttlForServer } from "../../../core/model/Ttl.js"
+import * as Fibers from "../../../core/runtime/Fibers.js"
+import * as RealTime from "../../connection/RealTime.js"
+import type { Health } from "../Health.js"
 import * as CacheMarks from "./CacheMarks.js"
-import type { Health } from "./Health.js"
 import { type Mark, matches } from "./Mark.js"
 
 /** A mark stays in the cache for this many milliseconds after the last process has renewed it. */
@@ -71,7 +71,7 @@ export interface Settings {
   readonly tableStates: ReadonlyArray<TableState>
 }
 
-export interface Marks {
+export interface Reconciler {
   /**
    * Waits until the stored marks have been compared, and the tables whose marks differ are invalidated. It then runs
    * `backlog`, which applies the waiting notes. Until that ends, this process's reads of the tables' entries miss.
@@ -117,7 +117,7 @@ const withExactChanges = (earlier: TableState, later: TableState): TableState =>
 })
 
 /** Makes the service that compares, stores and renews the marks. It works until the scope closes. */
-export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<Marks, never, Scope.Scope> =>
+export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<Reconciler, never, Scope.Scope> =>
   Effect.gen(function* () {
     const unsent = PendingRemovals.of(backend.context)
     const tables = tableStates.map(

@@ -1,5 +1,5 @@
 /** What the claims mean for one layer: whose notes it may take, and where it is a guest. */
-import type * as Claim from "./Claim.js"
+import type * as Election from "./Election.js"
 
 export interface Standing {
   /** The epoch of the claims from which this follows. It is undefined if there are none, and any layer takes notes. */
@@ -9,7 +9,7 @@ export interface Standing {
   /** The queues that it holds, but of which it has not yet recorded that it takes notes. */
   readonly unrecorded: ReadonlyArray<string>
   /** The holder of each queue that it holds. */
-  readonly held: ReadonlyMap<string, Claim.Holder>
+  readonly held: ReadonlyMap<string, Election.Holder>
 }
 
 /** COMPAT(0.9.0, data): The migration of that release makes no claims. */
@@ -20,10 +20,10 @@ export const unknown = (queues: ReadonlyArray<string>): Standing => ({ ...withou
 
 export const of = (
   epoch: string,
-  claims: ReadonlyMap<string, Claim.Claim | undefined>,
-  { owns }: Claim.Claimant
+  claims: ReadonlyMap<string, Election.Claim | undefined>,
+  { owns }: Election.Claimant
 ): Standing => {
-  const held = new Map<string, Claim.Holder>()
+  const held = new Map<string, Election.Holder>()
   for (const [queue, claim] of claims) {
     const holder = claim?.holders.at(-1)
     if (holder !== undefined && owns(holder.cache)) held.set(queue, holder)

@@ -8,8 +8,8 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { ClientContext } from "../../core/backend/ClientContext.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import type { ClientContext } from "../../../core/backend/ClientContext.js"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
 import type { Mark } from "./Mark.js"
 
 /** The marks of the restarts, for the table whose own tag has this key. */

@@ -10,8 +10,8 @@
  *
  * `ALTER … TYPE … USING` with the same type shows only in that the last two have both changed.
  */
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import * as Triggers from "../install/Triggers.js"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
+import * as Triggers from "../../install/Triggers.js"
 import type { Mark } from "./Mark.js"
 
 /**

@@ -7,7 +7,7 @@ import type { Query, Session } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
 import type { Rule } from "../declare/Rule.js"
 import * as CatalogVersions from "./CatalogVersions.js"
-import type { Claims } from "./Claims.js"
+import type { Negotiator } from "./claims/Negotiator.js"
 import { checkInterval, type Health } from "./Health.js"
 import type * as Installation from "./Installation.js"
 import { startTime } from "./LostCommits.js"
@@ -18,7 +18,7 @@ export interface Settings {
   readonly option: string | undefined
   readonly rules: ReadonlyArray<Rule>
   readonly read: Installation.Reader
-  readonly claims: Claims
+  readonly claims: Negotiator
   readonly health: Health
   /** Runs after each check. */
   readonly onChecked: (installation: Installation.Installation) => Effect.Effect<void>
@@ -26,7 +26,7 @@ export interface Settings {
   readonly installation: Installation.Installation
 }
 
-export interface Watch {
+export interface CatalogWatch {
   readonly current: () => Installation.Installation
   /** The schemas that the outbox may be in. */
   readonly candidateSchemas: ReadonlyArray<string>
@@ -62,7 +62,7 @@ export const make = ({
   query,
   read,
   rules
-}: Settings): Effect.Effect<Watch> =>
+}: Settings): Effect.Effect<CatalogWatch> =>
   Effect.gen(function* () {
     let current = installation
     yield* health.checked(current)

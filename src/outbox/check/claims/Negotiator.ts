@@ -5,20 +5,20 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as TagIds from "../../cache/tags/TagIds.js"
-import type { Backend } from "../../core/backend/Backend.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../connection/RealTime.js"
-import type { Query, Session } from "../connection/Session.js"
-import { timeLimits } from "../connection/TimeLimits.js"
-import * as Names from "../declare/Names.js"
-import { literal } from "../declare/Quote.js"
-import { describe, type Rule } from "../declare/Rule.js"
+import * as TagIds from "../../../cache/tags/TagIds.js"
+import type { Backend } from "../../../core/backend/Backend.js"
+import * as Fibers from "../../../core/runtime/Fibers.js"
+import * as RealTime from "../../connection/RealTime.js"
+import type { Query, Session } from "../../connection/Session.js"
+import { timeLimits } from "../../connection/TimeLimits.js"
+import * as Names from "../../declare/Names.js"
+import { literal } from "../../declare/Quote.js"
+import { describe, type Rule } from "../../declare/Rule.js"
+import { checkInterval, type Health } from "../Health.js"
+import type { Installation } from "../Installation.js"
+import * as SharedQueues from "../SharedQueues.js"
 import * as CacheIds from "./CacheIds.js"
-import * as Claim from "./Claim.js"
-import { checkInterval, type Health } from "./Health.js"
-import type { Installation } from "./Installation.js"
-import * as SharedQueues from "./SharedQueues.js"
+import * as Election from "./Election.js"
 import * as Standing from "./Standing.js"
 
 /** The pause before a cache that has not answered is asked again, in milliseconds. */
@@ -33,7 +33,7 @@ export interface Settings {
   readonly pollInterval: number
 }
 
-export interface Claims {
+export interface Negotiator {
   readonly standing: () => Standing.Standing
   /** Brings the standing up to date, and records that the layer takes notes of the queues in `taken`. */
   readonly update: (installation: Installation, taken: ReadonlyArray<string>) => Query<void>
@@ -49,14 +49,14 @@ export interface Claims {
 interface Answer {
   readonly epoch: string
   readonly now: number
-  readonly queues: Readonly<Record<string, Claim.Found>> | null
+  readonly queues: Readonly<Record<string, Election.Found>> | null
 }
 
-const unclaimed: Claim.Found = { claim: undefined, heir: null, running: [] }
+const unclaimed: Election.Found = { claim: undefined, heir: null, running: [] }
 
-const idsIn = (found: Iterable<Claim.Found>) => {
+const idsIn = (found: Iterable<Election.Found>) => {
   const all = [...found].flatMap(({ claim, heir }) => [...(claim?.holders ?? []).map(({ cache }) => cache), heir])
-  return [...new Set(all)].filter((id): id is string => id !== null && id !== Claim.inProcess)
+  return [...new Set(all)].filter((id): id is string => id !== null && id !== Election.inProcess)
 }
 
 /** Waits for some work for a moment, and lets it go on. Neither a start nor a stop may hang with a server. */
@@ -67,11 +67,11 @@ const briefly = <E>(work: Effect.Effect<unknown, E>, millis: number) =>
 
 const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
   "If both caches are meant to stay, give each a name in the option cache of Outbox.table" +
-  (id === Claim.inProcess
+  (id === Election.inProcess
     ? ""
     : `. To hand the claim to this one, run: update ${Names.claims(schema)} set heir = ${literal(id)} where queue in (${queues.map(literal).join(", ")})`)
 
-export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Scope> =>
+export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope.Scope> =>
   Effect.gen(function* () {
     const { backend, health, pollInterval, query, rules } = settings
     const tables = rules.filter(({ kinds }) => kinds !== undefined)
@@ -80,8 +80,8 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
     let standing = Standing.withoutClaims
     /** The standing when the last update ended. During one, the layer is a guest until its cache has answered. */
     let published = standing
-    let found: ReadonlyMap<string, Claim.Found> = new Map()
-    let agreed: ReadonlyMap<string, Claim.Claim> = new Map()
+    let found: ReadonlyMap<string, Election.Found> = new Map()
+    let agreed: ReadonlyMap<string, Election.Claim> = new Map()
     let began = Infinity
     let waited = 0
     /** What the cache had said of the ids in `found` when the standing was worked out. */
@@ -91,7 +91,7 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
 
     const currentAnswers = () => idsIn(found.values()).map(ids.owns).join()
     const heldIds = ({ held }: Standing.Standing) =>
-      ids.id === Claim.inProcess ? {} : Object.fromEntries([...held].map(([queue, { cache }]) => [queue, cache]))
+      ids.id === Election.inProcess ? {} : Object.fromEntries([...held].map(([queue, { cache }]) => [queue, cache]))
 
     const send = (schema: string, request: { readonly held: object; readonly [more: string]: unknown }) => {
       const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.claim} milliseconds` })
@@ -134,16 +134,16 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
         if (!holdsAll) yield* askCache(ids.exchange(idsIn(found.values())))
 
         answers = currentAnswers()
-        const host = Claim.hostIn(found.values(), ids)
+        const host = Election.hostIn(found.values(), ids)
         const claims = new Map(
           [...found].map(([queue, one]) => [
             queue,
-            Claim.next(one, ids, now, { claim: agreed.get(queue), began, host })
+            Election.next(one, ids, now, { claim: agreed.get(queue), began, host })
           ])
         )
         const wanted = Standing.of(epoch, claims, ids)
         for (const [queue, claim] of claims)
-          if (wanted.held.has(queue) && taken.includes(queue)) claims.set(queue, Claim.taking(claim))
+          if (wanted.held.has(queue) && taken.includes(queue)) claims.set(queue, Election.taking(claim))
         const held = heldIds(wanted)
         // The id that the warning names is stored too, so that the cache's other processes know it.
         const named = [...new Set([...Object.values(held), ...(wanted.guests.length > 0 ? [ids.id] : [])])]
@@ -195,7 +195,7 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
       Effect.sleep(checkInterval),
       Effect.zipRight(isUndecided.await, RealTime.sleep(retryDelay))
     )
-    const run: Claims["run"] = (check) =>
+    const run: Negotiator["run"] = (check) =>
       Effect.gen(function* () {
         yield* pause
         const wanted = idsIn(found.values())
@@ -214,6 +214,6 @@ export const make = (settings: Settings): Effect.Effect<Claims, never, Scope.Sco
       update: (installation, taken) => mutex.withPermits(1)(Effect.ensuring(update(installation, taken), publish)),
       waited: () => waited,
       decided: isDecided.await,
-      run: tables.length === 0 || ids.id === Claim.inProcess ? () => Effect.never : run
+      run: tables.length === 0 || ids.id === Election.inProcess ? () => Effect.never : run
     }
   })

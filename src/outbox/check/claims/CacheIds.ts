@@ -5,13 +5,13 @@
  */
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
-import * as Sha256 from "../../cache/keys/Sha256.js"
-import * as TagIds from "../../cache/tags/TagIds.js"
-import type { Backend } from "../../core/backend/Backend.js"
-import * as Batch from "../../core/backend/Batch.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import { ttlForServer } from "../../core/model/Ttl.js"
-import * as Claim from "./Claim.js"
+import * as Sha256 from "../../../cache/keys/Sha256.js"
+import * as TagIds from "../../../cache/tags/TagIds.js"
+import type { Backend } from "../../../core/backend/Backend.js"
+import * as Batch from "../../../core/backend/Batch.js"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
+import { ttlForServer } from "../../../core/model/Ttl.js"
+import * as Election from "./Election.js"
 
 /** An id stays in the cache for this many milliseconds after it was stored. */
 const lifetime = 30 * 86_400_000
@@ -19,7 +19,7 @@ const lifetime = 30 * 86_400_000
 /** An id has several keys, so that one is likely to outlive a node. */
 const keysOf = (id: string) => [0, 1, 2, 3].map((copy) => ReservedKeys.ofOutbox(`cache/${copy}/${id}`))
 
-export interface CacheIds extends Claim.Claimant {
+export interface CacheIds extends Election.Claimant {
   /** Looks for these ids in the cache, and stores those of its own that are missing there. */
   readonly exchange: (ids: ReadonlyArray<string>) => Effect.Effect<void>
   /** Stores those of these ids that are its own, which renews their lifetimes. */
@@ -27,9 +27,9 @@ export interface CacheIds extends Claim.Claimant {
 }
 
 const ofProcess: CacheIds = {
-  id: Claim.inProcess,
+  id: Election.inProcess,
   address: undefined,
-  owns: (id) => id === Claim.inProcess,
+  owns: (id) => id === Election.inProcess,
   exchange: () => Effect.void,
   store: () => Effect.void
 }
@@ -39,7 +39,7 @@ export const make = (backend: Backend): CacheIds => {
   const { address, isInProcess } = backend.context
   if (isInProcess === true) return ofProcess
   const id = TagIds.random()
-  const known = new Map<string, boolean>().set(id, true).set(Claim.inProcess, false)
+  const known = new Map<string, boolean>().set(id, true).set(Election.inProcess, false)
 
   const put = (keys: ReadonlyArray<string>) =>
     keys.length === 0

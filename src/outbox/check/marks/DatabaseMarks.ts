@@ -1,0 +1,74 @@
+/** The marks that follow from a check of the database. */
+import * as Sha256 from "../../../cache/keys/Sha256.js"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
+import * as Names from "../../declare/Names.js"
+import type { Rule } from "../../declare/Rule.js"
+import * as TableTags from "../../declare/TableTags.js"
+import type { Installation } from "../Installation.js"
+import * as LostCommits from "../LostCommits.js"
+import * as ColumnMarks from "./ColumnMarks.js"
+import type * as Reconciler from "./Reconciler.js"
+
+/** Whether the table's triggers work, and no other table shares its queue. */
+export const isReliable = ({ name }: Rule, { broken, shared }: Installation): boolean =>
+  !broken.includes(name) && !shared.has(name)
+
+export const isGuest = ({ name }: Rule, { standing }: Installation): boolean =>
+  standing.guests.includes(Names.queue(name))
+
+const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
+
+/**
+ * Computes each declared table's tags and three marks, which are texts whose change invalidates the table. The first
+ * mark covers the database's history, the last lost note and the partitions, and all declarations of the table share
+ * it. The second covers one declaration's triggers and columns, so a deploy with other columns does not change it. The
+ * third is that of `ColumnMarks.ts`.
+ *
+ * If restarts are trusted, the last recovery is a fourth mark. The server forgets it at a clean restart, which must
+ * change nothing, so the mark is then left out. A cache that has missed notes also has the mark of its claim.
+ */
+export const tableStatesOf = (
+  rules: ReadonlyArray<Rule>,
+  installation: Installation,
+  trustsRestarts: boolean
+): ReadonlyArray<Reconciler.TableState> => {
+  const { declared, file, lastLoss, serverInfo } = installation
+  const history = `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
+  const recovery =
+    trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
+  const members = new Map<string, ReadonlyArray<string>>()
+  const columns = new Map<string, ReadonlyArray<string>>()
+  for (const { name } of rules) {
+    const queue = Names.queue(name)
+    const all = [...(members.get(queue) ?? []), declared.get(name)?.members ?? ""]
+    members.set(queue, [...new Set(all)].sort())
+    columns.set(queue, [...(columns.get(queue) ?? []), ...(declared.get(name)?.columns ?? [])])
+  }
+  return rules.map((rule) => {
+    const [queue, { exact, triggers } = {}] = [Names.queue(rule.name), declared.get(rule.name)]
+    const kinds = rule.columns.map((column) => rule.kinds?.get(column))
+    const claim = installation.standing.held.get(queue)?.mark
+    return {
+      tags: TableTags.keysOfAllReaders(rule),
+      marks: [
+        { key: ReservedKeys.ofOutbox(queue), value: hash([history, lastLoss?.at, members.get(queue)]) },
+        {
+          key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
+          value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
+        },
+        ColumnMarks.of(queue, columns.get(queue) ?? []),
+        ...recovery.map((value) => ({ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value })),
+        ...(claim === undefined ? [] : [{ key: ReservedKeys.ofOutbox(`${queue}/claim`), value: claim }])
+      ],
+      isReliable: isReliable(rule, installation),
+      isGuest: isGuest(rule, installation)
+    }
+  })
+}
+
+export const changeOf = (earlier: Installation, later: Installation, trustsRestarts: boolean): Reconciler.Change => {
+  // An old copy has the marks of a trusted restart, but has lower transaction ids until writes have caught up.
+  if (trustsRestarts && earlier.serverInfo.startedAt !== later.serverInfo.startedAt && later.horizon < earlier.horizon)
+    return "rewound"
+  return LostCommits.isSuccessor(earlier, later) ? "in place" : "moved"
+}
