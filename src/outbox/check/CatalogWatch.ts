@@ -78,11 +78,11 @@ export const make = ({
     const checkAndTake = Effect.fnUntraced(function* (queues: ReadonlyArray<string>) {
       const found = yield* read(query)
       // What the catalog says counts even if the claims cannot be written, as on a full disk.
-      const claimed = yield* Effect.exit(claims.update(found, queues))
-      current = { ...found, standing: claims.standing() }
+      const { exit, standing } = yield* claims.update(found, queues)
+      current = { ...found, standing }
       yield* health.checked(current)
       yield* onChecked(current)
-      yield* claimed
+      yield* exit
     })
     const check = checkAndTake([])
     const checkIfChanged = Effect.gen(function* () {

@@ -124,6 +124,9 @@ export const next = (found: Found, { address, id, owns }: Claimant, now: number,
   return isFree ? heldBy({ ...self, since: now }, others) : claim
 }
 
+export const isHolder = ({ owns }: Claimant, claim: Claim | undefined): boolean =>
+  claim?.holders.slice(-1).some(({ cache }) => owns(cache)) === true
+
 /** The first of these queues' holders that runs, and is known to be another cache. */
 export const hostIn = (all: Iterable<Found>, { owns }: Claimant): Holder | undefined =>
   [...all].flatMap(({ claim, running }) =>
