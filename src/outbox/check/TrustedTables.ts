@@ -30,14 +30,14 @@ export interface Settings {
 }
 
 export interface TrustedTables extends Pick<Reconciler.Reconciler, "start"> {
-  /** The tables whose changes reach the cache, each with the columns by which readers can narrow it. */
-  readonly tables: () => ReadonlyMap<string, ReadonlySet<string>>
+  /** The tables whose changes reach the cache, or all, each with the columns by which readers can narrow it. */
+  readonly tables: (includesUncached?: boolean) => ReadonlyMap<string, ReadonlySet<string>>
   readonly onChecked: (installation: Installation) => Effect.Effect<void>
 }
 
 const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
   const tables = new Map<string, ReadonlySet<string>>()
-  for (const rule of rules.filter((rule) => isReliable(rule, installation) && !isGuest(rule, installation))) {
+  for (const rule of rules) {
     const id = Names.table(rule)
     const { exact = [] } = installation.declared.get(rule.name) ?? {}
     const columns = exact.map((column) => ColumnKinds.nameOf(column, rule.kinds?.get(column)))
@@ -45,6 +45,12 @@ const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
   }
   return tables
 }
+
+const cachedOf = (rules: ReadonlyArray<Rule>, installation: Installation) =>
+  tablesOf(
+    rules.filter((rule) => isReliable(rule, installation) && !isGuest(rule, installation)),
+    installation
+  )
 
 /**
  * The warnings about columns that seem to hold secrets. A column gets one warning, however many declarations name it.
@@ -122,16 +128,16 @@ export const make = ({
     const identify = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
     const { system, timeline } = serverInfo
     if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
-    let [latest, tables] = [installation, tablesOf(rules, installation)]
+    let [latest, tables] = [installation, cachedOf(rules, installation)]
     const tableStates = tableStatesOf(rules, installation, trustsRestarts)
     const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
     const onChecked = (checked: Installation) =>
       Effect.suspend(() => {
         const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
         latest = checked
-        tables = tablesOf(rules, checked)
+        tables = cachedOf(rules, checked)
         const updated = update(tableStatesOf(rules, checked, trustsRestarts), change)
         return Effect.asVoid(Effect.all([warned, identify(checked.serverInfo), updated]))
       })
-    return { start, tables: () => tables, onChecked }
+    return { start, tables: (includesUncached) => (includesUncached ? tablesOf(rules, latest) : tables), onChecked }
   })

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Predicate from "effect/Predicate"
+import * as Audited from "../../cache/audit/Audited.js"
 import * as Namespaces from "../../cache/context/Namespaces.js"
 import * as Owners from "../../cache/context/Owners.js"
 import * as Traversals from "../../cache/context/Traversals.js"
@@ -234,6 +235,10 @@ export const areCovered = (all: ReadonlyArray<Rows>, tags: ReadonlyArray<string>
   return all.every(({ tagsFor }) => tagsFor(noColumns).every(isRecorded) || tagsFor(allColumns).every(isRecorded))
 }
 
+/** An audit learns the declared rows from a load's tags, so it needs them also if the table is not cached. */
+const columnsForAudit = ({ backend: { context }, holder }: Dependencies, table: string) =>
+  holder.holdsTags && Audited.auditedOf(context) !== undefined ? Outboxes.columnsOf(context, table, true) : undefined
+
 /** Makes the enclosing loads depend on the rows. A load that nothing would invalidate is not stored. */
 export const reads = (all: ReadonlyArray<Rows>): Effect.Effect<void> => {
   if (!all.every(isRows)) {
@@ -249,7 +254,8 @@ export const reads = (all: ReadonlyArray<Rows>): Effect.Effect<void> => {
         const columns = load.holder.holdsTags ? Outboxes.columnsOf(load.backend.context, table) : undefined
         load.isUnguarded ||= columns === undefined
         if (columns === undefined) warnings.push(warnUnwatched(load, table))
-        else for (const tag of tagsFor(columns)) tags.add(tag)
+        const recorded = columns ?? columnsForAudit(load, table)
+        if (recorded !== undefined) for (const tag of tagsFor(recorded)) tags.add(tag)
       }
     }
     const { owner } = Namespaces.forWrites(Namespaces.ofReader(fiber))

@@ -1,0 +1,87 @@
+/** The audit judges a load's declarations alike whether or not its table is cached. */
+import { describe, expect, layer } from "@effect/vitest"
+import { Effect, Layer, Schema } from "effect"
+import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import * as Outbox from "effect-ghostdb/Outbox"
+import * as Postgres from "../support/postgres.js"
+import { cacheAt, processOf } from "./caches.js"
+import { isolated, run, serverLayer, value, withSingleWrites } from "./support.js"
+import { findingOf, load, storeOf } from "./whereAudits.js"
+
+const todos = Outbox.table(
+  "todos",
+  { org: "integer", author: "integer", price: "integer" },
+  { ignoredColumns: ["seen"] }
+)
+
+const create = run(
+  "create table todos as select 1 as org, 7 as author, 2.5 as price, 'Tea' as title, 0 as seen",
+  Outbox.migration([todos])
+)
+
+const select = (column: string) => value(`select ${column} from todos where org = 1`)
+
+/** Each kind of load with its rows and its column, and what a holder's audit reports of it. */
+const loads = {
+  "a right declaration": [todos.where({ org: 1 }), "title", ""],
+  "a wrong where": [todos.where({ author: 1 }), "title", '"todos": "author"'],
+  "an ignored column": [todos.where({ org: 1 }), "seen", '"todos": ignored "seen"'],
+  "a column of another type, which stands for the whole table": [todos.where({ price: 1 }), "title", ""]
+} as const
+
+let queries = 0
+
+const readers = {
+  store: (rows: Outbox.Rows, column: string) => load(Outbox.reads(rows), select(column)),
+  "nested store": (rows: Outbox.Rows, column: string) => load(load(Outbox.reads(rows), select(column))),
+  query: (rows: Outbox.Rows, column: string) =>
+    Outbox.query(`query ${queries++}`, (_: number) => select(column), {
+      args: Schema.Number,
+      schema: Schema.String,
+      ttl: "1 hour",
+      reads: () => [rows]
+    })(1)
+}
+
+const audited = processOf({ layer: GhostDB.audited(Layer.fresh(GhostDBTest)) }, [todos])
+
+/** Starts the tests' process, and has it check its triggers after these statements. */
+const after = (...statements: ReadonlyArray<string>) =>
+  Effect.tap(audited, (tests) =>
+    tests(Effect.zipRight(run(...statements), withSingleWrites(run("drop table if exists other"))))
+  )
+
+const states = {
+  "a holder": audited,
+  "a guest": Effect.zipRight(
+    Effect.flatMap(cacheAt("development"), (cache) => processOf(cache, [todos])),
+    audited
+  ),
+  "a layer whose triggers are disabled": after("alter table todos disable trigger all"),
+  "a layer whose queue another table shares": after(
+    "create schema billing",
+    "create table billing.todos (like todos)",
+    `set search_path = billing; ${Outbox.migration([Outbox.table("todos")])}; reset search_path`
+  )
+}
+
+describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
+  layer(serverLayer, { excludeTestServices: true })("the audit of", (it) => {
+    for (const [state, start] of Object.entries(states)) {
+      it.effect(`${state} reports a wrong where and an ignored column, and nothing else`, () =>
+        Effect.gen(function* () {
+          const tests = yield* Effect.zipRight(create, start)
+          for (const [reader, read] of Object.entries(readers))
+            for (const [kind, [rows, column, report]] of Object.entries(loads))
+              expect(yield* tests(findingOf(read(rows, column))), `${reader}: ${kind}`).toBe(report)
+
+          let count = 0
+          const counted = Effect.all([Outbox.reads(todos.all), select("title"), Effect.sync(() => count++)])
+          const read = storeOf().getOrElse(1, Effect.as(counted, "value"))
+          yield* tests(Effect.zipRight(read, read))
+          expect(count).toBe(state === "a holder" ? 1 : 2)
+        }).pipe(isolated())
+      )
+    }
+  })
+)
