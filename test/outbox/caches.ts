@@ -25,7 +25,10 @@ export const cacheAt = (address: string) =>
  * Starts a process, and gives the function that runs an effect in it. It polls only at its start. Its periodic checks
  * wait for the latch `checks`, and then follow each use of the database closely.
  */
-export const processOf = <E>(cache: { readonly layer: Layer.Layer<GhostDB, E> }, tables = [members]) =>
+export const processOf = <E>(
+  cache: { readonly layer: Layer.Layer<GhostDB, E> },
+  tables: ReadonlyArray<Outbox.Rule> = [members]
+) =>
   Effect.gen(function* () {
     const [real, polled, checks] = [yield* Effect.clock, yield* Effect.makeLatch(), yield* Effect.makeLatch()]
     let skipped = 0n

@@ -1,9 +1,10 @@
 /** The audit judges a load's declarations alike whether or not its table is cached. */
 import { describe, expect, layer } from "@effect/vitest"
-import { Effect, Layer, Schema } from "effect"
+import { Effect, Layer, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
+import { until } from "../support/until.js"
 import { cacheAt, processOf } from "./caches.js"
 import { isolated, run, serverLayer, value, withSingleWrites } from "./support.js"
 import { findingOf, load, storeOf } from "./whereAudits.js"
@@ -24,8 +25,8 @@ const select = (column: string) => value(`select ${column} from todos where org 
 /** Each kind of load with its rows and its column, and what a holder's audit reports of it. */
 const loads = {
   "a right declaration": [todos.where({ org: 1 }), "title", ""],
-  "a wrong where": [todos.where({ author: 1 }), "title", '"todos": "author"'],
-  "an ignored column": [todos.where({ org: 1 }), "seen", '"todos": ignored "seen"'],
+  "a wrong where": [todos.where({ author: 1 }), "title", "todos: author"],
+  "an ignored column": [todos.where({ org: 1 }), "seen", "todos: ignored seen"],
   "a column of another type, which stands for the whole table": [todos.where({ price: 1 }), "title", ""]
 } as const
 
@@ -75,11 +76,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             for (const [kind, [rows, column, report]] of Object.entries(loads))
               expect(yield* tests(findingOf(read(rows, column))), `${reader}: ${kind}`).toBe(report)
 
-          let count = 0
-          const counted = Effect.all([Outbox.reads(todos.all), select("title"), Effect.sync(() => count++)])
-          const read = storeOf().getOrElse(1, Effect.as(counted, "value"))
-          yield* tests(Effect.zipRight(read, read))
-          expect(count).toBe(state === "a holder" ? 1 : 2)
+          const store = storeOf()
+          const read = store.getOrElse(1, Effect.zipRight(Outbox.reads(todos.all), select("title")))
+          const isStored = tests(Effect.zipRight(read, Effect.map(store.get(1), Option.isSome)))
+          if (state === "a holder") yield* until(isStored)
+          else expect(yield* isStored).toBe(false)
         }).pipe(isolated())
       )
     }
