@@ -34,8 +34,9 @@ export interface MemoryOptions {
  */
 const maxEntries = 2 ** 23
 
-const connectionsTo = (node: CacheNode.CacheNode): Connections & Line => ({
+const connectionsTo = (node: CacheNode.CacheNode): Connections & Line & { readonly isMemory: true } => ({
   isInProcess: true,
+  isMemory: true,
   handlesEarlier: true,
   answersAtOnce: () => true,
   post: (_, command, body) =>

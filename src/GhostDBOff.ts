@@ -19,7 +19,7 @@ import * as Memory from "./GhostDBMemory.js"
  * reach it, because a limit without them would let everything pass.
  */
 const switchedOff = (memory: Backend): Backend => {
-  const context = { ...memory.context, isOff: true }
+  const context = { ...memory.context, isOff: true, isMemory: false }
   const counting = <A, E>(command: Effect.Effect<A, E>) =>
     Effect.zipRight(
       Effect.suspend(() => Warnings.localRateLimits(context)),

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest"
 import * as Election from "../../src/outbox/check/claims/Election.js"
 
-/** A check by a cache at some hour, while the caches in `running` have layers. Its address is its first letter. */
+/** A check by a cache at some hour, while the caches in `running` have layers. Its address is its first letter, and `m…` is a `GhostDBMemory`. */
 type Check = readonly [hour: number, cache: string, ...running: ReadonlyArray<string>]
 
 const holdersAfter = (...checks: ReadonlyArray<Check>) => {
@@ -11,12 +11,14 @@ const holdersAfter = (...checks: ReadonlyArray<Check>) => {
     const running = caches.map((cache) => ({ cache, seen: hour * 3.6e6 }))
     claim = Election.next(
       { claim, heir: null, running },
-      { id, address: id[0], owns: (one) => one === id },
+      id.startsWith("m")
+        ? { id: Election.inProcess, memory: id, address: undefined, owns: (one) => one === Election.inProcess }
+        : { id, address: id[0], owns: (one) => one === id },
       hour * 3.6e6,
       { claim, began: 0 }
     )
   }
-  return claim?.holders.map(({ cache }) => cache).join()
+  return claim?.holders.map(({ cache, memory }) => memory ?? cache).join()
 }
 
 it("a cache that has served for a week gets its claim back after a weekend", () =>
@@ -41,3 +43,13 @@ it("caches that have left are forgotten", () =>
 
 it("a cache that is emptied at each restart leaves a short list", () =>
   expect(holdersAfter(...Array.from({ length: 100 }, (_, at): Check => [at, `p${at}`]))?.split(",")).toHaveLength(8))
+
+it("a GhostDBMemory keeps its claim from another while it runs, and not from a cache on a server", () => {
+  expect(holdersAfter([0, "m1"], [0, "m2", "m1"])).toBe("m1")
+  expect(holdersAfter([0, "m1"], [0, "prod", "m1"], [0, "m1", "prod"])).toBe("prod")
+})
+
+it("any number of them cost no cache on a server its place", () => {
+  const [servers, memories] = [[..."abcdefg"], ["m1", "m2", "m3"]]
+  expect(holdersAfter(...[...servers, ...memories].map((id): Check => [0, id]))).toBe([...servers, "m3"].join())
+})

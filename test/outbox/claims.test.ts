@@ -1,9 +1,12 @@
 /** One cache takes a declared table's notes, and layers with other caches are guests. */
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
 import { describe, expect, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { GhostDB, GhostDBMemory, GhostDBOff, GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Names from "../../src/outbox/declare/Names.js"
+import { root } from "../docs/snippets.js"
 import * as Postgres from "../support/postgres.js"
 import { until } from "../support/until.js"
 import { cacheAt, migrated, processOf } from "./caches.js"
@@ -132,6 +135,17 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       }
     }
 
+    test("a writer who learns of a lost claim during its wait still invalidates its own cache", function* () {
+      const { first, other, production } = yield* setUp
+      yield* first.stop
+      const [writer, reader] = [yield* apart(other), yield* processOf(other)]
+      yield* Effect.all([reader(warm), processOf(production)])
+      // The first look takes none of so many notes, and the next one leaves out the queue of a guest.
+      const many = "do $$ begin for n in 1..1500 loop update members set role = 'admin'; end loop; end $$"
+      yield* writer(Transactions.around(run(many)))
+      expect(yield* reader(role)).toBe("admin")
+    })
+
     test("processes of one cache that start at once, pause and are replaced lose no entry", function* () {
       yield* migrated
       const cache = yield* cacheAt("production")
@@ -204,12 +218,21 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     test("the statement of the warning hands the claim over for good", function* () {
       const { first, other, production } = yield* setUp
       const guest = yield* processOf(other)
-      yield* Effect.zipRight(guest.stop, run(/run: (.*)/.exec(guest.log())![1]!))
+      yield* Effect.zipRight(guest.stop, run(/stops the other cache from caching, run: (.*)/.exec(guest.log())![1]!))
       const heir = yield* processOf(other)
       yield* Effect.zipRight(heir(warm), set("admin"))
       expect(yield* heir(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
       for (const former of [first, yield* processOf(production)])
         expect(yield* former(Effect.all([latestRole, isCached()]))).toEqual(["admin", false])
+    })
+
+    test("the guide's statement keeps the claim from a laptop that came first", function* () {
+      const { first, other, production } = yield* setUp
+      yield* first.stop
+      const later = yield* processOf(other)
+      const page = readFileSync(join(root, "examples/guide/outbox-administration.md"), "utf8")
+      yield* Effect.zipRight(run(/^update ghostdb\.ghostdb_outbox_claims .*/m.exec(page)![0]), later(check))
+      expect([yield* (yield* processOf(production))(isCached()), yield* later(isCached())]).toEqual([false, true])
     })
 
     test("a guest that declares a further table first only stands in for the cache whose guest it is", function* () {
@@ -247,6 +270,61 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* Effect.zipRight(one(warm), set(`${at}`))
         expect([yield* one(latestRole), yield* count(), one.log()]).toEqual([`${at}`, 0, ""])
       }
+    })
+
+    const inMemory = Effect.suspend(() => processOf({ layer: GhostDBMemory() }))
+
+    test("a second GhostDBMemory is a guest, and takes over when the first has stopped", function* () {
+      const first = yield* Effect.zipRight(migrated, inMemory)
+      const before = yield* first(warm)
+      const second = yield* inMemory
+      expect([yield* second(isCached()), second.log()]).toEqual([false, expect.stringContaining("is a guest")])
+      expect([yield* first(entries), first.log()]).toEqual([before, ""])
+      yield* second(writes.awaitApplied("admin"))
+      expect(yield* first(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
+
+      yield* first(writes.awaitApplied("owner"))
+      yield* Effect.all([first.stop, second.checks.open, second(until(isProbeCached))])
+      expect(yield* second(role)).toBe("owner")
+    })
+
+    test("the next GhostDBMemory caches at once after a clean stop, also of an idle layer", function* () {
+      const first = yield* Effect.zipRight(migrated, inMemory)
+      const second = yield* Effect.zipRight(first.stop, inMemory)
+      expect([yield* second(isCached()), second.log()]).toEqual([true, ""])
+      yield* Effect.all([
+        run(`update ${notes}_layers set seen = seen - interval '1 hour'`),
+        second.idleForAnHour,
+        second.stop
+      ])
+      const third = yield* inMemory
+      expect([yield* count("true", `${notes}_layers`), yield* third(isCached()), third.log()]).toEqual([2, true, ""])
+    })
+
+    test("a GhostDBMemory that was paused while a script took its notes has no old value", function* () {
+      const service = yield* Effect.zipRight(migrated, inMemory)
+      yield* Effect.zipRight(service(warm), lapse)
+      const script = yield* inMemory
+      yield* Effect.zipRight(script(writes.awaitApplied("admin")), script.stop)
+      expect([yield* count(), yield* service(latestRole), yield* service(isCached())]).toEqual([0, "admin", true])
+    })
+
+    test("two layers on one GhostDBMemory are one cache", function* () {
+      const shared = { layer: Layer.succeedContext(yield* Layer.build(GhostDBMemory())) }
+      const all = yield* Effect.all([Effect.zipRight(migrated, processOf(shared)), processOf(shared)])
+      expect([yield* all[1](isCached()), ...all.map((one) => one.log())]).toEqual([true, "", ""])
+    })
+
+    test("a running GhostDBMemory makes no guest of a cache on a server, of a test or of GhostDBOff", function* () {
+      const memory = yield* Effect.zipRight(migrated, inMemory)
+      for (const cache of [{ layer: GhostDBOff }, { layer: Layer.fresh(GhostDBTest) }, yield* cacheAt("production")])
+        expect((yield* processOf(cache)).log()).toBe("")
+      expect(yield* memory(Effect.zipRight(Outbox.awaitApplied, isCached()))).toBe(false)
+    })
+
+    test("neither a test nor GhostDBOff makes a guest of GhostDBMemory", function* () {
+      yield* Effect.all([migrated, processOf({ layer: GhostDBOff }), processOf({ layer: Layer.fresh(GhostDBTest) })])
+      expect(yield* (yield* inMemory)(isCached())).toBe(true)
     })
 
     test("caches with different names are independent", function* () {

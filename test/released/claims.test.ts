@@ -3,8 +3,8 @@
  * would be the guest of its own cache, or take the notes of another.
  */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Record } from "effect"
-import { count, isolated, notes, pollingOnce, run, serverLayer, value } from "../outbox/support.js"
+import { Effect, Layer, Record } from "effect"
+import { count, isolated, noPolls, notes, pollingOnce, run, serverLayer, value } from "../outbox/support.js"
 import { isInstalled } from "../redis/programs.js"
 import * as Servers from "../redis/servers.js"
 import * as Postgres from "../support/postgres.js"
@@ -94,6 +94,20 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
       // Only neighbouring releases run side by side.
       if (name !== previous) return
+
+      it.effect("are not kept from the release's cache by a running GhostDBMemory of the sources", () =>
+        Effect.gen(function* () {
+          yield* migrate(release)
+          const memory = Layer.provide(sources.Outbox.layer([of(sources).orgs], noPolls), sources.GhostDBMemory())
+          const { address } = yield* startNode
+          const holders = value(`select jsonb_array_length(state -> 'holders') from ${claims}`)
+          yield* Effect.scoped(Effect.zipRight(Layer.build(memory), startHolder(release, address)))
+          yield* Layer.build(memory)
+          assert.strictEqual(yield* holders, "2")
+          yield* startHolder(release, address)
+          assert.strictEqual(yield* holders, "1")
+        }).pipe(isolated())
+      )
 
       for (const [whose, migrating] of Record.toEntries({ "the release's": release, "the sources'": sources })) {
         for (const [who, first, next] of [

@@ -29,6 +29,8 @@ export interface ClientContext {
   readonly isolatesCallers: boolean
   /** True if the servers are in this process, as in a test, so that no other process reads their entries. */
   readonly isInProcess?: boolean | undefined
+  /** True if its entries are those of a `GhostDBMemory`, which may serve a running service, unlike a test's. */
+  readonly isMemory?: boolean | undefined
   /** The servers' addresses and the keys' prefix, without any secret. */
   readonly address?: (() => string) | undefined
   /** True if the client keeps no entries, so that stores neither ask it nor share their loads. */

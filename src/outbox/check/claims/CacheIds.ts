@@ -10,6 +10,7 @@ import * as TagIds from "../../../cache/tags/TagIds.js"
 import type { Backend } from "../../../core/backend/Backend.js"
 import * as Batch from "../../../core/backend/Batch.js"
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
+import { perOwner } from "../../../core/model/perProcess.js"
 import { ttlForServer } from "../../../core/model/Ttl.js"
 import * as Election from "./Election.js"
 
@@ -34,9 +35,13 @@ const ofProcess: CacheIds = {
   store: () => Effect.void
 }
 
+/** All layers on one `GhostDBMemory` have the same id for it. */
+const memoryIdOf = /* @__PURE__ */ perOwner("CacheIds/1", TagIds.random)
+
 /** `backend` must not fail open, since an outage would then look like another cache. */
 export const make = (backend: Backend): CacheIds => {
-  const { address, isInProcess } = backend.context
+  const { address, isInProcess, isMemory } = backend.context
+  if (isMemory === true) return { ...ofProcess, memory: memoryIdOf(backend.context) }
   if (isInProcess === true) return ofProcess
   const id = TagIds.random()
   const known = new Map<string, boolean>().set(id, true).set(Election.inProcess, false)

@@ -82,7 +82,7 @@ export const wanted = (
   const agreed = new Map<string, Election.Claim>()
   for (const [queue, found] of self.found) {
     const claim = Election.next(found, own, answer.now, { claim: self.agreed.get(queue), began: self.began, host })
-    agreed.set(queue, taken.includes(queue) && Election.isHolder(own, claim) ? Election.taking(claim) : claim)
+    agreed.set(queue, taken.includes(queue) && Election.ownHolder(own, claim) ? Election.taking(claim) : claim)
   }
   return { ...self, agreed, standing: Standing.of(answer.epoch, agreed, own) }
 }

@@ -10,6 +10,8 @@ export interface Holder {
   readonly cache: string
   /** A hash of the servers' addresses. It does not identify a cache, since each machine has its own `localhost`. */
   readonly address?: string | undefined
+  /** Which `GhostDBMemory` it is, if any. Its layers count as running under this id, which other caches ignore. */
+  readonly memory?: string | undefined
   readonly since: number
   /** When it last had a running layer, to within {@link seenInterval}. */
   readonly seen: number
@@ -35,7 +37,7 @@ export interface Found {
 }
 
 /** What a layer knows beyond one queue's row. */
-export interface Memory {
+export interface Knowledge {
   /** The running holder of another of its queues, whose guest it is. */
   readonly host?: Holder | undefined
   /** The claim after its last check. */
@@ -49,15 +51,24 @@ export interface Claimant {
   /** The id under which it takes a claim that it has not held before. */
   readonly id: string
   readonly address: string | undefined
+  /** Its {@link Holder.memory}. */
+  readonly memory?: string | undefined
   /** Whether an id is one of this cache. That is undefined until the cache has answered. */
   readonly owns: (id: string) => boolean | undefined
 }
 
 /**
- * The id of all caches that live in a process. It is listed as a holder only to record that they take notes. They never
- * count as running, so they give way to any other cache.
+ * The id of all caches that live in a process. It is listed as a holder only to record that they take notes. Nobody
+ * counts as running under it, so they give way to any cache on a server.
  */
 export const inProcess = "in-process"
+
+const isOwn = ({ memory, owns }: Claimant, holder: Holder) =>
+  memory === undefined ? owns(holder.cache) === true : holder.memory === memory
+
+/** The holder of a claim, if that is this cache. */
+export const ownHolder = (own: Claimant, claim: Claim | undefined): Holder | undefined =>
+  claim?.holders.slice(-1).find((holder) => isOwn(own, holder))
 
 const seenInterval = 3_600_000
 
@@ -77,22 +88,23 @@ const withNewMarks = (holders: ReadonlyArray<Holder>) => holders.map((holder) =>
  * A crash or a failover empties the unlogged table, so a layer puts back the claim that it remembers. Its holder also
  * does so if another cache has made a new one meanwhile.
  */
-const restored = (stored: Claim | undefined, remembered: Claim | undefined, owns: Claimant["owns"]) => {
+const restored = (stored: Claim | undefined, remembered: Claim | undefined, own: Claimant) => {
   if (stored === undefined || remembered === undefined || stored.created <= remembered.created)
     return stored ?? remembered
-  const wasHolder = remembered.holders.slice(-1).some(({ cache }) => owns(cache))
-  const isForeign = !stored.holders.some(({ cache }) => owns(cache))
+  const wasHolder = ownHolder(own, remembered) !== undefined
+  const isForeign = !stored.holders.some((holder) => isOwn(own, holder))
   return wasHolder && isForeign ? { ...remembered, holders: withNewMarks(remembered.holders) } : stored
 }
 
 /** The claim after a layer's check. It is the same object if nothing changes. */
-export const next = (found: Found, { address, id, owns }: Claimant, now: number, memory: Memory): Claim => {
+export const next = (found: Found, claimant: Claimant, now: number, known: Knowledge): Claim => {
+  const { address, id, memory, owns } = claimant
   const { heir, running } = found
-  const newcomer = { cache: id, address, since: now, seen: now }
-  const claim = restored(found.claim, memory.claim, owns)
+  const newcomer = { cache: id, address, memory, since: now, seen: now }
+  const claim = restored(found.claim, known.claim, claimant)
   // The first holder has no mark, so the entries from before there were claims stay valid. A preview declares a new
   // table before production does, so a guest only stands in for its host.
-  const hosts = memory.host === undefined ? [] : [memory.host]
+  const hosts = known.host === undefined ? [] : [known.host]
   if (claim === undefined) return { created: now, holders: [...withNewMarks(hosts), newcomer], isTaking: true }
   const { created, holders } = claim
   const heldBy = (holder: Holder, earlier: ReadonlyArray<Holder>): Claim => ({
@@ -101,7 +113,7 @@ export const next = (found: Found, { address, id, owns }: Claimant, now: number,
     isTaking: earlier.length === 0
   })
 
-  const at = holders.findLastIndex(({ cache }) => owns(cache))
+  const at = holders.findLastIndex((holder) => isOwn(claimant, holder))
   const own = holders[at]
   const self = own === undefined ? { ...newcomer, mark: TagIds.random() } : { ...own, address, seen: now }
   if (heir !== null && owns(heir)) return heldBy({ ...self, cache: heir }, [])
@@ -112,20 +124,27 @@ export const next = (found: Found, { address, id, owns }: Claimant, now: number,
 
   const hasRunSince = ({ cache }: Holder, time: number) => running.some((one) => one.cache === cache && one.seen > time)
   const isFree = !holders.slice(-1).some((holder) => hasRunSince(holder, -Infinity))
-  if (id === inProcess) return isFree ? heldBy(self, holders) : claim
+  if (id === inProcess) {
+    // Another GhostDBMemory keeps the claim only while it reports, since a successor never has its id. It is replaced,
+    // so that a row of such caches pushes none on a server from the list.
+    const isKept = running.some(({ cache, seen }) => cache === holders.at(-1)?.memory && seen > now - timeLimits.claim)
+    return isFree && !isKept
+      ? heldBy(
+          self,
+          holders.filter(({ cache }) => cache !== inProcess)
+        )
+      : claim
+  }
 
   // A cache that was emptied while none of its layers ran has lost its id. It succeeds the holder at its address,
   // and does not wait for the long `pollInterval` of a layer that may have been killed before this one began.
   const others = holders.filter((holder) => holder !== own && (hasRunSince(holder, -Infinity) || !hasLeft(holder, now)))
   const place = others.findLastIndex((holder) => address !== undefined && holder.address === address)
   const former = others[place]
-  if (former !== undefined && !hasRunSince(former, Math.min(now - timeLimits.claim, memory.began)))
+  if (former !== undefined && !hasRunSince(former, Math.min(now - timeLimits.claim, known.began)))
     return heldBy({ ...self, since: former.since }, others.slice(0, place + 1))
   return isFree ? heldBy({ ...self, since: now }, others) : claim
 }
-
-export const isHolder = ({ owns }: Claimant, claim: Claim | undefined): boolean =>
-  claim?.holders.slice(-1).some(({ cache }) => owns(cache)) === true
 
 /** The first of these queues' holders that runs, and is known to be another cache. */
 export const hostIn = (all: Iterable<Found>, { owns }: Claimant): Holder | undefined =>

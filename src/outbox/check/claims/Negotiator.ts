@@ -63,7 +63,7 @@ const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
   "If both caches are meant to stay, give each a name in the option cache of Outbox.table" +
   (id === Election.inProcess
     ? ""
-    : `. To hand the claim to this one, run: update ${Names.claims(schema)} set heir = ${literal(id)} where queue in (${queues.map(literal).join(", ")})`)
+    : `. To hand the claim to this one, which stops the other cache from caching, run: update ${Names.claims(schema)} set heir = ${literal(id)} where queue in (${queues.map(literal).join(", ")})`)
 
 export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope.Scope> =>
   Effect.gen(function* () {
@@ -75,11 +75,13 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
     /** Where and when the layer last said that it holds claims. It is undefined after a failure. */
     let reported: { readonly schema: string; readonly at: number } | undefined
 
-    /** The id under which the layer counts as running, for each queue that it holds. */
+    /** The id under which the layer counts as running, for each queue that it holds. A test's layer never does. */
     const heldIds = ({ standing }: ClaimState.ClaimState) =>
-      ids.id === Election.inProcess
-        ? {}
-        : Object.fromEntries([...standing.held].map(([queue, { cache }]) => [queue, cache]))
+      Object.fromEntries(
+        [...standing.held]
+          .map(([queue, { cache }]) => [queue, ids.memory ?? cache] as const)
+          .filter(([, id]) => id !== Election.inProcess)
+      )
 
     const send = (schema: string, request: { readonly held: object; readonly [more: string]: unknown }) => {
       const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.claim} milliseconds` })

@@ -1,5 +1,5 @@
 /** What the claims mean for one layer: whose notes it may take, and where it is a guest. */
-import type * as Election from "./Election.js"
+import * as Election from "./Election.js"
 
 export interface Standing {
   /** The epoch of the claims from which this follows. It is undefined if there are none, and any layer takes notes. */
@@ -21,12 +21,12 @@ export const unknown = (queues: ReadonlyArray<string>): Standing => ({ ...withou
 export const of = (
   epoch: string,
   claims: ReadonlyMap<string, Election.Claim | undefined>,
-  { owns }: Election.Claimant
+  own: Election.Claimant
 ): Standing => {
   const held = new Map<string, Election.Holder>()
   for (const [queue, claim] of claims) {
-    const holder = claim?.holders.at(-1)
-    if (holder !== undefined && owns(holder.cache)) held.set(queue, holder)
+    const holder = Election.ownHolder(own, claim)
+    if (holder !== undefined) held.set(queue, holder)
   }
   return {
     epoch,
