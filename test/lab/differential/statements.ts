@@ -93,7 +93,8 @@ export const sqlOf = (random: Random, setting: Setting, id: number) => {
       [2, () => single(`insert into ${table} values (${id}, ${++last}), (${id}, 1)`)],
       [1, () => single(`selec ${id}`)],
       [1, () => query(`${insert()}; select 1 / 0`)],
-      [1, () => query(`set local statement_timeout = 20; ${insert()}; select pg_sleep(3600)`)],
+      // PostgreSQL reports a timeout that falls between two statements as a user's request, so only the last has one.
+      [1, () => query(`${insert()}; set local statement_timeout = 20; select pg_sleep(3600)`)],
       [driver === "postgres.js" && setUp === "own" && 2, () => ({ ...query("select $1"), values: [undefined] })]
     )
   const atomic = () => query(`create function f${id}_${++last}() returns int language sql begin atomic select 1; end`)
