@@ -1,10 +1,15 @@
 /** One cache takes a declared table's notes, and layers with other caches are guests. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
+import { SqlClient } from "@effect/sql"
 import { describe, expect, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { GhostDB, GhostDBMemory, GhostDBOff, GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
+import * as Notes from "../../src/outbox/apply/Notes.js"
+import * as Installation from "../../src/outbox/check/Installation.js"
+import * as Pool from "../../src/outbox/connection/Pool.js"
+import * as Session from "../../src/outbox/connection/Session.js"
 import * as Names from "../../src/outbox/declare/Names.js"
 import { root } from "../docs/snippets.js"
 import * as Postgres from "../support/postgres.js"
@@ -134,6 +139,20 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         })
       }
     }
+
+    test("the database itself refuses to delete or postpone a note under a former epoch", function* () {
+      yield* Effect.zipRight(setUp, set("admin"))
+      const query = Session.make(Pool.ofClient(yield* SqlClient.SqlClient))
+      const found = yield* Installation.reader(undefined, [members])(query)
+      const under = (epoch: string) =>
+        Notes.make(query, { ...found, standing: { ...found.standing, epoch } }, "''", (_, __, ___, sendText) =>
+          sendText()
+        )
+      const [former, present] = [under("1"), under(yield* value(Names.epoch("ghostdb")))]
+      const note = JSON.parse(yield* value(`select json_build_object('id', id::text, 'noted', noted) from ${notes}`))
+      const results = yield* Effect.all([former, present].flatMap(({ keep, remove }) => [keep([note]), remove([note])]))
+      expect(results.map(({ count }) => count)).toEqual([0, 0, 1, 1])
+    })
 
     test("a writer who learns of a lost claim during its wait still invalidates its own cache", function* () {
       const { first, other, production } = yield* setUp

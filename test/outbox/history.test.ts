@@ -66,6 +66,9 @@ it.effect("a moment in which every query is refused does not switch off the sign
     const expression = withHistory(() => Effect.succeed([]), Effect.succeed)
     const before = yield* expression
     yield* Effect.flip(withHistory(refused, refused))
+    // A pooler may let one query through before it refuses again.
+    const answersOnce = (text: string) => (text === "select 1" ? Effect.succeed([]) : refused())
+    yield* Effect.flip(withHistory(answersOnce, refused))
     assert.strictEqual(yield* Effect.suspend(() => withHistory(() => Effect.succeed([]), Effect.succeed)), before)
   })
 )

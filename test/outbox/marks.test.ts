@@ -1,7 +1,7 @@
 /** The marks of declared tables, without a database: what has changed, when a process finds it, and which step the cache refuses. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Logger, Option, Schema, Scope, TestClock } from "effect"
-import { GhostDB, TestCluster } from "effect-ghostdb"
+import { Context, Effect, Exit, Fiber, Layer, Logger, Option, Schema, Scope, TestClock } from "effect"
+import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as FailOpen from "../../src/core/backend/FailOpen.js"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import * as Service from "../../src/core/backend/Service.js"
@@ -34,8 +34,7 @@ type Step = (typeof steps)[number]
 const store = GhostDB.store("entry", Schema.String, { ttl: "365 days", tags: (_, key) => [key] })
 
 /** A client of the cluster. `hits` names the tables whose entries it serves. */
-const reader = Effect.gen(function* () {
-  const client = yield* (yield* TestCluster).client()
+const readerOn = (client: GhostDBService) => {
   const run = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
     Effect.orDie(Effect.provideService(effect, GhostDB, client))
   const tables = ["first", "second"]
@@ -44,12 +43,22 @@ const reader = Effect.gen(function* () {
     fill: run(Effect.forEach(tables, (table) => store.put(table, "value"))),
     hits: run(Effect.filter(tables, (table) => Effect.map(store.get(table), Option.isSome))).pipe(Effect.map(String))
   }
+}
+
+const newClient = Effect.flatMap(TestCluster, (cluster) => cluster.client())
+const reader = Effect.map(newClient, readerOn)
+
+/** A client with a near cache that hears of no write. */
+const deafReader = Effect.gen(function* () {
+  const client = Service.make({ ...Service.backendOf(yield* newClient), connect: undefined })
+  const near = Layer.provide(NearCache.layer({ capacity: 100, ttl: "1 hour" }), Layer.succeed(GhostDB, client))
+  return readerOn(Context.get(yield* Layer.build(near), GhostDB))
 })
 
 /** A process whose marks work until `close`. Each of their requests first runs the effect that `ahead` has for its step. */
-const layerOf = (tableStates: ReadonlyArray<Reconciler.TableState>) =>
+const layerOf = (tableStates: ReadonlyArray<Reconciler.TableState>, client = reader) =>
   Effect.gen(function* () {
-    const { backend, hits } = yield* reader
+    const { backend, hits } = yield* client
     const ahead = new Map<Step, Effect.Effect<void>>()
     const done: Array<Step> = []
     const as = <A, E>(step: Step, request: Effect.Effect<A, E>) =>
@@ -236,5 +245,57 @@ it.effect("a process does not put a lost mark back while the invalidation for it
     yield* Effect.all([first.update(changed), other.backend.delete(markKeys), minute])
     yield* until(Effect.sync(() => first.done.includes("record")))
     expect(yield* Effect.zipRight(first.close, leftBy(changed))).toBe("second")
+  }).pipe(inCluster)
+)
+
+it.effect("an invalidation that is due stays due, although another process has recorded the next marks", () =>
+  Effect.gen(function* () {
+    const { first, other } = yield* running
+    yield* Effect.zipRight(leftBy(findingsOf("bb")), other.fill)
+    first.ahead.set("invalidate", refusal)
+    yield* first.update(findingsOf("ba"), "moved")
+    first.ahead.clear()
+    yield* first.update(findingsOf("bb"), "in place")
+    expect(yield* other.hits).toBe("second")
+  }).pipe(inCluster)
+)
+
+it.effect("it also stays due after a change that keeps the entries, as a new column does", () =>
+  Effect.gen(function* () {
+    const { first, other } = yield* running
+    const harmless = findingsOf("bb").map((one) => ({
+      ...one,
+      marks: one.marks.map((mark) => ({ ...mark, accepts: () => true }))
+    }))
+    first.ahead.set("invalidate", refusal)
+    yield* first.update(findingsOf("ba"))
+    first.ahead.clear()
+    yield* first.update(harmless)
+    expect(yield* other.hits).toBe("second")
+  }).pipe(inCluster)
+)
+
+it.effect("a start that ends after its layer has closed hides nothing from the client", () =>
+  Effect.gen(function* () {
+    const { first, other } = yield* running
+    yield* first.close
+    const next = yield* layerOf(changes["its reliability"])
+    yield* Effect.zipRight(next.start(next.close), other.fill)
+    expect(yield* next.hits).toBe("first,second")
+  }).pipe(inCluster)
+)
+
+it.effect("a near cache does not keep the entries that another process has invalidated for the new marks", () =>
+  Effect.gen(function* () {
+    yield* running
+    const near = yield* layerOf(before, deafReader)
+    yield* near.start(Effect.void)
+    expect([yield* near.hits, yield* leftBy(findingsOf("ba")), yield* near.hits]).toEqual([
+      "first,second",
+      "second",
+      "first,second"
+    ])
+    yield* near.update(findingsOf("ba"), "in place")
+    expect(yield* near.hits).toBe("second")
   }).pipe(inCluster)
 )
