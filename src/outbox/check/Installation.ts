@@ -10,7 +10,7 @@ import * as ClaimTables from "../install/ClaimTables.js"
 import * as Compat from "../install/Compat.js"
 import * as NoteColumns from "../install/NoteColumns.js"
 import * as CatalogVersions from "./CatalogVersions.js"
-import * as Standing from "./claims/Standing.js"
+import { type Standing, withoutClaims } from "./claims/ClaimState.js"
 import * as Fingerprint from "./Fingerprint.js"
 import * as Inspection from "./Inspection.js"
 import * as LostCommits from "./LostCommits.js"
@@ -27,7 +27,7 @@ export interface Installation extends Inspection.Inspection, LostCommits.Observa
   readonly layout: NoteColumns.Layout
   readonly hasClaims: boolean
   /** The catalog does not have this, so a {@link Reader} leaves it to `Negotiator.ts`. */
-  readonly standing: Standing.Standing
+  readonly standing: Standing
   /** When a trigger last failed to write a note, and how many milliseconds ago that was. */
   readonly lastLoss: { readonly at: number; readonly age: number } | undefined
 }
@@ -95,7 +95,7 @@ export const reader = (option: string | undefined, rules: ReadonlyArray<Rule>, t
           horizon: Number(row?.horizon),
           layout: row?.is_upgraded === "true" ? NoteColumns.current : Compat.layout,
           hasClaims: row?.has_claims === "true",
-          standing: Standing.withoutClaims,
+          standing: withoutClaims,
           lastLoss: row?.lost ? { at: Number(row.lost), age: Number(row.now) - Number(row.lost) } : undefined
         }
       })

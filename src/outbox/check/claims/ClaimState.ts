@@ -3,11 +3,22 @@
  * them are in `Negotiator.ts`.
  */
 import * as Election from "./Election.js"
-import * as Standing from "./Standing.js"
+
+/** What the claims mean for one layer: whose notes it may take, and where it is a guest. */
+export interface Standing {
+  /** The epoch of the claims from which this follows. It is undefined if there are none, and any layer takes notes. */
+  readonly epoch: string | undefined
+  /** The queues whose notes the layer leaves alone, because they may be another cache's. */
+  readonly guests: ReadonlyArray<string>
+  /** The queues that it holds, but of which it has not yet recorded that it takes notes. */
+  readonly unrecorded: ReadonlyArray<string>
+  /** The holder of each queue that it holds. */
+  readonly held: ReadonlyMap<string, Election.Holder>
+}
 
 export interface ClaimState {
-  /** While the cache has not said whether it is the holder, the layer is a guest. */
-  readonly standing: Standing.Standing
+  readonly own: Election.Claimant
+  readonly standing: Standing
   /** The database's last answer for each queue. */
   readonly found: ReadonlyMap<string, Election.Found>
   /** The claims with which the layer has last agreed. It puts them back after a crash of the database. */
@@ -25,76 +36,85 @@ export interface Answer {
   readonly queues: Readonly<Record<string, Election.Found>> | null
 }
 
-export const initial: ClaimState = {
-  standing: Standing.withoutClaims,
-  found: /* @__PURE__ */ new Map(),
-  agreed: /* @__PURE__ */ new Map(),
-  began: Infinity,
-  cacheAnswers: ""
-}
+/** COMPAT(0.9.0, data): The migration of that release makes no claims. */
+export const withoutClaims: Standing = { epoch: undefined, guests: [], unrecorded: [], held: /* @__PURE__ */ new Map() }
 
 const unclaimed: Election.Found = { claim: undefined, heir: null, running: [] }
+
+const standingOf = ({ own }: ClaimState, epoch: string, claims: ReadonlyMap<string, Election.Claim | undefined>) => {
+  const held = new Map<string, Election.Holder>()
+  for (const [queue, claim] of claims) {
+    const holder = Election.ownHolder(own, claim)
+    if (holder !== undefined) held.set(queue, holder)
+  }
+  const guests = [...claims.keys()].filter((queue) => !held.has(queue))
+  return { epoch, guests, unrecorded: [...held.keys()].filter((queue) => !claims.get(queue)?.isTaking), held }
+}
 
 /** The ids of the caches on servers that the claims name. */
 export const idsIn = ({ found }: ClaimState): ReadonlyArray<string> => {
   const all = [...found.values()].flatMap(({ claim, heir }) => [
-    ...(claim?.holders ?? []).map(({ cache }) => cache),
+    ...(claim?.holders.map(({ cache }) => cache) ?? []),
     heir
   ])
   return [...new Set(all)].filter((id): id is string => id !== null && id !== Election.inProcess)
 }
 
-const cacheAnswersOf = (self: ClaimState, { owns }: Election.Claimant) => idsIn(self).map(owns).join()
+const cacheAnswersOf = (self: ClaimState) => idsIn(self).map(self.own.owns).join()
+
+export const initial = (own: Election.Claimant): ClaimState => ({
+  own,
+  standing: withoutClaims,
+  found: new Map(),
+  agreed: new Map(),
+  began: Infinity,
+  cacheAnswers: ""
+})
 
 /** The outbox has no claims, or the layer's role may not use them. */
-export const absent = (self: ClaimState): ClaimState => ({ ...self, standing: Standing.withoutClaims })
+export const absent = (self: ClaimState): ClaimState => ({ ...self, standing: withoutClaims })
 
-/** The outbox has claims. A layer that has not read them yet is a guest, also if it then fails to. */
+/** The outbox has claims. Until it has read them, the layer is a guest under an epoch that no outbox has. */
 export const installed = (self: ClaimState, queues: ReadonlyArray<string>): ClaimState =>
-  self.standing.epoch === undefined ? { ...self, standing: Standing.unknown(queues) } : self
+  self.standing.epoch === undefined ? { ...self, standing: { ...withoutClaims, epoch: "", guests: queues } } : self
 
-/** The database has answered. */
-export const read = (
-  self: ClaimState,
-  answer: Answer,
-  queues: ReadonlyArray<string>,
-  own: Election.Claimant
-): ClaimState => {
+/** The database has answered. The layer is a guest wherever its cache has not yet said that it is the holder. */
+export const read = (self: ClaimState, answer: Answer, queues: ReadonlyArray<string>): ClaimState => {
   const found = new Map(queues.map((queue) => [queue, answer.queues?.[queue] ?? unclaimed]))
-  const standing = Standing.of(answer.epoch, new Map([...found].map(([queue, { claim }]) => [queue, claim])), own)
+  const standing = standingOf(self, answer.epoch, new Map([...found].map(([queue, { claim }]) => [queue, claim])))
   return { ...self, standing, found, began: Math.min(self.began, answer.now) }
 }
 
 /** The cache has answered, or the layer no longer waits for it. */
-export const asked = (self: ClaimState, own: Election.Claimant): ClaimState => ({
-  ...self,
-  cacheAnswers: cacheAnswersOf(self, own)
-})
+export const asked = (self: ClaimState): ClaimState => ({ ...self, cacheAnswers: cacheAnswersOf(self) })
 
 /** The state once the database has the claims that the layer wants. It takes notes of the queues in `taken`. */
-export const wanted = (
-  self: ClaimState,
-  answer: Answer,
-  taken: ReadonlyArray<string>,
-  own: Election.Claimant
-): ClaimState => {
-  const host = Election.hostIn(self.found.values(), own)
-  const agreed = new Map<string, Election.Claim>()
+export const wanted = (self: ClaimState, { epoch, now }: Answer, taken: ReadonlyArray<string>): ClaimState => {
+  const { began, own } = self
+  const [host, agreed] = [Election.hostIn(self.found.values(), own), new Map<string, Election.Claim>()]
   for (const [queue, found] of self.found) {
-    const claim = Election.next(found, own, answer.now, { claim: self.agreed.get(queue), began: self.began, host })
+    const claim = Election.next(found, own, now, { claim: self.agreed.get(queue), began, host })
     agreed.set(queue, taken.includes(queue) && Election.ownHolder(own, claim) ? Election.taking(claim) : claim)
   }
-  return { ...self, agreed, standing: Standing.of(answer.epoch, agreed, own) }
+  return { ...self, agreed, standing: standingOf(self, epoch, agreed) }
 }
 
 /** The claims that differ from the database's. */
 export const changesOf = ({ agreed, found }: ClaimState): ReadonlyArray<readonly [string, Election.Claim]> =>
   [...agreed].filter(([queue, claim]) => claim !== found.get(queue)?.claim)
 
+/** The id under which the layer counts as running, for each queue that it holds. A test's layer never does. */
+export const heldIds = ({ own, standing }: ClaimState): Readonly<Record<string, string>> => {
+  const ids = [...standing.held].map(([queue, { cache }]) => [queue, own.memory ?? cache])
+  return Object.fromEntries(ids.filter(([, id]) => id !== Election.inProcess))
+}
+
 /** The queues whose guest the layer is for certain, since the cache has answered for all their holders. */
-export const certainGuests = ({ found, standing }: ClaimState, { owns }: Election.Claimant): ReadonlyArray<string> =>
-  standing.guests.filter((queue) => found.get(queue)?.claim?.holders.every(({ cache }) => owns(cache) !== undefined))
+export const certainGuests = ({ found, own, standing }: ClaimState): ReadonlyArray<string> =>
+  standing.guests.filter((queue) =>
+    found.get(queue)?.claim?.holders.every(({ cache }) => own.owns(cache) !== undefined)
+  )
 
 /** Whether a guest's cache has told something new since the last proposal. */
-export const isOutdated = (self: ClaimState, own: Election.Claimant): boolean =>
-  self.standing.guests.length > 0 && cacheAnswersOf(self, own) !== self.cacheAnswers
+export const isOutdated = (self: ClaimState): boolean =>
+  self.standing.guests.length > 0 && cacheAnswersOf(self) !== self.cacheAnswers

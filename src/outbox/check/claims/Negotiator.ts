@@ -21,7 +21,6 @@ import * as SharedQueues from "../SharedQueues.js"
 import * as CacheIds from "./CacheIds.js"
 import * as ClaimState from "./ClaimState.js"
 import * as Election from "./Election.js"
-import type { Standing } from "./Standing.js"
 
 /** The pause before a cache that has not answered is asked again, in milliseconds. */
 const retryDelay = 200
@@ -38,7 +37,7 @@ export interface Settings {
 /** The end of an update. */
 export interface Updated {
   /** It also holds after a failure. */
-  readonly standing: Standing
+  readonly standing: ClaimState.Standing
   readonly exit: Exit.Exit<void, QueryError>
   /** For how many milliseconds the update has waited for the cache. */
   readonly waited: number
@@ -71,17 +70,9 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
     const tables = rules.filter(({ kinds }) => kinds !== undefined)
     const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Effect.clock]
     const [isDecided, isUndecided] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
-    let state = ClaimState.initial
+    let state = ClaimState.initial(ids)
     /** Where and when the layer last said that it holds claims. It is undefined after a failure. */
     let reported: { readonly schema: string; readonly at: number } | undefined
-
-    /** The id under which the layer counts as running, for each queue that it holds. A test's layer never does. */
-    const heldIds = ({ standing }: ClaimState.ClaimState) =>
-      Object.fromEntries(
-        [...standing.held]
-          .map(([queue, { cache }]) => [queue, ids.memory ?? cache] as const)
-          .filter(([, id]) => id !== Election.inProcess)
-      )
 
     const send = (schema: string, request: { readonly held: object; readonly [more: string]: unknown }) => {
       const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.claim} milliseconds` })
@@ -108,17 +99,17 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
       const foreign = SharedQueues.foreign(installation)
       const queues = [...new Set(tables.map(({ name }) => Names.queue(name)))].filter((one) => !foreign.includes(one))
       state = ClaimState.installed(state, queues)
-      let proposal: { held: object; epoch?: string; changes?: object } = { held: heldIds(state) }
+      let proposal: { held: object; epoch?: string; changes?: object } = { held: ClaimState.heldIds(state) }
       while (true) {
         const answer = yield* send(installation.schema, { ...proposal, queues })
         if (answer === null) return ClaimState.absent(state)
-        state = ClaimState.read(state, answer, queues, ids)
+        state = ClaimState.read(state, answer, queues)
         const holdsAll = state.standing.guests.length === 0
         if (!holdsAll) yield* askCache(ids.exchange(ClaimState.idsIn(state)))
-        state = ClaimState.asked(state, ids)
+        state = ClaimState.asked(state)
 
-        const wanted = ClaimState.wanted(state, answer, taken, ids)
-        const [held, changes] = [heldIds(wanted), ClaimState.changesOf(wanted)]
+        const wanted = ClaimState.wanted(state, answer, taken)
+        const [held, changes] = [ClaimState.heldIds(wanted), ClaimState.changesOf(wanted)]
         // The id that the warning names is stored too, so that the cache's other processes know it.
         const named = [...new Set([...Object.values(held), ...(wanted.standing.guests.length > 0 ? [ids.id] : [])])]
         if (!holdsAll) yield* askCache(ids.store(named))
@@ -129,7 +120,7 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
 
     const conclude = (schema: string, agreed: ClaimState.ClaimState) => {
       state = agreed
-      const guests = ClaimState.certainGuests(state, ids)
+      const guests = ClaimState.certainGuests(state)
       isUndecided.unsafeClose()
       const latch = guests.length < state.standing.guests.length ? isUndecided : isDecided
       latch.unsafeOpen()
@@ -173,7 +164,7 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
         yield* pause
         const named = ClaimState.idsIn(state)
         yield* ids.exchange(state.standing.guests.length > 0 ? named : named.filter(ids.owns))
-        if (ClaimState.isOutdated(state, ids)) yield* check
+        if (ClaimState.isOutdated(state)) yield* check
       }).pipe(
         Effect.catchAllCause((cause) => health.failed("its claims cannot be checked", cause)),
         Effect.forever
