@@ -60,6 +60,10 @@ export const missingGuesses = ({ compared, expected }: Target): ReadonlyArray<st
  * Creates the missing tag versions, except the `skipped` ones, while `load` takes its claims (its fences on Redis), so
  * that both share a round trip. `load` gets an effect that waits for the new states. The versions are provisional, so
  * the lifetime of a version for a wrongly guessed tag is shortened when the load ends.
+ *
+ * This also prevents an old value. A guessed tag gets its version before the load reads its data, so any expiry during
+ * the load invalidates the entry. If the version were first read after the load, times would decide, and an expiry by a
+ * process whose clock is behind would seem to have come before the load.
  */
 export const makingMissing = <A, E, R>(
   lifetimes: Lifetimes,

@@ -12,6 +12,7 @@ import { nearCacheOn } from "../../near/processes.js"
 import { ownPrefix } from "../../redis/observed.js"
 import { isInstalled } from "../../redis/programs.js"
 import { shared } from "../../redis/shared.js"
+import * as Clocks from "../../support/Clocks.js"
 import { inProcess } from "../../support/clusters.js"
 import * as Link from "../../support/Link.js"
 
@@ -333,6 +334,21 @@ for (const [name, start, isSkipped] of servers) {
     }
   })
 }
+
+describe.skipIf(!isInstalled)("a guessed tag on Redis", () => {
+  it.scopedLive("invalidates a key's first load, even if the process that expires it has a clock that is behind", () =>
+    Effect.gen(function* () {
+      const { connect } = yield* onRedis("server")
+      const [here, there] = [inProcess(yield* connect), inProcess(yield* connect)]
+      const { clock, step } = yield* Clocks.settable
+      yield* step(-3_600_000)
+      for (const id of [1, 2]) yield* here(byValue.getOrElse(id, Effect.succeed(id)))
+      const expire = Effect.withClock(there(GhostDB.expireTags(["row:3"])), clock)
+      yield* here(byValue.getOrElse(3, Effect.as(expire, 3)))
+      expect(yield* there(Effect.all([byValue.get(2), byValue.get(3)]))).toEqual([Option.some(2), Option.none()])
+    })
+  )
+})
 
 describe("what a client remembers", () => {
   const one = Effect.map(
