@@ -34,28 +34,45 @@ const isStoredBeside = async (service, id, meanwhile) => {
   return service.run(isCached(id))
 }
 
+/**
+ * Runs a test with a local query of an item's name. `renameAndRead` is the body of a transaction that writes one item,
+ * and then reads another, or the same, through the query.
+ */
+const withLocalQuery = (test) =>
+  withService(
+    onPg,
+    ({ db, run, settled }) => {
+      const options = { args: Schema.Number, schema: Schema.String, ttl: "1 hour", local: true }
+      const query = (f) => Outbox.query("local", f, { ...options, reads: (id) => [items.where({ id })] })
+      const cached = (id) => settled(query(() => Effect.succeed("a miss"))(id))
+      const renameAndRead = (written, id) => (tx) =>
+        tx.run(rename(written)).then(() => run(query(() => load(tx, id))(id)))
+      return test({ cached, db, renameAndRead })
+    },
+    Layer.provide(NearCache.layer({ capacity: 100, consistent: true }), GhostDBTest)
+  )
+
 describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
-    it.effect("reach a local query's memory only once they are committed, and only if they are still current", () =>
-      withService(
-        onPg,
-        async ({ db, run, settled }) => {
-          const options = { args: Schema.Number, schema: Schema.String, ttl: "1 hour", local: true }
-          const query = (f) => Outbox.query("local", f, { ...options, reads: (id) => [items.where({ id })] })
-          const cached = (id) => settled(query(() => Effect.succeed("a miss"))(id))
-          const renameAndRead = (written, id) => async (tx) => {
-            await tx.run(`update items set name = 'new' where id = ${written}`)
-            return run(query(() => load(tx, id))(id))
-          }
-          assert.strictEqual(await rolledBack(db, renameAndRead(1, 1)), "new")
-          assert.strictEqual(await cached(1), "a miss")
-          const name = await db.transaction(renameAndRead(1, 2))
-          assert.strictEqual(await cached(2), name)
-          await db.transaction(renameAndRead(1, 1))
-          assert.strictEqual(await cached(1), "a miss")
-        },
-        Layer.provide(NearCache.layer({ capacity: 100, consistent: true }), GhostDBTest)
-      )
+    it.effect("reach a local query's memory only once they are committed", () =>
+      withLocalQuery(async ({ cached, db, renameAndRead }) => {
+        assert.strictEqual(await rolledBack(db, renameAndRead(1, 1)), "new")
+        assert.strictEqual(await cached(1), "a miss")
+        assert.strictEqual(await db.transaction(renameAndRead(1, 2)), "old")
+        assert.strictEqual(await cached(2), "old")
+        await db.transaction(renameAndRead(1, 1))
+        assert.strictEqual(await cached(1), "a miss")
+      })
+    )
+
+    it.effect("leave no old value in a local query's memory if its row is written while it awaits the commit", () =>
+      withLocalQuery(async ({ cached, db, renameAndRead }) => {
+        await db.transaction(async (tx) => {
+          for (const id of [2, 3]) assert.strictEqual(await renameAndRead(1, id)(tx), "old")
+          await db.run(rename(3))
+        })
+        assert.deepStrictEqual([await cached(2), await cached(3)], ["old", "a miss"])
+      })
     )
 
     for (const one of pairs) {
