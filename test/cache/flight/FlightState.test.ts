@@ -3,13 +3,14 @@ import { describe, expect, it } from "@effect/vitest"
 import * as fc from "effect/FastCheck"
 import * as FlightState from "../../../src/cache/flight/FlightState.js"
 
-const { alone, detach, end, isStoring, isWanted, loading, looking, refuse, retire, store } = FlightState
+const { alone, begin, detach, end, isRunning, isStoring, isWanted, loading, looking, refuse, retire, store } =
+  FlightState
 
 /** The states that a flight passes through. */
 const story = (
-  begin: FlightState.FlightState,
+  first: FlightState.FlightState,
   ...steps: ReadonlyArray<(self: FlightState.FlightState) => FlightState.FlightState>
-) => steps.reduce((state, step) => step(state), begin)
+) => steps.reduce((state, step) => step(state), first)
 const ended = (self: FlightState.FlightState) => end(self, "value")
 
 describe("a flight", () => {
@@ -31,6 +32,17 @@ describe("a flight", () => {
     expect([isWanted(early), isStoring(early)]).toEqual([false, false])
     const late = story(loading(), store, detach, detach)
     expect([isWanted(late), isStoring(late)]).toEqual([false, true])
+  })
+
+  it("a write before the load's effect begins, or a refusal, still keeps the value from being stored", () => {
+    expect(story(loading(), detach, begin)).toBe(story(loading(), detach))
+    expect(isWanted(story(loading(), store, refuse))).toBe(false)
+  })
+
+  it("a load can hang until its effect has ended, whether or not its key is written", () => {
+    const states = [story(loading(), detach), story(loading(), store), story(loading(), store, detach)]
+    expect(states.map(isRunning)).toEqual([true, false, false])
+    expect(states.map(isStoring)).toEqual([false, true, true])
   })
 
   it("a load that is closed to new callers still stores its value", () => {

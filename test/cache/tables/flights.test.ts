@@ -1,7 +1,7 @@
 /** Loads of one key that overlap with each other and with writes. The columns are the ways to read. */
 import { describe } from "@effect/vitest"
 import { Effect, Fiber, Option } from "effect"
-import { GhostDB, TestCluster } from "effect-ghostdb"
+import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
 import { pass } from "../../support/logged.js"
@@ -58,6 +58,30 @@ describe("on servers without fences, where only the client keeps a load from und
     )
   }
 
+  rule(
+    "that holds for a refresh of the same entry through a wrapper",
+    { ways: sharing, gives: ["new", "new", "new"] },
+    (way) =>
+      Effect.gen(function* () {
+        const [{ cached, key, read, store }, db] = [yield* way(), yield* GhostDB]
+        const tenant = ofTenant(db, "a")
+        // This wrapper leaves the entry where it is, although its reads reach another key too.
+        const switched: GhostDBService = { ...db, get: (key) => Effect.zipRight(db.get("switch"), db.get(key)) }
+        const pairs = [
+          [tenant, tenant],
+          [db, switched],
+          [switched, db]
+        ] as const
+        return yield* Effect.forEach(pairs, ([loader, writer]) =>
+          Effect.gen(function* () {
+            const { finish } = yield* Effect.zipRight(GhostDB.flush, inProcess(loader)(heldUp(read)))
+            yield* Effect.all([inProcess(writer)(store.refresh(key, Effect.succeed("new"))), finish])
+            return yield* inProcess(loader)(cached)
+          })
+        )
+      })
+  )
+
   rule("that holds for each of three loads, whichever has ended before", { ways: storing, gives: [] }, (way) =>
     Effect.gen(function* () {
       // Stores of different versions share no load.
@@ -85,6 +109,23 @@ rule(
           // A hit brings no fence, so the load has to take one for each key.
           yield* Effect.all([store.putMany(keys.map((key) => [key, "earlier"])), expireTag])
           const { finish } = yield* heldUp((row) => readAll({ 1: row, 2: row, 3: row }))
+          yield* Effect.all([settle, elsewhere(store.put(written, "new")), finish])
+          return [...(yield* store.getSomes(keys)).values()].join(" ")
+        })
+      )
+    })
+)
+
+rule(
+  "that holds if only some keys of the batch have old entries",
+  { ways: loading, gives: ["new old", "old new"] },
+  (way) =>
+    Effect.gen(function* () {
+      const [{ readAll, store }, keys] = [yield* way(listed), ["1", "2"]]
+      return yield* Effect.forEach(keys, (written) =>
+        Effect.gen(function* () {
+          yield* Effect.all([store.delete("1"), store.put("2", "earlier"), expireTag])
+          const { finish } = yield* heldUp((row) => readAll({ 1: row, 2: row }))
           yield* Effect.all([settle, elsewhere(store.put(written, "new")), finish])
           return [...(yield* store.getSomes(keys)).values()].join(" ")
         })
