@@ -4,6 +4,7 @@ import { Deferred, Effect, Fiber, Layer, Option, Request, RequestResolver, Schem
 import { GhostDB, NearCache, Resolver, TestCluster } from "effect-ghostdb"
 import { all, settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
+import { until } from "../../support/until.js"
 
 class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: string }> {}
 
@@ -167,5 +168,16 @@ it.effect("loads that another caller waits for go out as one batch, even while t
     const second = yield* cards.getOrElseMany(ids, () => Effect.die("they are shared"))
     expect([second.size, batches.length]).toEqual([4, 1])
     yield* Effect.zipRight(Deferred.succeed(gate, undefined), Fiber.join(first))
+  }).pipe(Effect.provide(cluster))
+)
+
+it.effect("a load with a lock goes out while its traversal hangs, since other processes may wait for it", () =>
+  Effect.gen(function* () {
+    const [{ nameOf }, gate] = [database(), yield* Deferred.make<void>()]
+    const card = cards.getOrElse("1", nameOf("1"), { lock: true })
+    const traversal = yield* Effect.fork(Effect.all([card, Deferred.await(gate)], { ...all, batching: true }))
+    yield* until("the value is stored", Effect.map(cards.get("1"), Option.isSome))
+    yield* Deferred.succeed(gate, undefined)
+    expect(yield* Fiber.join(traversal)).toEqual(["name 1", undefined])
   }).pipe(Effect.provide(cluster))
 )

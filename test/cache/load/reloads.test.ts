@@ -6,7 +6,8 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import { consistent, twoProcesses } from "../../near/confirming.js"
 import { options, watch } from "../../near/local/todos.js"
 import { all, counter, settle, valueOrError } from "../../support/cache.js"
-import { pass, test } from "../../support/logged.js"
+import { inProcess } from "../../support/clusters.js"
+import { heal, pass, refuse, test } from "../../support/logged.js"
 import { always } from "../../support/random.js"
 import { start } from "../tables/scenes.js"
 
@@ -181,6 +182,20 @@ describe("maxReloads", () => {
       }))
   }
 
+  test("lets a batch reload the keys that no other process has locked, and counts it until they have ended", () =>
+    Effect.gen(function* () {
+      const works = yield* staleStore(4, { maxReloads: 1, lock: true })
+      const other = inProcess(yield* (yield* TestCluster).client())
+      const batches: Array<ReadonlyArray<number>> = []
+      const loader = (ids: ReadonlyArray<number>) => {
+        batches.push([...ids].sort())
+        return Effect.never
+      }
+      yield* start(other(works.getOrElse(0, Effect.never)))
+      for (const ids of [[0, 1, 2], [3]]) yield* Effect.zipRight(works.getOrElseMany(ids, loader), pass(20))
+      expect(batches).toEqual([[1, 2]])
+    }))
+
   test("holds back neither refresh nor the reload that an outer load awaits", () =>
     Effect.gen(function* () {
       const works = yield* staleStore(2, { maxReloads: 1 })
@@ -244,6 +259,45 @@ describe("maxReloads", () => {
     expect(() => storeOf({ maxReloads })).toThrow("maxReloads is a whole number, 1 or more")
   })
 })
+
+describe("a reload that has replaced nothing is not repeated by the next read", () => {
+  test("if its put has failed", () =>
+    Effect.gen(function* () {
+      const [works, source] = [yield* staleStore(1, {}), yield* counter]
+      const read = Effect.zipLeft(works.getOrElse(0, source.effect), settle)
+      yield* Effect.all([refuse("put"), read, heal])
+      expect([yield* read, source.state.runs]).toEqual([0, 1])
+    }))
+
+  test("if it has used a value that keepStale has kept, and so is stale itself", () =>
+    Effect.gen(function* () {
+      const [works, source] = [storeOf({}), yield* counter]
+      yield* Effect.all([
+        pages.put("/", 0),
+        works.put(0, 0),
+        pass(hour),
+        works.put(0, 0),
+        works.expire(0, { keepStale: true })
+      ])
+      const load = Effect.zipRight(source.effect, works.getOrElse(0, Effect.fail("Down")))
+      const reads = Effect.replicateEffect(Effect.zipRight(pages.getOrElse("/", load), pass(1)), 2)
+      // The first reload has replaced the entry, and a pause belongs to one entry.
+      yield* reads
+      const before = source.state.runs
+      yield* reads
+      expect(source.state.runs).toBe(before)
+    }))
+})
+
+test("the absence that a reload has found is cached in the place of the old value", () =>
+  Effect.gen(function* () {
+    const [works, source] = [yield* staleStore(1, { absenceTtl: "1 minute" }), yield* counter]
+    const read = Effect.zipLeft(
+      works.getOrElseMany([0], () => Effect.as(source.effect, [])),
+      settle
+    )
+    expect([(yield* read).size, (yield* read).size, source.state.runs]).toEqual([1, 0, 1])
+  }))
 
 describe("replacesStale", () => {
   for (const [failure, error, hints] of [

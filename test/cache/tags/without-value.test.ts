@@ -146,6 +146,24 @@ describe("a load that looks at the previous value", () => {
     )
   }
 
+  it.effect("does not keep the tags of a previous value that it has not read, nor those made of that value", () =>
+    Effect.gen(function* () {
+      const options = { ttl: 10, tags: (page: string) => [page] } as const
+      const loads: Record<string, (previous: Option.Option<string>) => Effect.Effect<string>> = {
+        declared: () => Effect.succeed("second"),
+        first: (previous) => Effect.succeed(`${Option.getOrThrow(previous)}, second`)
+      }
+      for (const [tag, load] of Object.entries(loads)) {
+        yield* pages.delete("home")
+        yield* pages.getOrElse("home", Effect.as(GhostDB.dependsOn(["declared"]), "first"), options)
+        yield* TestClock.adjust("10 seconds")
+        yield* pages.getOrElse("home", load, options)
+        yield* GhostDB.expireTags([tag])
+        expect(yield* isCached, tag).toBe(true)
+      }
+    }).pipe(Effect.provide(cluster))
+  )
+
   it.effect("does not keep the previous value's tags if it builds a new value from other rows", () =>
     reload(() => Effect.as(fresh, "second")).pipe(
       Effect.zipRight(GhostDB.expireTags(["old"])),

@@ -3,15 +3,18 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Option, Schema, TestClock } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
+import { vi } from "vitest"
+import * as DriverTransactions from "../../../src/cache/context/DriverTransactions.js"
 import * as PendingRemovals from "../../../src/cache/flight/PendingRemovals.js"
+import * as LocalPath from "../../../src/cache/load/LocalPath.js"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
 import * as Service from "../../../src/core/backend/Service.js"
-import { start } from "../../cache/tables/scenes.js"
+import { heldUp, start, within } from "../../cache/tables/scenes.js"
 import { all, settle } from "../../support/cache.js"
 import { consistent, onConfirmations, twoProcesses } from "../confirming.js"
 import { type NearOptions, noAnswer } from "../processes.js"
 import { localContract, withQuery } from "./local.contract.js"
-import { options, todos, write } from "./todos.js"
+import { options, tagOf, todos, write } from "./todos.js"
 
 const processes = (near: NearOptions = {}) => twoProcesses({ ...consistent, ...near }, { keyspaceSize: 100 })
 const setUp = (own?: object, near?: NearOptions) => withQuery(processes(near), own)
@@ -58,6 +61,78 @@ describe("a local query", () => {
       const [, waiting] = [yield* start(read), yield* start(Effect.all([read, read], all))]
       yield* TestClock.adjust("61 seconds")
       expect([...(yield* Fiber.join(waiting)), yield* read]).toEqual([2, 2, 2])
+    })
+  )
+
+  it.scoped("lets the callers of a slow load go when another load has kept a value", () =>
+    Effect.gen(function* () {
+      const { reader } = yield* setUp()
+      const loads = [Effect.never, Effect.succeed(2)]
+      const read = reader(Outbox.query("slow", () => loads.shift() ?? Effect.succeed(3), options)(1))
+      const [, waiting] = [yield* start(read), yield* start(read)]
+      yield* Effect.all([TestClock.adjust("5 seconds"), reader(write(1)), read])
+      expect(yield* within(1, Fiber.join(waiting))).toBe(2)
+    })
+  )
+
+  it.scoped("gives no late caller the failure of a load whose row another process has written", () =>
+    Effect.gen(function* () {
+      const { reader, writer } = yield* setUp()
+      const ask = (load: Effect.Effect<string>) =>
+        reader(Effect.flip(Outbox.query("failing", () => Effect.flip(load), options)(1)))
+      for (const [row, expected] of [
+        [1, "new"],
+        [2, "old"]
+      ] as const) {
+        const { finish } = yield* heldUp(ask)
+        yield* writer(write(row))
+        const late = yield* start(ask(Effect.succeed("new")))
+        expect([yield* finish, yield* Fiber.join(late)]).toEqual(["old", expected])
+      }
+    })
+  )
+
+  it.scoped("lets nobody wait for a load after its own process has expired a tag of the options", () =>
+    Effect.gen(function* () {
+      const { read, reader, source } = yield* setUp({ tags: ["listed"] })
+      yield* Effect.all([source.close, start(read(1)), reader(GhostDB.expireTags(["listed"])), start(read(1))])
+      expect(source.state.runs).toBe(2)
+    })
+  )
+
+  it.scoped("leaves no watch of a load behind, also after its value has awaited a commit", () =>
+    Effect.gen(function* () {
+      const { near, read, reader, writer } = yield* setUp()
+      const watches = vi.spyOn(LocalPath.of(Service.backendOf(near.db))!, "watch")
+      const committed = {
+        isTracked: false,
+        isIdle: true,
+        isOfHelper: false,
+        outcome: Effect.succeed(true),
+        watch: () => () => true
+      }
+      yield* Effect.acquireUseRelease(
+        Effect.sync(() => DriverTransactions.open.add(committed)),
+        () => Effect.zipRight(read(1), reader(GhostDB.awaitIdle)),
+        (open) => Effect.sync(() => open.delete(committed))
+      )
+      yield* Effect.zipRight(writer(write(1)), read(2))
+      // A watch that has ended hears of no write, and one that ran on would collect all tags for ever.
+      const [first] = watches.mock.results
+      expect(first?.value.isUnwritten([ReservedKeys.tag(tagOf(1))])).toBe(true)
+    })
+  )
+
+  it.scoped("keeps a value that its loader cannot change afterwards", () =>
+    Effect.gen(function* () {
+      const { reader } = yield* setUp()
+      const rows = [1]
+      // This schema encodes a value as itself.
+      const schema = Schema.Any as Schema.Schema<ReadonlyArray<number>>
+      const read = reader(Outbox.query("any", () => Effect.succeed(rows), { ...options, schema })(1))
+      yield* read
+      Reflect.set(rows, 0, 2)
+      expect([Object.isFrozen(rows), yield* read]).toEqual([false, [1]])
     })
   )
 
