@@ -1,9 +1,10 @@
 /** When the runs of waiting writers start, and who shares them. */
 import { expect, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber } from "effect"
+import { Deferred, Effect, Exit, Fiber, Scope } from "effect"
 import type { Run } from "../../src/outbox/apply/CatchUp.js"
 import * as Runs from "../../src/outbox/apply/Runs.js"
 import { until } from "../support/until.js"
+import { pass, stopTime } from "./stoppedTime.js"
 import { setLimits } from "./timeLimits.js"
 
 /** Two runs start at once. Each ends when the test says so. */
@@ -26,7 +27,7 @@ const setUp = Effect.gen(function* () {
     Effect.gen(function* () {
       let joined = 0
       const fibers = yield* Effect.forEach(ids, (since) => Effect.fork(join(since, () => joined++)))
-      yield* until(Effect.sync(() => joined === ids.length))
+      yield* until(() => joined === ids.length)
       return fibers
     })
   return {
@@ -74,6 +75,48 @@ it.scopedLive("a writer who has queued behind a query's timeout does not wait fo
     expect(yield* Fiber.join(queued!)).toBe(Runs.queryFailed)
     yield* started[1]!.end()
     expect(yield* Fiber.join(answered!)).toBeUndefined()
+  })
+)
+
+it.scopedLive("a run is overtaken only for a writer, and only after its head start or the latest run's end", () =>
+  Effect.gen(function* () {
+    yield* stopTime
+    const { started, starts, state, write } = yield* setUp
+    state.mayOvertake = true
+    yield* Effect.all([write(1, 2, 3, 4), pass(90)])
+    expect(starts()).toEqual([1, 2])
+    yield* Effect.all([pass(40), write(5), pass()])
+    expect(starts()).toEqual([1, 2, 3])
+    yield* Effect.all([started[2]!.end(), pass()])
+    expect(starts()).toEqual([1, 2, 3, 5])
+    yield* Effect.all([started[3]!.end(), pass(200)])
+    expect(starts()).toEqual([1, 2, 3, 5])
+  })
+)
+
+it.scopedLive("a queued writer gives up only after a whole timeout, and only while the queries fail", () =>
+  Effect.gen(function* () {
+    yield* Effect.zipRight(stopTime, setLimits({ query: 200 }))
+    const { started, write } = yield* setUp
+    const [, , young] = yield* write(1, 2, 3)
+    yield* Effect.all([started[0]!.end(Runs.queryFailed), pass(100)])
+    yield* Effect.all([started[1]!.end(), pass(200), started[2]!.end()])
+    expect(yield* Fiber.join(young!)).toBeUndefined()
+  })
+)
+
+it.scopedLive("no run overtakes one whose query holds up the closing layer", () =>
+  Effect.gen(function* () {
+    yield* stopTime
+    const [starts, scope] = [[] as Array<number>, yield* Scope.make()]
+    const execute = ({ since }: Run) => {
+      starts.push(since)
+      return Effect.as(Effect.uninterruptible(Effect.sleep(200)), undefined)
+    }
+    const join = yield* Scope.extend(Runs.make({ concurrency: 1, mayOvertake: () => true, execute }), scope)
+    for (const since of [1, 2]) yield* Effect.zipRight(Effect.fork(join(since, () => {})), pass())
+    yield* Effect.all([Effect.fork(Scope.close(scope, Exit.void)), pass(400)])
+    expect(starts).toEqual([1])
   })
 )
 

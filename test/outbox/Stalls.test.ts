@@ -5,6 +5,7 @@ import * as Stalls from "../../src/outbox/apply/Stalls.js"
 import * as Pool from "../../src/outbox/connection/Pool.js"
 import * as Session from "../../src/outbox/connection/Session.js"
 import { until } from "../support/until.js"
+import { pass, stopTime } from "./stoppedTime.js"
 import { defaults, setLimits } from "./timeLimits.js"
 
 /** A session whose query `hang` gets its connection's answer only with `answer`, and whose query `fail` fails. */
@@ -79,5 +80,16 @@ it.scopedLive("a pause of the process does not", () =>
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700)
     assert.isFalse(yield* stallsWithin(2))
     yield* Effect.zipRight(answer, Fiber.join(query))
+  })
+)
+
+it.scopedLive("a stall is noticed although its only writer has stopped asking", () =>
+  Effect.gen(function* () {
+    yield* stopTime
+    const { isStalled, session, watch } = yield* setUp
+    yield* Effect.all([Effect.forkDaemon(session("hang")), pass(), watch, pass(475)])
+    assert.isFalse(isStalled())
+    yield* pass(50)
+    assert.isTrue(isStalled())
   })
 )

@@ -27,7 +27,7 @@ const setUp = Effect.gen(function* () {
     cache,
     rules,
     // The list's own loop stops at its warning, so only the test asks the database.
-    health: { ...(yield* Health.make([], 200)), warn: () => Effect.never },
+    health: { ...(yield* Health.make([], 200)), warn: () => Effect.never, failed: Effect.die },
     unapplied: (ranges) =>
       Effect.sync(() => {
         const waiting = [...ranges].filter(([table, { before = Infinity, since }]) =>
@@ -119,6 +119,12 @@ test("after a failover to lower transaction ids, all earlier notes count", ({ ad
     add(of(500))
     expect(yield* hiddenWith({ teams: [5] })).toEqual(tables)
     expect(yield* hiddenWith({ teams: [5], posts: [100] })).toEqual(["teams"])
+  }))
+
+test("a report from the server's next transaction on is not taken for a failover", ({ add, hiddenWith }) =>
+  Effect.gen(function* () {
+    add({ since: 100, before: undefined })
+    expect(yield* hiddenWith({ teams: [5] })).toEqual([])
   }))
 
 it.scoped("a batch that the cache refuses reports each transaction of each of its tables", () =>

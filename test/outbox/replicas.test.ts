@@ -7,6 +7,7 @@ import * as Health from "../../src/outbox/check/Health.js"
 import * as Postgres from "../support/postgres.js"
 import { until } from "../support/until.js"
 import * as SilentProxy from "./SilentProxy.js"
+import { held, pass, started, stopTime } from "./stoppedTime.js"
 import {
   becomesHealthy,
   count,
@@ -61,6 +62,39 @@ it.live("a replica whose answers are overdue gets no further query, and is asked
     assert.strictEqual(queries, 2)
     yield* Effect.zipRight(answers.open, until(hasNote))
   }).pipe(Effect.scoped)
+)
+
+/** A replica that answers when the test says so. `ask` starts the question whether it has a note. */
+const heldReplica = Effect.gen(function* () {
+  yield* Effect.zipRight(stopTime, setLimits({ replica: 100 }))
+  const key = { id: "1", noted: "now" }
+  const queries: Array<Record<"answer" | "fail", (result: unknown) => Effect.Effect<void>>> = []
+  const replica = () => ({ present: () => held(queries, {}) }) as never
+  const check = Replicas.make([replica], { failed: () => Effect.void } as never, yield* Effect.scope)
+  const ask = (isUrgent: boolean) => started(Effect.map(check([key], isUrgent), (digitsOf) => digitsOf(key)))
+  return { ask, key, queries }
+})
+
+it.scopedLive("a replica that has failed holds up no poll, until it has answered again", () =>
+  Effect.gen(function* () {
+    const { ask, key, queries } = yield* heldReplica
+    yield* ask(false)
+    yield* queries[0]!.fail("refused")
+    const [brief] = yield* Effect.all([ask(false), pass(110)])
+    yield* queries[1]!.answer([key])
+    const [patient] = yield* Effect.all([ask(false), pass(110)])
+    yield* queries[2]!.answer([key])
+    assert.deepStrictEqual([brief, patient], [{ value: "0" }, { value: "1" }])
+  })
+)
+
+it.scopedLive("a replica that answers in time is still asked beside other queries", () =>
+  Effect.gen(function* () {
+    const { ask, key, queries } = yield* heldReplica
+    yield* Effect.all([ask(true), ask(true), ask(true)])
+    yield* Effect.all([queries[0]!.answer([key]), ask(true)])
+    assert.strictEqual(queries.length, 4)
+  })
 )
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
