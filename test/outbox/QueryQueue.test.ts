@@ -4,6 +4,7 @@ import { Effect, Fiber } from "effect"
 import { maxRunning, QueryQueue } from "../../src/outbox/connection/QueryQueue.js"
 import * as Session from "../../src/outbox/connection/Session.js"
 import { until } from "../support/until.js"
+import { started, stopTime } from "./stoppedTime.js"
 import { withLimits } from "./timeLimits.js"
 
 /** A session whose queries are answered once `answer` has run. */
@@ -66,3 +67,23 @@ it.live("an answer moves the deadline of its own transaction, and of later queri
     expect(moved()).toEqual([false, false, true, true])
   })
 )
+
+it.scopedLive("a query does not miss a turn that comes just before it waits", () =>
+  Effect.gen(function* () {
+    yield* stopTime
+    const queue = new QueryQueue()
+    const [first] = Array.from({ length: maxRunning }, () => queue.enter())
+    const turn = queue.turnOf(queue.enter())
+    queue.leave(first!, true)
+    expect(yield* started(Effect.as(turn, "admitted"))).toEqual({ value: "admitted" })
+  })
+)
+
+it("a query that has just begun is not taken for a stalled one that has failed", () => {
+  const queue = new QueryQueue()
+  const [failed, isUnanswered] = [queue.enter(), queue.unanswered()]
+  queue.enter()
+  expect(isUnanswered()).toBe(true)
+  queue.leave(failed, false)
+  expect(isUnanswered()).toBe(false)
+})

@@ -7,6 +7,7 @@ import type { Failure, Pool } from "../../src/outbox/connection/Pool.js"
 import * as Reservations from "../../src/outbox/connection/Reservations.js"
 import * as Postgres from "../support/postgres.js"
 import { until } from "../support/until.js"
+import { held, pass, started, stopTime } from "./stoppedTime.js"
 import { isolated, isStarted, outage, run, serverLayer, start, withSingleWrites } from "./support.js"
 import { defaults, setLimits } from "./timeLimits.js"
 
@@ -74,6 +75,47 @@ describe("a reservation", () => {
       const unlucky = yield* query()
       yield* serve(Infinity, timeout)
       expect(Exit.isFailure(yield* unlucky)).toBe(true)
+    })
+  )
+
+  it.scopedLive("is not ended by a query that the pool has refused earlier", () =>
+    Effect.gen(function* () {
+      const { query, returned, serve } = yield* congested
+      const refused = yield* query()
+      yield* Effect.zipRight(serve(Infinity, Exit.fail(new Outbox.DriverError({ cause: "timeout" }))), refused)
+      const results = [yield* query(), yield* query()]
+      yield* Effect.all([serve(1), returned(2), serve(1)])
+      expect(yield* Effect.all(results)).toEqual([Exit.succeed(2), Exit.succeed(2)])
+    })
+  )
+
+  it.scopedLive("goes back at once if an earlier one has served its query", () =>
+    Effect.gen(function* () {
+      const { query, returned, serve } = yield* congested
+      const [isRunning, mayEnd] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+      const slow = yield* query(Effect.zipRight(isRunning.open, mayEnd.await))
+      yield* Effect.zipRight(serve(1), isRunning.await)
+      // Only the first reservation of the set-up has gone back so far, and the slow query keeps the second.
+      yield* returned(1 + (yield* serve(Infinity)).length)
+      yield* mayEnd.open
+      expect(yield* slow).toEqual(Exit.succeed(2))
+    })
+  )
+
+  it.scopedLive("is made ahead only after an urgent query has waited long, and until the queue is gone", () =>
+    Effect.gen(function* () {
+      yield* stopTime
+      const queue: Array<{ answer: () => Effect.Effect<void> }> = []
+      const { pool, request } = yield* Reservations.make(held(queue, {}) as Pool)
+      const query = started(Effect.scoped(pool))
+      yield* Effect.all([request, query, pass(100), query, pass(100)])
+      yield* Effect.all([queue[0]!.answer(), pass(200)])
+      expect(queue.length).toBe(2)
+      yield* Effect.all([request, pass(320)])
+      expect(queue.length).toBe(4)
+      for (const { answer } of queue) yield* answer()
+      yield* pass(200)
+      expect(queue.length).toBe(4)
     })
   )
 })
