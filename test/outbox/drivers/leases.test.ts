@@ -2,8 +2,10 @@
 // @ts-nocheck: These clients have only the members that a lease uses.
 import { EventEmitter } from "node:events"
 import { expect, it } from "@effect/vitest"
+import { Lender, outsideTransactionOnly } from "../../../src/outbox/driver/Lender.js"
 import * as PgLeases from "../../../src/outbox/driver/PgLeases.js"
 import * as PostgresJsLeases from "../../../src/outbox/driver/PostgresJsLeases.js"
+import { turns } from "../stoppedTime.js"
 
 it.each([false, true])("a client of pg is discarded only if it broke between two queries: %s", (isBroken) => {
   const discarded = []
@@ -72,3 +74,90 @@ it("an abandoned query stops waiting for the application's transaction on postgr
   await Promise.allSettled([sent])
   expect(calls).toEqual([])
 })
+
+it("a query waits for the application's transaction on postgres.js, however long that takes", async () => {
+  const { calls, client } = failingWith({})
+  let pauses = 3
+  const isPaused = () => pauses-- > 0 && calls.push("pause")
+  await Promise.allSettled([PostgresJsLeases.ofPool(client, { ...sharing, isPaused }).query("select", [])])
+  expect(calls).toEqual(["pause", "pause", "pause", "select"])
+})
+
+/** A lender whose pool serves its `queue` when the test says so. `offer` offers a writer's connection. */
+const lending = () => {
+  const [pool, queue, calls] = [{ isFull: true }, [], []]
+  const lender = new Lender({
+    isFull: () => pool.isFull,
+    lease: () => new Promise((resolve, reject) => queue.push({ resolve, reject }))
+  })
+  const offer = () => lender.offer({ borrow: async () => calls.push("borrow") && "borrowed" })
+  return { calls, lender, offer, pool, queue }
+}
+
+it("the pool gets a connection back that comes after the outbox has borrowed another", async () => {
+  const { calls, lender, offer, queue } = lending()
+  const lease = lender.lease()
+  offer()
+  queue[0].resolve({ release: () => calls.push("release") })
+  await turns()
+  expect([await lease, calls]).toEqual(["borrowed", ["borrow", "release"]])
+})
+
+it("a query that has borrowed a connection at once takes no place in the pool's queue", async () => {
+  const { lender, offer, queue } = lending()
+  offer()
+  expect([await lender.lease(), queue]).toEqual(["borrowed", []])
+})
+
+it("no writer loses its connection to a query that the pool has refused", async () => {
+  const { calls, lender, offer, queue } = lending()
+  const lease = lender.lease()
+  queue[0].reject(new Error("timeout"))
+  await expect(lease).rejects.toThrow("timeout")
+  offer()
+  expect(calls).toEqual([])
+})
+
+it("nor to a query for which the pool has room by then", () => {
+  const { calls, lender, offer, pool } = lending()
+  void lender.lease()
+  pool.isFull = false
+  offer()
+  expect(calls).toEqual([])
+})
+
+/** A lease that first asks whether its connection is in a transaction, and gets the answer from `checks`. */
+const checking = (isShared) => {
+  const [calls, checks] = [[], []]
+  const query = (text) =>
+    text === "delete" ? calls.push(text) : new Promise((resolve, reject) => checks.push({ resolve, reject }))
+  const inner = { query, abandon: () => calls.push("close"), release: () => {} }
+  return { calls, checks, lease: outsideTransactionOnly(inner, isShared) }
+}
+
+it.each(["before", "during"])("a connection that has gone back %s its check gets no query", async (when) => {
+  const { calls, checks, lease } = checking(true)
+  if (when === "before") lease.release()
+  const sent = lease.query("delete", [])
+  if (when === "during") lease.release()
+  for (const { resolve } of checks) resolve([{}])
+  await expect(sent).rejects.toThrow("was not sent")
+  expect([calls, checks.length]).toEqual([[], when === "before" ? 0 : 1])
+})
+
+it.each([
+  ["waits behind the application's statement", true, () => {}, []],
+  ["has found a transaction", false, ({ resolve }) => resolve([]), []],
+  ["has failed", false, ({ reject }) => reject(new Error("aborted")), []],
+  ["has passed", true, ({ resolve }) => resolve([{}]), ["delete", "close"]]
+])(
+  "a silent connection is closed only if it has nothing of the application's: its check %s",
+  async (_, isShared, end, expected) => {
+    const { calls, checks, lease } = checking(isShared)
+    lease.query("delete", []).catch(() => {})
+    end(checks[0])
+    await turns()
+    lease.abandon()
+    expect(calls).toEqual(expected)
+  }
+)

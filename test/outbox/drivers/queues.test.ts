@@ -77,6 +77,11 @@ const uses: Record<string, Use> = {
     traffic.copy(Promise.resolve(stream))
     return () => once(stream.destroy(), "close")
   },
+  "a COPY whose stream has closed before it is seen": (traffic) => {
+    const [stream, sent] = [new PassThrough(), pending()]
+    traffic.copy(sent.promise.then(() => stream))
+    return () => once(stream.destroy(), "close").then(sent.resolve)
+  },
   "a cursor that is read to its end": cursor("resolve"),
   "a cursor that fails": cursor("reject"),
   "a cursor that is left": cursor("return"),
