@@ -3,6 +3,7 @@ import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { catchUp, type Run } from "../../src/outbox/apply/CatchUp.js"
 import type { Window } from "../../src/outbox/apply/Search.js"
+import * as Waits from "../../src/outbox/apply/Waits.js"
 import { setLimits } from "./timeLimits.js"
 
 const idle = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
@@ -105,5 +106,24 @@ it.scopedLive("a run gives up only if neither it nor another process makes progr
     expect((yield* eventsOf([leased(10), leased(11), leased(12)])).at(-1)).toBe("look 10..20")
     expect((yield* eventsOf([own, own, own])).at(-1)).toBe("look 10..20")
     expect((yield* eventsOf([leased(), leased()])).at(-1)).toContain("no progress")
+  })
+)
+
+it.scopedLive("a writer whose run fails after a failover hides the tables for the notes of all transactions", () =>
+  Effect.gen(function* () {
+    const hidden: Array<unknown> = []
+    const looks = [Effect.succeed({ taken: [], rest: { ...nothing, next: 5 } }), Effect.fail("no answer")]
+    const { waitFrom } = yield* Waits.make({
+      lanes: { take: () => looks.shift() },
+      batches: { ofPeek: () => Effect.succeed(idle) },
+      requestRetry: Effect.void,
+      watch: { current: () => ({ standing: { guests: [] } }), check: Effect.void },
+      health: { failed: () => Effect.void },
+      stuck: { add: (...range: ReadonlyArray<unknown>) => hidden.push(...range) }
+    } as never)
+    const { onUnapplied, wait } = waitFrom(10)
+    yield* wait
+    onUnapplied()
+    expect(hidden).toEqual([{ since: 0, before: undefined }, undefined])
   })
 )
