@@ -1,0 +1,144 @@
+/** Two processes on the notice board, whose visits the test orders. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Fiber, Option, TestClock } from "effect"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
+import * as Service from "../../src/core/backend/Service.js"
+import { type Report, trustTime } from "../../src/near/NodeWrites.js"
+import { NoticeBoard } from "../../src/near/NoticeBoard.js"
+import { start } from "../cache/tables/scenes.js"
+import { settle } from "../support/cache.js"
+import { makeServer, noAnswer, onWrites, type Server } from "./processes.js"
+
+const processOn = Effect.fnUntraced(function* (server: Server) {
+  const network = yield* server.connect()
+  const reports: Array<Report> = []
+  const board = new NoticeBoard(Service.backendOf(network.db), yield* Effect.clock, (report) => reports.push(report))
+  const visit = Effect.flatMap(start(board.run()), Fiber.interrupt)
+  yield* visit
+  return {
+    ...network,
+    board,
+    reports,
+    visit,
+    add: (keys: ReadonlyArray<string> | null) => Effect.sync(() => board.add(keys)),
+    /** Visits the board, and gives the keys that a near cache must then drop, or `null` for all. */
+    news: Effect.map(visit, () => {
+      const report = reports.at(-1)
+      return report?._tag === "Told" ? report.keys : report?._tag
+    })
+  }
+})
+
+const setUp = Effect.gen(function* () {
+  const server = yield* makeServer()
+  const [writer, reader] = [yield* processOn(server), yield* processOn(server)]
+  return {
+    reader,
+    writer,
+    post: (keys: ReadonlyArray<string> | null) => Effect.zipRight(writer.add(keys), writer.visit),
+    /** Empties the board, as a process does that has read it before the last notices. */
+    overwrite: Effect.orDie(reader.db.put(ReservedKeys.notices, []))
+  }
+})
+
+describe("a reader", () => {
+  it.scoped("hears of each write once, and its writer drops nothing for it", () =>
+    Effect.gen(function* () {
+      const { post, reader, writer } = yield* setUp
+      for (const keys of [["a"], null, ["b"]]) {
+        yield* post(keys)
+        expect(yield* Effect.all([reader.news, writer.news, writer.news, reader.news])).toEqual([keys, [], [], []])
+      }
+    })
+  )
+
+  it.scoped("hears of single keys again after more than the board holds", () =>
+    Effect.gen(function* () {
+      const { post, reader, writer } = yield* setUp
+      expect(yield* Effect.zipRight(post(["k".repeat(70_000)]), reader.news)).toBe(null)
+      expect(yield* Effect.zipRight(Effect.all([writer.visit, post(["a"])]), reader.news)).toEqual(["a"])
+    })
+  )
+
+  it.scoped("drops nothing for a notice that has been rewritten, or that nobody removes", () =>
+    Effect.gen(function* () {
+      const { overwrite, post, reader, writer } = yield* setUp
+      yield* Effect.all([post(["a"]), writer.visit, reader.visit, overwrite, reader.visit, writer.visit])
+      const readOnly = onWrites(() => Effect.succeed({ status: 200, body: "" }))
+      const later = Effect.zipLeft(Effect.zipRight(TestClock.adjust(500), reader.visit), settle)
+      yield* reader.during(readOnly, Effect.replicateEffect(later, 10))
+      expect(reader.reports.flatMap((report) => (report._tag === "Told" ? (report.keys ?? []) : []))).toEqual(["a"])
+    })
+  )
+
+  it.scoped("drops everything after a pause in which a notice may have come and gone", () =>
+    Effect.gen(function* () {
+      const { reader } = yield* setUp
+      const after = (millis: number) => Effect.zipRight(TestClock.adjust(millis), reader.news)
+      expect(yield* Effect.forEach([500, trustTime, 500], after)).toEqual([[], null, []])
+    })
+  )
+
+  it.scoped("answers no longer because the board's reply was slow", () =>
+    Effect.gen(function* () {
+      const { reader } = yield* setUp
+      const gate = yield* Effect.makeLatch()
+      yield* reader.during((send) => Effect.zipLeft(send, gate.await), start(reader.board.run()))
+      yield* Effect.all([TestClock.adjust(500), gate.open, settle])
+      const [first, slow] = reader.reports
+      expect(slow).toEqual({ ...first, keys: [] })
+    })
+  )
+
+  it.scoped("stops answering when it cannot read the board", () =>
+    Effect.gen(function* () {
+      const { reader } = yield* setUp
+      expect(yield* reader.during(() => noAnswer, reader.news)).toBe("Silent")
+    })
+  )
+})
+
+describe("a write reaches the reader", () => {
+  it.scoped("although its notice is overwritten before the writer has seen it", () =>
+    Effect.gen(function* () {
+      const { overwrite, post, reader, writer } = yield* setUp
+      yield* Effect.all([post(["a"]), overwrite, writer.visit])
+      expect(yield* reader.news).toEqual(["a"])
+    })
+  )
+
+  it.scoped("if it is made while the previous notice is on its way", () =>
+    Effect.gen(function* () {
+      const { post, reader, writer } = yield* setUp
+      const writing = onWrites((send) => Effect.zipLeft(send, writer.add(["b"])))
+      yield* Effect.all([writer.during(writing, post(["a"])), writer.visit])
+      expect(yield* reader.news).toEqual(["a", "b"])
+    })
+  )
+
+  it.scoped("although the last notice of a process that ends is overwritten", () =>
+    Effect.gen(function* () {
+      const { overwrite, post, reader, writer } = yield* setUp
+      yield* Effect.all([post(["a"]), overwrite, writer.board.leave()])
+      expect(yield* reader.news).toEqual(["a"])
+    })
+  )
+})
+
+it.scoped("a process ends after five visits, and at once if the board has been out of reach", () =>
+  Effect.gen(function* () {
+    const { overwrite, writer } = yield* setUp
+    const overwriting = onWrites((send) => Effect.zipLeft(send, overwrite))
+    const visits = writer.readsOf(writer.during(overwriting, writer.board.leave()))
+    expect(yield* Effect.all([visits, Effect.zipRight(writer.add(["a"]), visits)])).toEqual([0, 5])
+    expect(yield* Effect.zipRight(TestClock.adjust(trustTime), visits)).toBe(0)
+  })
+)
+
+it.scoped("a notice of all keys is not followed by those that it has replaced", () =>
+  Effect.gen(function* () {
+    const { post, reader, writer } = yield* setUp
+    yield* Effect.all([post(["a"]), post(null), writer.visit])
+    expect(Option.getOrNull(yield* reader.db.get(ReservedKeys.notices))).toMatchObject([{ keys: null }])
+  })
+)
