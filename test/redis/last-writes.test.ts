@@ -49,6 +49,8 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
   /** The next removals fail with these faults. */
   const refusals: Array<Fault> = []
   const settled = new LastWrites()
+  /** With `areSlow`, removals wait here for their replies. */
+  const removals = { areSlow: false, open: Array.of<OnReply>() }
   const route = {
     server: { wrote: (key: string, content: number) => settled.add(key, content) },
     get: (key: string, onReply: OnReply) => {
@@ -58,7 +60,8 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     send: (_: string, __: unknown, onReply: OnReply) => {
       const refusal = refusals.shift()
       if (refusal === undefined) seen.removed++
-      onReply(refusal, 1)
+      if (removals.areSlow) removals.open.push(onReply)
+      else onReply(refusal, 1)
     }
   }
   const of = (key: string) => ({ connection: away.has(key[0]!) ? undefined : {} })
@@ -91,6 +94,7 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     settled,
     writes,
     doubt: () => repairs.scheduleRepair({ name: "lossy", writes }),
+    removals,
     /** Repairs a key as a command on it does. */
     command: (key: string) => repairs.repair(key, route as unknown as Route, () => {})
   }
@@ -143,6 +147,61 @@ it.scoped("gives a repair up that is refused 60 times, and logs that", () =>
   })
 )
 
+it.scoped("repairs the keys of a server that has come back while those of another were being repaired", () =>
+  Effect.gen(function* () {
+    const { away, doubt, repairs, reply, seen } = yield* repairsOf(["a", "b"])
+    away.add("a")
+    doubt()
+    away.clear()
+    repairs.resume()
+    reply(() => [undefined, "old"])
+    expect(seen).toMatchObject({ gets: 2, removed: 2 })
+  })
+)
+
+it.scoped("repeats a failed repair once for a new connection, and a refused one only after its pause", () =>
+  Effect.gen(function* () {
+    const { doubt, open, repairs, reply } = yield* repairsOf(["a"])
+    const readsAfter = (reason: Fault["reason"]) => {
+      reply(() => [{ reason, detail: "" }, undefined])
+      repairs.resume()
+      return open.length
+    }
+    const inASecond = Effect.map(TestClock.adjust("1 second"), () => open.length)
+    doubt()
+    expect([readsAfter("Reset"), yield* inASecond, readsAfter("BadReply"), yield* inASecond]).toEqual([1, 1, 0, 1])
+  })
+)
+
+it.scoped("leaves a repair that it has given up to the key's next command, which logs its removal", () =>
+  Effect.gen(function* () {
+    const { command, doubt, repairs, reply, seen } = yield* repairsOf(["a", "b"])
+    doubt()
+    for (let second = 0; second < 100; second++) {
+      reply(() => [{ reason: "Reset", detail: "" }, undefined])
+      yield* TestClock.adjust("1 second")
+    }
+    repairs.resume()
+    for (const key of ["a", "b"]) command(key)
+    reply(() => [undefined, "old"])
+    expect(seen).toMatchObject({ gets: 122, warnings: [{ keys: 2 }, { removed: 1 }, { removed: 1 }] })
+  })
+)
+
+it.scoped("does not take a late repair for the last write of a key that has been written since", () =>
+  Effect.gen(function* () {
+    const { command, doubt, removals, reply, settled } = yield* repairsOf(["a"])
+    removals.areSlow = true
+    doubt()
+    command("a")
+    reply(() => [undefined, "old"])
+    removals.open.shift()?.(undefined, 1)
+    settled.add("a", checksumOf("newer"))
+    removals.open.shift()?.(undefined, 0)
+    expect(settled.take().get("a")).toBe(checksumOf("newer"))
+  })
+)
+
 it.scoped("removes the marker of local values once for each loss, however many tag versions are missing", () =>
   Effect.gen(function* () {
     const { doubt, reply, seen, settled, writes } = yield* repairsOf(keysOn("shop:\u0001tag:", 1000))
@@ -172,6 +231,18 @@ describe("the repair of a key whose last write was the value new", () => {
     "removes nothing where there is no entry": [() => {}, null, false],
     "does not believe a server that has been replaced since it was asked": [
       (scene) => [scene.doubt(), answer(scene, "new")],
+      "old",
+      true
+    ],
+    "does not believe the removal by a server that has been replaced since": [
+      (scene) => {
+        scene.removals.areSlow = true
+        answer(scene, "old")
+        scene.doubt()
+        scene.removals.areSlow = false
+        scene.seen.removed = 0
+        scene.removals.open.shift()?.(undefined, 1)
+      },
       "old",
       true
     ],

@@ -1,0 +1,87 @@
+/** Which fences a client sends to a server after one may have lost writes. The test plays the servers. */
+import { describe, expect, it } from "@effect/vitest"
+import type { Fence } from "../../src/core/model/Fence.js"
+import { NoMoreServers } from "../../src/core/model/GhostDBError.js"
+import { claimPrefix } from "../../src/redis/connection/ClaimScripts.js"
+import type { OnReply } from "../../src/redis/connection/Connection.js"
+import { Claims } from "../../src/redis/consistency/Claims.js"
+import type { Route } from "../../src/redis/servers/Server.js"
+
+/** A server that has every claim, as a replica may that lacks the last writes. */
+const server = () => {
+  const route = { server: {}, send: (_: string, __: unknown, onReply: OnReply) => onReply(undefined, 1) }
+  // Nothing else is used here.
+  return route as unknown as Route
+}
+
+/** Takes a fence. `meanwhile` runs before the server's reply arrives. */
+const fenceOf = (claims: Claims, route: Route, meanwhile = () => {}) =>
+  new Promise<Fence>((resolve) => {
+    const send: Route["send"] = (_, __, onReply) => {
+      meanwhile()
+      onReply(undefined, `${claimPrefix}1`)
+    }
+    claims.claim({ ...route, send }, "key", false, (_, fence) => resolve(fence!))
+  })
+
+const uses: Record<string, (claims: Claims, route: Route, fence: Fence, onReply: OnReply) => void> = {
+  "is stored": (claims, route, fence, onReply) => claims.fill(route, "key", "1", 60, fence, onReply),
+  "is stored through a gateway": (claims, route, { text }, onReply) =>
+    claims.fill(route, "key", "1", 60, { text }, onReply),
+  "goes to late callers": (claims, route, fence, onReply) => claims.check(route, "key", fence, onReply)
+}
+
+describe.each(Object.entries(uses))("a loaded value %s", (_, use) => {
+  const setUp = () => {
+    const [claims, own, other] = [new Claims(), server(), server()]
+    const holds = (route: Route, fence: Fence) =>
+      new Promise((resolve) => use(claims, route, fence, (_, reply) => resolve(reply === 1)))
+    return { claims, holds, other, own }
+  }
+
+  it("only if its load began after each restart of its server", async () => {
+    const { claims, holds, own } = setUp()
+    for (const _ of ["first", "second"]) {
+      const before = await fenceOf(claims, own)
+      claims.invalidateFences(own.server)
+      const after = await fenceOf(claims, own)
+      expect([await holds(own, before), await holds(own, after)]).toEqual([false, true])
+    }
+  })
+
+  it("although another server has restarted", async () => {
+    const { claims, holds, other, own } = setUp()
+    const fence = await fenceOf(claims, own)
+    claims.invalidateFences(other.server)
+    expect(await holds(own, fence)).toBe(true)
+  })
+
+  it("where its slot has moved to, unless a server has failed during the load", async () => {
+    const { claims, holds, other, own } = setUp()
+    claims.invalidateFences(own.server)
+    const fence = await fenceOf(claims, own)
+    expect(await holds(other, fence)).toBe(true)
+    claims.invalidateFences(own.server)
+    expect(await holds(other, fence)).toBe(false)
+  })
+
+  it("in no case if the reply to its claim comes from a master that has been replaced", async () => {
+    const { claims, holds, other, own } = setUp()
+    const fence = await fenceOf(claims, own, () => claims.invalidateFences(own.server))
+    expect(await holds(other, fence)).toBe(false)
+  })
+
+  it("under another client's fence, which only the server can judge", async () => {
+    const { claims, holds, own } = setUp()
+    claims.invalidateFences(own.server)
+    expect(await holds(own, await fenceOf(new Claims(), own))).toBe(true)
+  })
+
+  it("in no case after an unknown error of a server that has run scripts before", async () => {
+    const { claims, holds, own } = setUp()
+    const error = new NoMoreServers({ failures: [{ node: "own", reason: "BadReply", detail: "ERR of a proxy" }] })
+    expect([claims.afterFailure(error, 0), claims.areTaken]).toEqual([undefined, false])
+    await fenceOf(claims, own)
+    expect([await holds(own, claims.afterFailure(error, 0)!), claims.areTaken]).toEqual([false, true])
+  })
+})
