@@ -85,3 +85,10 @@ describe.each(Object.entries(uses))("a loaded value %s", (_, use) => {
     expect([await holds(own, claims.afterFailure(error, 0)!), claims.areTaken]).toEqual([false, true])
   })
 })
+
+it("a key that another program uses gives no fence", () => {
+  const fences: Array<Fence | undefined> = []
+  const send: Route["send"] = (_, __, onReply) => onReply(undefined, null)
+  new Claims().claim({ ...server(), send }, "key", false, (_, fence) => fences.push(fence))
+  expect(fences).toEqual([undefined])
+})

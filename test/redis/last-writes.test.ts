@@ -218,6 +218,29 @@ it.scoped("removes the marker of local values once for each loss, however many t
   })
 )
 
+it.scoped(
+  "ends local values again for a version that is missing after the next loss, and not for one of this loss",
+  () =>
+    Effect.gen(function* () {
+      const [first, second, marker] = ["shop:\u0001tag:a", "shop:\u0001tag:b", "shop:\u0001tag:outbox-local"]
+      const { away, command, doubt, repairs, reply, writes } = yield* repairsOf([first, second, marker])
+      const listsMarker = (key: string) => {
+        command(key)
+        reply(() => [undefined, null])
+        const isListed = repairs.needsRepair(marker)
+        command(marker)
+        reply(() => [undefined, null])
+        return isListed
+      }
+      away.add("s")
+      doubt()
+      expect([marker, first, second].map(listsMarker)).toEqual([false, true, false])
+      writes.add(first, checksumOf("new"))
+      doubt()
+      expect(listsMarker(first)).toBe(true)
+    })
+)
+
 describe("the repair of a key whose last write was the value new", () => {
   type Scene = Effect.Effect.Success<ReturnType<typeof repairsOf>>
   const answer = ({ open }: Scene, value: string) => open.shift()?.[1](undefined, value)
