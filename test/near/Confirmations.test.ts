@@ -119,11 +119,45 @@ it.scoped("a confirmation that has come in time does not make the channel count 
   })
 )
 
-it.scoped("the log blames no refusal on a reason that a confirmation has disproved", () => {
+it.scoped("the log blames no lost round on a reason that a confirmation has disproved", () => {
   const { layer, lines } = recorder()
   return Effect.gen(function* () {
-    const { ahead, answer, read, reads, refuse } = yield* listening
-    yield* Effect.all([ahead, refuse(0, "an old node"), read(), answer(1), read(), refuse(2)])
+    const { ahead, answer, read, reads, receive, refuse } = yield* listening
+    yield* Effect.all([ahead, refuse(0, "an old node"), read(), answer(1), read(), receive({ _tag: "All" })])
     expect([reads, lines]).toEqual([[true, false], []])
   }).pipe(Effect.provide(layer))
 })
+
+it.scoped("no read waits for a silent channel again only because it has refused a probe", () =>
+  Effect.gen(function* () {
+    const { read, reads, refuse } = yield* listening
+    yield* Effect.all([read(), within(600, Effect.void), refuse(1), read()])
+    expect(reads).toEqual([false, false])
+  }).pipe(Effect.provide(recorder().layer))
+)
+
+it.scoped("a read stays behind the round that another read waits for, when an earlier one is answered", () =>
+  Effect.gen(function* () {
+    const { ahead, answer, read, rounds } = yield* listening
+    yield* Effect.all([ahead, read(), read(), answer(0)])
+    expect(rounds).toHaveLength(2)
+  })
+)
+
+it.scoped.each([
+  ["share a round once rounds are quick again", "answered", 1],
+  ["share a round after a slow one that was refused", "refused", 1],
+  ["do not wait for each other while rounds are slow, whatever else is answered", "overtaken", 2]
+] as const)("two reads %s", ([, past, sent]) =>
+  Effect.gen(function* () {
+    const { ahead, answer, read, refuse, rounds } = yield* listening
+    const slowly = within(300, Effect.void)
+    const steps: ReadonlyArray<Effect.Effect<unknown>> = {
+      answered: [ahead, slowly, answer(0), ahead, answer(1)],
+      refused: [ahead, slowly, refuse(0), ahead, answer(1)],
+      overtaken: [ahead, refuse(0), ahead, answer(0), slowly, answer(1)]
+    }[past]
+    yield* Effect.all([...steps, read(), read()])
+    expect(rounds).toHaveLength(2 + sent)
+  })
+)

@@ -3,6 +3,9 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Layer, Option, Schema, Scope, TestClock } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Service from "../../src/core/backend/Service.js"
+import { Hit } from "../../src/core/model/Answer.js"
+import { NearRequests } from "../../src/near/NearRequests.js"
+import { start } from "../cache/tables/scenes.js"
 import { settle } from "../support/cache.js"
 
 const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)
@@ -154,6 +157,59 @@ describe("concurrent gets through a near cache", () => {
       expect(yield* Effect.provide(GhostDB.get("key"), near)).toEqual(Option.some(2))
       expect(asked).toBe(2)
     }).pipe(Effect.provide(TestCluster.layer()))
+  )
+})
+
+describe("a later get sends a request of its own", () => {
+  /** Requests that give their number when `reply` is called, and that take long to end if they are interrupted. */
+  const setUp = Effect.fnUntraced(function* (isolatesCallers = false) {
+    const requests = new NearRequests({ ...Service.backendOf(yield* GhostDB).context, isolatesCallers })
+    const [replies, ended] = [Array.of<() => void>(), yield* Effect.makeLatch()]
+    const get = (variant = "usual") =>
+      start(
+        requests.get(["key"], {
+          variant,
+          hold: () => {},
+          ask: (_, onFound) =>
+            Effect.suspend(() => {
+              const number = replies.push(() => onFound(0, Exit.succeed(new Hit(number))))
+              return Effect.uninterruptible(ended.await)
+            })
+        })
+      )
+    /** Starts a further get, answers all requests, and gives the number of the one that has answered that get. */
+    const next = Effect.gen(function* () {
+      const later = yield* get()
+      for (const reply of replies) reply()
+      const [result] = yield* Effect.zipRight(ended.open, Fiber.join(later))
+      return yield* result!
+    })
+    return { get, next, replies, requests }
+  })
+  type Scene = Effect.Effect.Success<ReturnType<typeof setUp>>
+
+  const cases: Record<string, (scene: Scene) => Effect.Effect<unknown>> = {
+    "has been answered, while one of another kind is still open": ({ get, replies }) =>
+      Effect.map(Effect.all([get(), get("strict")]), () => replies[0]?.()),
+    "has lost its last caller, and is still ending": ({ get }) =>
+      Effect.zipRight(Effect.flatMap(get(), (fiber) => Fiber.interrupt(fiber)), get("strict")),
+    "was sent before a write": ({ get, requests }) =>
+      Effect.map(Effect.all([get(), get("strict")]), () => requests.write("key"))
+  }
+  for (const [state, before] of Object.entries(cases)) {
+    it.scoped(`if the earlier one ${state}`, () =>
+      Effect.gen(function* () {
+        const scene = yield* setUp()
+        expect(yield* Effect.zipRight(before(scene), scene.next)).toMatchObject({ value: 3 })
+      }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
+    )
+  }
+
+  it.scoped("where the runtime may drop the earlier caller's work", () =>
+    Effect.gen(function* () {
+      const { get, next } = yield* setUp(true)
+      expect(yield* Effect.zipRight(get(), next)).toMatchObject({ value: 2 })
+    }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
   )
 })
 

@@ -16,11 +16,12 @@ const ofOlderNode: Reply = { status: 200, body: '{"Message":"Pong!"}' }
 
 /** A connection whose requests wait for `answer`. `positions` has the position that each of them has named. */
 const line = Effect.map(Queue.unbounded<Reply>(), (replies) => {
-  const positions: Array<unknown> = []
+  const [positions, released] = [Array.of<unknown>(), Array.of<string>()]
   return {
     positions,
+    released,
     answer: (...some: ReadonlyArray<Reply>) => Effect.zipRight(Queue.offerAll(replies, some), settle),
-    release: () => Effect.void,
+    release: (node: string) => Effect.sync(() => void released.push(node)),
     post: (_node: string, _command: string, body: string) => {
       positions.push(JSON.parse(body).After)
       return Queue.take(replies)
@@ -32,14 +33,16 @@ const line = Effect.map(Queue.unbounded<Reply>(), (replies) => {
 const following = Effect.gen(function* () {
   const lines = yield* Effect.all({ polls: line, confirmations: line })
   const reports: Array<NodeWrites.Report> = []
-  const follower = { report: reports.push.bind(reports), check: Effect.void, allConfirm: () => true }
+  const checks = { count: 0 }
+  const check = Effect.sync(() => void checks.count++)
+  const follower = { report: reports.push.bind(reports), check, allConfirm: () => true }
   const { confirm, listen } = NodeWrites.make(lines, "node", yield* Effect.clock, follower)
   const poll = (reply: Reply) => Effect.all([lines.polls.answer(reply), TestClock.adjust(500), settle])
   yield* Effect.zipRight(start(listen), poll(news("0", null)))
   reports.length = 0
   const confirmBy = (...replies: ReadonlyArray<Reply>) =>
     Effect.zipRight(lines.confirmations.answer(...replies), confirm)
-  return { ...lines, confirm, confirmBy, poll, reports }
+  return { ...lines, checks, confirm, confirmBy, poll, reports }
 })
 
 it.scoped("a confirmation reports each of its replies: keys, a flush, and what the node owes", () =>
@@ -84,5 +87,36 @@ it.scoped("a node that cannot confirm is asked again once another has taken its 
     expect(yield* Effect.zipRight(poll(news("1", ["a"])), confirm)).toBe("Unable")
     yield* poll(news("new", null))
     expect(yield* confirmBy(news("new", []))).toBe("Confirmed")
+  })
+)
+
+it.scoped("a write that both a confirmation and a poll bring drops its key once", () =>
+  Effect.gen(function* () {
+    const { confirmBy, poll, reports } = yield* following
+    yield* Effect.zipRight(confirmBy(news("1", ["a"])), poll(news("1", ["a"])))
+    expect(reports).toMatchObject([{ keys: ["a"] }, { keys: [] }])
+  })
+)
+
+it.scoped("the next poll does not wait while the node has more writes, or long while it owes some", () =>
+  Effect.gen(function* () {
+    const { confirmBy, polls } = yield* following
+    yield* polls.answer(news("1", [], { More: true }), news("2", [], { More: true }))
+    expect(polls.positions.at(-1)).toBe("2")
+    yield* Effect.all([
+      confirmBy(news("2", [])),
+      confirmBy(news("2", [], { Owed: ["x"] })),
+      polls.answer(news("3", []))
+    ])
+    yield* Effect.zipRight(TestClock.adjust(25), settle)
+    expect(polls.positions.at(-1)).toBe("3")
+  })
+)
+
+it.scoped("a failed poll closes both connections, which may hang, and lets the client look for the node", () =>
+  Effect.gen(function* () {
+    const { checks, confirmations, poll, polls } = yield* following
+    yield* Effect.forEach([failure, ofOlderNode], poll)
+    expect([polls.released, confirmations.released, checks.count]).toEqual([["node"], ["node"], 1])
   })
 )

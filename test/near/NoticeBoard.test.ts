@@ -10,10 +10,10 @@ import { settle } from "../support/cache.js"
 import { makeServer, noAnswer, onWrites, type Server } from "./processes.js"
 
 const processOn = Effect.fnUntraced(function* (server: Server) {
-  const network = yield* server.connect()
+  const network = yield* server.connect({ failOpen: true })
   const reports: Array<Report> = []
   const board = new NoticeBoard(Service.backendOf(network.db), yield* Effect.clock, (report) => reports.push(report))
-  const visit = Effect.flatMap(start(board.run()), Fiber.interrupt)
+  const visit = Effect.flatMap(start(board.run()), (fiber) => Fiber.interrupt(fiber))
   yield* visit
   return {
     ...network,
@@ -90,7 +90,7 @@ describe("a reader", () => {
     })
   )
 
-  it.scoped("stops answering when it cannot read the board", () =>
+  it.scoped("stops answering when it cannot read the board, although its client fails open", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp
       expect(yield* reader.during(() => noAnswer, reader.news)).toBe("Silent")

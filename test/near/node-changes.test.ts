@@ -34,7 +34,7 @@ const topologyOf = (live: string, { dead = "", since = 0 } = {}): Topology => {
 }
 
 /** A channel that has heard of the nodes `a` and `b`. They confirm at once, and their polls wait for `answer`. */
-const setUp = Effect.gen(function* () {
+const beginningWith = Effect.fnUntraced(function* (first: Topology) {
   const network = yield* (yield* makeServer()).connect()
   const queue = Queue.unbounded<Reply>()
   const polls: Record<string, Queue.Queue<Reply>> = yield* Effect.all({ a: queue, b: queue, c: queue })
@@ -50,7 +50,7 @@ const setUp = Effect.gen(function* () {
   const answer = (node: string, reply: Reply) => Effect.zipRight(Queue.offer(polls[node]!, reply), settle)
   const change = (topology: Topology) => Effect.zipRight(Queue.offer(topologies, topology), settle)
   const making = yield* start(ThroughNodes.make(backend))
-  yield* Effect.all([change(topologyOf("ab")), answer("a", news(null)), answer("b", news(null))])
+  yield* Effect.all([change(first), answer("a", news(null)), answer("b", news(null))])
   const channel = yield* Fiber.join(making)
   const subscribe = Effect.suspend(() => {
     const messages: Array<Timed> = []
@@ -81,6 +81,8 @@ const setUp = Effect.gen(function* () {
   }
 })
 
+const setUp = beginningWith(topologyOf("ab"))
+
 const silence = { _tag: "All", silent: true }
 const afresh = { _tag: "All", until: expect.any(Number) }
 
@@ -98,6 +100,13 @@ describe("near caches drop everything", () => {
       const { change, heard } = yield* setUp
       expect(yield* heard(change(topologyOf("ab", { dead: "c" })))).toEqual([{ ...afresh, isPartial: true }])
       expect(yield* heard(change(topologyOf("ab")))).toEqual([afresh])
+    })
+  )
+
+  it.scoped("when they subscribe, if a node has been dead from the start", () =>
+    Effect.gen(function* () {
+      const { subscribe } = yield* beginningWith(topologyOf("ab", { dead: "c" }))
+      expect(yield* subscribe).toEqual([{ ...afresh, isPartial: true }])
     })
   )
 
@@ -198,3 +207,12 @@ describe("other processes learn from the notice board", () => {
     })
   )
 })
+
+it.scoped("near caches that share a channel hear at once of each other's writes while it needs the board", () =>
+  Effect.gen(function* () {
+    const { answer, channel, heard } = yield* setUp
+    yield* Effect.all([answer("a", failure), answer("a", ofOlderNode)])
+    const write = { _tag: "Keys", keys: ["key"], from: "one" } as const
+    expect(yield* heard(Effect.zipRight(channel.publish(write), settle))).toMatchObject([write])
+  })
+)

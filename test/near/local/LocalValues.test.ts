@@ -2,6 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import type { Flight } from "../../../src/cache/flight/Flight.js"
+import * as PendingRemovals from "../../../src/cache/flight/PendingRemovals.js"
 import type { Use } from "../../../src/cache/load/LocalPath.js"
 import type { Memory } from "../../../src/core/backend/Backend.js"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
@@ -14,8 +15,9 @@ import { makeServer } from "../processes.js"
 const setUp = Effect.gen(function* () {
   const backend = Service.backendOf((yield* (yield* makeServer()).connect()).db)
   const channel = { hearsAll: true, answers: Array.of<() => boolean>() }
+  const context = { ...backend.context, channel: Effect.never }
   const local = LocalValues.make({
-    context: { ...backend.context, channel: Effect.never },
+    context,
     now: () => 0,
     hearsAll: () => channel.hearsAll,
     drop: () => {},
@@ -32,6 +34,7 @@ const setUp = Effect.gen(function* () {
   return {
     channel,
     local,
+    hide: () => PendingRemovals.of(context).add(ReservedKeys.tag("row"), PendingRemovals.withoutRetries()),
     /** Enters the path. The first confirmations give these answers, and later ones succeed. */
     enter: (...answers: Array<() => boolean>) =>
       Fibers.withCaller((fiber) => {
@@ -81,6 +84,7 @@ describe("a load that begins after its read has entered", () => {
       true
     ],
     "is not kept if the marker has gone": [({ local }) => local.written(ReservedKeys.localMarker), false],
+    "is not kept if its tag is hidden": [({ hide }) => hide(), false],
     "is not kept if a server goes unheard": [({ channel }) => Object.assign(channel, { hearsAll: false }), false]
   }
 

@@ -1,3 +1,5 @@
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
 import { expect, it } from "@effect/vitest"
 import { TagIndex } from "../../../src/near/local/TagIndex.js"
 
@@ -20,4 +22,19 @@ it("a reloaded value lasts until the next write, although the one that it replac
   expect(reloaded.isWritten()).toBe(false)
   index.written("tag")
   expect(reloaded.isWritten()).toBe(true)
+})
+
+it("the tags of values that have left take no memory", () => {
+  setFlagsFromString("--expose-gc")
+  const collect: () => void = runInNewContext("gc")
+  const heap = () => {
+    collect()
+    return process.memoryUsage().heapUsed
+  }
+  const [index, before] = [new TagIndex(), heap()]
+  const staying = index.add(["staying"])
+  for (let tag = 0; tag < 4000; tag++) index.add([Buffer.alloc(10_000, `${tag} `).toString()]).release()
+  expect(heap() - before).toBeLessThan(20_000_000)
+  index.allWritten()
+  expect(staying.isWritten()).toBe(true)
 })

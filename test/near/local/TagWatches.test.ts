@@ -41,3 +41,19 @@ it("callers stop joining a running load only when their own process writes a tag
   for (const tag of ["own", "foreign", "ended"]) watches.written(tag, tag !== "foreign")
   expect(retired).toEqual(["own"])
 })
+
+it.each([
+  ["while no load ran", 9999, "before"],
+  ["during a load that has ended", 9999, "after"],
+  ["that have filled the list", 10_000, "never"]
+])("reports from before a load, %s, do not cost it the tags that it names late", (_, count, ends) => {
+  const watches = new TagWatches(() => false)
+  const watch = () => watches.start(new Set(), true, () => {})
+  const earlier = watch()
+  if (ends === "before") earlier.release()
+  for (let other = 0; other < count; other++) watches.written(`other ${other}`, false)
+  if (ends === "after") earlier.release()
+  const later = watch()
+  watches.written("one more", false)
+  expect(later.isUnwritten(["late"])).toBe(true)
+})

@@ -43,6 +43,14 @@ describe("a local query", () => {
     })
   )
 
+  it.scoped("gives no value to another version of itself", () =>
+    Effect.gen(function* () {
+      const { reader, source } = yield* setUp()
+      const read = (version: string) => reader(Outbox.query("rows", () => source.effect, { ...options, version })(1))
+      expect(yield* Effect.forEach(["a", "b", "a", "b"], read)).toEqual([1, 2, 1, 2])
+    })
+  )
+
   it.scoped("caches a failure until its row is written, if it is told to", () =>
     Effect.gen(function* () {
       const { reader, source, writer } = yield* setUp()
