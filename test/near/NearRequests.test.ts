@@ -192,7 +192,10 @@ describe("a later get sends a request of its own", () => {
     "has been answered, while one of another kind is still open": ({ get, replies }) =>
       Effect.map(Effect.all([get(), get("strict")]), () => replies[0]?.()),
     "has lost its last caller, and is still ending": ({ get }) =>
-      Effect.zipRight(Effect.flatMap(get(), (fiber) => Fiber.interrupt(fiber)), get("strict")),
+      Effect.zipRight(
+        Effect.flatMap(get(), (fiber) => Fiber.interrupt(fiber)),
+        get("strict")
+      ),
     "was sent before a write": ({ get, requests }) =>
       Effect.map(Effect.all([get(), get("strict")]), () => requests.write("key"))
   }

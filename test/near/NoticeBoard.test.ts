@@ -7,12 +7,14 @@ import { type Report, trustTime } from "../../src/near/NodeWrites.js"
 import { NoticeBoard } from "../../src/near/NoticeBoard.js"
 import { start } from "../cache/tables/scenes.js"
 import { settle } from "../support/cache.js"
-import { makeServer, noAnswer, onWrites, type Server } from "./processes.js"
+import { makeServer, nearCacheOn, noAnswer, onWrites, type Server } from "./processes.js"
 
 const processOn = Effect.fnUntraced(function* (server: Server) {
   const network = yield* server.connect({ failOpen: true })
   const reports: Array<Report> = []
-  const board = new NoticeBoard(Service.backendOf(network.db), yield* Effect.clock, (report) => reports.push(report))
+  // A channel may be made on a client with a near cache, which must not answer for the board.
+  const { db } = yield* nearCacheOn(network.db)
+  const board = new NoticeBoard(Service.backendOf(db), yield* Effect.clock, (report) => reports.push(report))
   const visit = Effect.flatMap(start(board.run()), (fiber) => Fiber.interrupt(fiber))
   yield* visit
   return {

@@ -190,6 +190,15 @@ describe("a consistent near cache", () => {
     })
   )
 
+  it.scoped("holds no lock, even for a read that trusts memory", () =>
+    Effect.gen(function* () {
+      const { near } = yield* setUp()
+      yield* near.clear
+      yield* Service.backendOf(near.db).getMany([ReservedKeys.lock("key")], { trustsMemory: true })
+      expect(yield* near.stats).toMatchObject({ size: 0 })
+    })
+  )
+
   it.scoped("holds no absence if its channel may miss the first write of a key", () =>
     Effect.gen(function* () {
       const { db, near } = yield* setUp({ missesNewKeys: true })

@@ -148,7 +148,7 @@ describe("the next round", () => {
       }
       return turns
     }
-    return { alone, behindAnother, rounds, turnsOf }
+    return { alone, behindAnother, rounds, state, turnsOf }
   }
 
   it("waits for a turn only while callers meet", async () => {
@@ -175,6 +175,14 @@ describe("the next round", () => {
     behindAnother()
     for (const read of [writer, () => {}, writer, alone]) turns.push(await turnsOf(read))
     expect(turns).toEqual([0, 10, 0, 4])
+  })
+
+  it("leaves once for a lone caller and a writer who come together", async () => {
+    const { alone, rounds, state } = setUp()
+    alone()
+    rounds.hurry()
+    await turn()
+    expect(state.sent).toBe(1)
   })
 
   it("waits for no turn after a refusal", async () => {
