@@ -12,8 +12,8 @@ const namesOf = (ring: Ring.Ring) => [...Ring.nodes(ring)].sort().join(" ")
 
 /** The names are compared too, because all rings of a single node have the same id. */
 const changeOf = (before: Ring.Ring, after: Ring.Ring): RingChange | undefined => {
-  if (namesOf(before) !== namesOf(after)) return namesOf(before) === "" ? "first" : "nodes"
-  return idOf(before) === idOf(after) ? undefined : "replicas"
+  if (namesOf(before) === namesOf(after) && idOf(before) === idOf(after)) return undefined
+  return namesOf(before) === "" ? "first" : "replicas"
 }
 
 export const make = (ref: StateRef): RingReports => {

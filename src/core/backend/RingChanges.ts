@@ -11,8 +11,8 @@ export interface RingChanges {
 }
 
 /**
- * The client has got its `"first"` nodes, other `"nodes"`, or only another number of `"replicas"`.
+ * The client has got its `"first"` nodes, or its ring has other `"replicas"`: those of other nodes, or another number.
  *
- * COMPAT(0.10.0, programs): The outbox of a second copy of that release tells the last two apart.
+ * COMPAT(0.10.0, programs): The outbox of a second copy of that release always invalidates for that word.
  */
-export type RingChange = "first" | "nodes" | "replicas"
+export type RingChange = "first" | "replicas"
