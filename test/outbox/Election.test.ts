@@ -1,4 +1,5 @@
 /** Who gets a claim, over hours and days. */
+import { FastCheck } from "effect"
 import { expect, it } from "vitest"
 import * as Election from "../../src/outbox/check/claims/Election.js"
 
@@ -52,4 +53,24 @@ it("a GhostDBMemory keeps its claim from another while it runs, and not from a c
 it("any number of them cost no cache on a server its place", () => {
   const [servers, memories] = [[..."abcdefg"], ["m1", "m2", "m3"]]
   expect(holdersAfter(...[...servers, ...memories].map((id): Check => [0, id]))).toBe([...servers, "m3"].join())
+})
+
+it("caches on servers fare alike beside any number of them and beside tests", () => {
+  const caches = ["a1", "a2", "b", "c", "m1", "m2", "m3"]
+  const check = FastCheck.tuple(FastCheck.nat(3), FastCheck.constantFrom(...caches), FastCheck.subarray(caches))
+  const isAlike = (steps: ReadonlyArray<[pause: number, cache: string, running: Array<string>]>) => {
+    let hour = 0
+    const checks = steps.map(([pause, cache, running]): Check => {
+      hour += pause
+      return [hour, cache, ...running]
+    })
+    const ofTests = checks.map(
+      ([hour, cache, ...running]): Check => [hour, cache.replace(/m\d/, Election.inProcess), ...running]
+    )
+    expect(holdersAfter(...checks)?.replace(/m\d/, Election.inProcess)).toBe(holdersAfter(...ofTests))
+  }
+  FastCheck.assert(FastCheck.property(FastCheck.array(check, { maxLength: 30, size: "max" }), isAlike), {
+    seed: 1,
+    numRuns: 500
+  })
 })

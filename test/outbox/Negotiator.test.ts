@@ -102,8 +102,8 @@ it.scopedLive("an update waits for the one before it, whose late answer would un
     database.ahead.push(answer.await, Effect.void)
     const both = yield* Effect.fork(Effect.all([layer.role, layer.role], { concurrency: 2 }))
     yield* settle
-    expect(database.ahead).toHaveLength(1)
-    expect(yield* Effect.zipRight(answer.open, Fiber.join(both))).toEqual(["holder", "holder"])
+    const unsent = database.ahead.length
+    expect([unsent, ...(yield* Effect.zipRight(answer.open, Fiber.join(both)))]).toEqual([1, "holder", "holder"])
   })
 )
 

@@ -250,7 +250,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       yield* first.stop
       const later = yield* processOf(other)
       const page = readFileSync(join(root, "examples/guide/outbox-administration.md"), "utf8")
-      yield* Effect.zipRight(run(/^update ghostdb\.ghostdb_outbox_claims .*/m.exec(page)![0]), later(check))
+      yield* Effect.zipRight(
+        run(/^update ghostdb\.ghostdb_outbox_claims [^`]*/m.exec(page)![0].replace("todos", "members")),
+        later(check)
+      )
       expect([yield* (yield* processOf(production))(isCached()), yield* later(isCached())]).toEqual([false, true])
     })
 

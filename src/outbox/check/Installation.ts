@@ -17,7 +17,7 @@ import * as LostCommits from "./LostCommits.js"
 
 export interface Installation extends Inspection.Inspection, LostCommits.Observation {
   readonly schema: string
-  /** The values of `CatalogVersions.exact` and of `Watch.coarseVersion` from before the rules were inspected. */
+  /** The values of `CatalogVersions.exact` and of `CatalogWatch.coarseVersion` from before the rules were inspected. */
   readonly exactVersion: string
   readonly coarseVersion: string
   /** The file of the table of notes. It gets another one when it is truncated or made anew. */

@@ -8,7 +8,7 @@
  * | `claims.state` | a `Claim` of `check/claims/Election.ts`                                                 |
  * | `claims.heir`  | the id of the cache to which an administrator hands the claim                           |
  * | `claims.epoch` | a number that grows with each change of a `state`. The highest is the outbox's epoch    |
- * | `layers.held`  | for each queue that a running layer holds, the id of its cache                          |
+ * | `layers.held`  | for each queue that a running layer holds, the id of its cache, or its `memory`         |
  * | `layers.place` | the oids of the database and the table, since no layer runs on a copy that has its rows |
  * | `layers.seen`  | when the layer has last reported                                                        |
  * | `layers.until` | when the layer counts as ended, unless it reports again                                 |

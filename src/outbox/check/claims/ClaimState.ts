@@ -103,7 +103,7 @@ export const wanted = (self: ClaimState, { epoch, now }: Answer, taken: Readonly
 export const changesOf = ({ agreed, found }: ClaimState): ReadonlyArray<readonly [string, Election.Claim]> =>
   [...agreed].filter(([queue, claim]) => claim !== found.get(queue)?.claim)
 
-/** The id under which the layer counts as running, for each queue that it holds. A test's layer never does. */
+/** The id under which the layer counts as running, for each queue that it holds. Nobody runs as `inProcess`. */
 export const heldIds = ({ own, standing }: ClaimState): Readonly<Record<string, string>> => {
   const ids = [...standing.held].map(([queue, { cache }]) => [queue, own.memory ?? cache])
   return Object.fromEntries(ids.filter(([, id]) => id !== Election.inProcess))

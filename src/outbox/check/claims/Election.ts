@@ -92,7 +92,7 @@ const restored = (stored: Claim | undefined, remembered: Claim | undefined, own:
   if (stored === undefined || remembered === undefined || stored.created <= remembered.created)
     return stored ?? remembered
   const wasHolder = ownHolder(own, remembered) !== undefined
-  const isForeign = !stored.holders.some((holder) => isOwn(own, holder))
+  const isForeign = !stored.holders.some(({ cache }) => own.owns(cache))
   return wasHolder && isForeign ? { ...remembered, holders: withNewMarks(remembered.holders) } : stored
 }
 
