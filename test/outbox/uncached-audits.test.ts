@@ -6,7 +6,7 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
 import { until } from "../support/until.js"
 import { cacheAt, processOf } from "./caches.js"
-import { isolated, run, serverLayer, value, withSingleWrites } from "./support.js"
+import { isolated, run, serverLayer, session, value, withSingleWrites } from "./support.js"
 import { findingOf, load, storeOf } from "./whereAudits.js"
 
 const todos = Outbox.table(
@@ -46,23 +46,28 @@ const readers = {
 
 const audited = processOf({ layer: GhostDB.audited(Layer.fresh(GhostDBTest)) }, [todos])
 
-/** Starts the tests' process, and has it check its triggers after these statements. */
-const after = (...statements: ReadonlyArray<string>) =>
-  Effect.tap(audited, (tests) =>
-    tests(Effect.zipRight(run(...statements), withSingleWrites(run("drop table if exists other"))))
-  )
-
 const states = {
   "a holder": audited,
   "a guest": Effect.zipRight(
     Effect.flatMap(cacheAt("development"), (cache) => processOf(cache, [todos])),
     audited
   ),
-  "a layer whose triggers are disabled": after("alter table todos disable trigger all"),
-  "a layer whose queue another table shares": after(
-    "create schema billing",
-    "create table billing.todos (like todos)",
-    `set search_path = billing; ${Outbox.migration([Outbox.table("todos")])}; reset search_path`
+  // A writer has the triggers checked after a statement that drops something.
+  "a layer whose triggers are disabled": Effect.tap(audited, (tests) =>
+    tests(withSingleWrites(run("alter table todos disable trigger all", "drop table if exists other")))
+  ),
+  "a layer whose queue another table shares": Effect.zipRight(
+    Effect.flatMap(session(), (billing) =>
+      billing(
+        run(
+          "create schema billing",
+          "set search_path = billing",
+          "create table todos ()",
+          Outbox.migration([Outbox.table("todos")])
+        )
+      )
+    ),
+    audited
   )
 }
 
