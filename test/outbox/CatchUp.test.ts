@@ -123,7 +123,7 @@ it.scopedLive("a writer whose run fails after a failover hides the tables for th
     } as never)
     const { onUnapplied, wait } = waitFrom(10)
     yield* wait
-    onUnapplied()
+    onUnapplied!()
     expect(hidden).toEqual([{ since: 0, before: undefined }, undefined])
   })
 )
