@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process"
 import { connect } from "node:net"
 import { Data, Effect, type Option, Queue, Schedule, type Scope } from "effect"
 import { freePort } from "../../support/ports.js"
+import { fixedHeap } from "./calls/heap.js"
 
 /** A process failed to start, to answer or to keep running. */
 export class ProcessError extends Data.TaggedError("ProcessError")<{ readonly message: string }> {}
@@ -45,11 +46,11 @@ export interface Script {
   readonly ask: (message: number | object | string) => Effect.Effect<unknown, ProcessError>
 }
 
-/** Starts a script, on this Node.js unless `runtime` names another program. */
+/** Starts a script, on this Node.js with a fixed heap unless `nodeArgs` and `runtime` say otherwise. */
 export const script = (
   path: string,
   args: ReadonlyArray<string>,
-  nodeArgs: ReadonlyArray<string> = [],
+  nodeArgs: ReadonlyArray<string> = fixedHeap,
   runtime = process.execPath
 ): Effect.Effect<Script, never, Scope.Scope> =>
   Effect.gen(function* () {

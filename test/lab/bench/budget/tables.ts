@@ -1,5 +1,6 @@
 /** The tables of what an application on Drizzle spends on a transaction, on a lone hit, and while it is idle. */
 import { Array as Arr, Effect } from "effect"
+import { fixedHeap } from "../calls/heap.js"
 import { scriptIn } from "../compile.js"
 import { shown, type Tables } from "../guide/cells.js"
 import { turnsOf } from "../guide/measure.js"
@@ -37,7 +38,8 @@ const idleRow: Row = { label: "an idle second", work: "idle", callers: 0, count:
 const rows = [...busyRows, idleRow]
 
 const start = Effect.fnUntraced(function* (name: string, from: string, task: Task, bun: string | undefined) {
-  const { ask, receive } = yield* script(scriptIn(from, "budget/process"), [JSON.stringify(task)], [], bun)
+  const nodeArgs = bun === undefined ? fixedHeap : []
+  const { ask, receive } = yield* script(scriptIn(from, "budget/process"), [JSON.stringify(task)], nodeArgs, bun)
   yield* receive
   const run = <Answer>(type: Message["type"], round: Round) =>
     Effect.map(ask({ ...round, type } satisfies Message), (answer) => answer as Answer)

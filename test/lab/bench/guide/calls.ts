@@ -1,5 +1,6 @@
 /** The table of the calls that applications make, beside other libraries. */
 import { Effect } from "effect"
+import { fixedHeap } from "../calls/heap.js"
 import { others, rows } from "../calls/rows.js"
 import { table } from "../report.js"
 import { besideOf, comparison, ratioOf, shown, type Tables, tripsOf } from "./cells.js"
@@ -25,7 +26,7 @@ export const make = Effect.fnUntraced(function* (options: Options) {
 
 /** A table of the plain hits: their CPU time with Effect 4's schema compiler, divided by that without. */
 export const ofCompiler = Effect.fnUntraced(function* (options: Options) {
-  const nodeArgs = ["--import", import.meta.resolve("effect4/schema/SchemaJITCompiler/enable")]
+  const nodeArgs = [...fixedHeap, "--import", import.meta.resolve("effect4/schema/SchemaJITCompiler/enable")]
   const lines = [["call", "with the compiler ÷ without"]]
   for (const row of rows) {
     if ((row.call !== "hit" && row.call !== "near") || row.hasTags || row.sharesValues) continue

@@ -66,7 +66,7 @@ export const make = Effect.fnUntraced(function* (rounds: number) {
   )
   const { port } = yield* Servers.redis
   const cpuOf = (file: string) =>
-    Effect.scoped(Effect.flatMap(script(file, [String(port)]), ({ receive }) => Effect.map(receive, Number)))
+    Effect.scoped(Effect.flatMap(script(file, [String(port)], []), ({ receive }) => Effect.map(receive, Number)))
   const round = Effect.forEach(programs, ({ files }) => Effect.forEach(files, cpuOf))
   // The first round reads the files from the disk.
   const all = Arr.drop(yield* Effect.replicateEffect(round, 1 + rounds), 1)

@@ -66,6 +66,7 @@ export const deploy = Effect.fnUntraced(function* (contender: Contender, from: s
       process: sum(turns.map((one) => one.process)),
       mainThread: sum(turns.map((one) => one.mainThread)),
       loads: sum(turns.map((one) => one.loads)),
+      allocated: sum(turns.map((one) => one.allocated)),
       postgres,
       cache: nodes.length > 0 ? nodesAfter - nodesBefore : redis,
       keys: nodes.length > 0 ? (sent.get ?? 0) : (yield* counted).keys,

@@ -24,6 +24,8 @@ export interface Metered extends Block {
   readonly cache: number
   readonly loads: number
   readonly keys: number
+  /** The bytes that its processes have allocated. */
+  readonly allocated: number
   readonly sent: Sent
 }
 
@@ -64,7 +66,7 @@ const p99Of = (latencies: ReadonlyArray<number>) =>
 export const figuresOf = (blocks: ReadonlyArray<Metered>) => {
   const requests = sum(blocks.map(({ responses }) => responses.length))
   const latencies = blocks.flatMap(({ reads, writes }) => [...reads, ...writes])
-  const each = (figure: "process" | "mainThread" | "postgres" | "cache" | "loads" | "keys") =>
+  const each = (figure: "process" | "mainThread" | "postgres" | "cache" | "loads" | "keys" | "allocated") =>
     sum(blocks.map((block) => block[figure])) / requests
   const { statement = 0, ...commands } = total(blocks.map(({ sent }) => sent))
   return {
@@ -80,6 +82,7 @@ export const figuresOf = (blocks: ReadonlyArray<Metered>) => {
     rate: 1000 / mean(blocks.map(({ pace }) => pace)),
     misses: each("loads"),
     keys: each("keys"),
+    kilobytes: each("allocated") / 1000,
     statements: statement / requests,
     commands: sum(Object.values(commands)) / requests,
     confirmations: ((commands.PING ?? 0) + (commands.confirmation ?? 0)) / requests,

@@ -8,6 +8,7 @@ import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
+import { meterHeap } from "../calls/heap.js"
 import { host, type Place } from "../calls/Place.js"
 import { answerWith } from "./answering.js"
 import { Api } from "./app/Api.js"
@@ -46,6 +47,8 @@ export interface Turn {
   readonly process: number
   readonly mainThread: number
   readonly loads: number
+  /** The bytes that the process has allocated. */
+  readonly allocated: number
   readonly sent: Wire.Sent
 }
 
@@ -102,6 +105,7 @@ const spent = () => {
 }
 
 let before = spent()
+let allocated = () => 0
 
 answerWith(async (message: Message) => {
   switch (message.type) {
@@ -113,13 +117,14 @@ answerWith(async (message: Message) => {
     case "begin turn":
       wire.take()
       loads = 0
+      allocated = meterHeap()
       before = spent()
       return clock.start()
     case "end turn": {
       clock.stop()
       const after = spent()
-      const mainThread = after.mainThread - before.mainThread
-      return { process: after.process - before.process, mainThread, loads, sent: wire.take() } satisfies Turn
+      const cpu = { process: after.process - before.process, mainThread: after.mainThread - before.mainThread }
+      return { ...cpu, loads, allocated: allocated(), sent: wire.take() } satisfies Turn
     }
     case "held":
       return held?.()

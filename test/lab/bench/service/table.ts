@@ -60,6 +60,7 @@ const counts: ReadonlyArray<Column> = [
   absolute("keys read", "keys"),
   absolute("confirmations", "confirmations"),
   absolute("statements", "statements"),
+  absolute("allocated", "kilobytes", " KB"),
   [
     "commands by name",
     ({ figures }) =>
@@ -119,7 +120,13 @@ const tableOf = (title: string, columns: ReadonlyArray<Column>, mixes: ReadonlyA
   ])
 
 /** The figures that are compared between checkouts without a confidence interval, by their headings. */
-const ofCheckouts = { p99: "p99", "a block's p99": "p99OfBlock", "a write": "write", statements: "statements" } as const
+const ofCheckouts = {
+  p99: "p99",
+  "a block's p99": "p99OfBlock",
+  "a write": "write",
+  statements: "statements",
+  allocated: "kilobytes"
+} as const
 
 /** The table that divides this checkout's figures by those of the same contender in each other one, if there is any. */
 const besideCheckouts = (mixes: ReadonlyArray<Measured>): ReadonlyArray<string> => {
