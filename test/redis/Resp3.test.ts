@@ -19,6 +19,8 @@ const replies: ReadonlyArray<readonly [text: string, reply: Reply, isPushed?: tr
   ["%2\r\n+proto\r\n:3\r\n+modules\r\n*0\r\n", ["proto", "3", "modules", []]],
   ["~1\r\n*2\r\n:1\r\n_\r\n", [["1", null]]],
   ["|1\r\n+ttl\r\n:9\r\n+value\r\n", "value"],
+  ["*2\r\n|1\r\n+ttl\r\n*1\r\n:9\r\n:1\r\n|0\r\n%0\r\n", ["1", []]],
+  ["*2\r\n-ERR one\r\n=-1\r\n", [new ReplyError("ERR one"), null]],
   [">2\r\n$10\r\ninvalidate\r\n*2\r\n$3\r\np:a\r\n$3\r\np:b\r\n", ["invalidate", ["p:a", "p:b"]], true],
   [">2\r\n$10\r\ninvalidate\r\n_\r\n", ["invalidate", null], true]
 ]

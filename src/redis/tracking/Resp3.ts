@@ -10,6 +10,13 @@ export type Reply = string | null | ReplyError | ReadonlyArray<Reply>
 
 const lineEnd = "\r\n"
 
+/** A list, a map, a pushed message or an attribute that still lacks items. */
+interface Aggregate {
+  readonly type: string
+  readonly items: Array<Reply>
+  readonly length: number
+}
+
 /**
  * Calls `onReply` with each reply and each pushed message. The returned function takes the next bytes, and throws if
  * they are not RESP3.
@@ -17,73 +24,53 @@ const lineEnd = "\r\n"
 export const reader = (onReply: (reply: Reply, isPushed: boolean) => void): ((bytes: Buffer) => void) => {
   let bytes: Buffer = Buffer.alloc(0)
   let at = 0
+  /** The innermost comes last. */
+  const open: Array<Aggregate> = []
 
-  /** Reads `length` bytes and the line end after them, and returns the text. Each `yield` waits for more bytes. */
-  function* text(length: number): Generator<void, string> {
-    while (bytes.length < at + length + lineEnd.length) yield
-    const start = at
-    at += length + lineEnd.length
-    return bytes.toString("utf8", start, start + length)
-  }
-  function* line(): Generator<void, string> {
-    for (let from = at; ; ) {
-      const end = bytes.indexOf(lineEnd, from)
-      if (end >= 0) return yield* text(end - at)
-      // The next chunk is appended to the unread bytes, so the search goes on from an offset into those.
-      from = Math.max(bytes.length - at - 1, 0)
-      yield
-    }
-  }
-  function* list(length: number): Generator<void, ReadonlyArray<Reply>> {
-    const items: Array<Reply> = []
-    while (items.length < length) items.push(yield* value(yield* line()))
-    return items
-  }
-  function* value(head: string): Generator<void, Reply> {
-    const rest = head.slice(1)
-    const length = Number(rest)
-    switch (head[0]) {
-      case "$":
-      case "=":
-        return length < 0 ? null : yield* text(length)
-      case "*":
-      case "~":
-      case ">":
-        return length < 0 ? null : yield* list(length)
-      case "%":
-        return yield* list(2 * length)
-      case "|":
-        // An attribute describes the value that follows, and is skipped.
-        yield* list(2 * length)
-        return yield* value(yield* line())
-      case "!":
-        return new ReplyError(yield* text(length))
-      case "-":
-        return new ReplyError(rest)
-      case "_":
-        return null
-      case "+":
-      case ":":
-      case ",":
-      case "#":
-      case "(":
-        return rest
-      default:
-        throw new Error("the server speaks another protocol")
-    }
-  }
-  function* replies(): Generator<void, never> {
-    while (true) {
-      const head = yield* line()
-      onReply(yield* value(head), head.startsWith(">"))
+  /** Hands a whole value to the aggregate around it, or else to `onReply`. */
+  const complete = (type: string, value: Reply): void => {
+    // An attribute describes the value that follows, and is skipped.
+    if (type === "|") return
+    const outer = open.at(-1)
+    if (outer === undefined) onReply(value, type === ">")
+    else if (outer.items.push(value) === outer.length) {
+      open.pop()
+      complete(outer.type, outer.items)
     }
   }
 
-  const reading = replies()
-  reading.next()
+  const begin = (type: string, length: number) => {
+    if (length > 0) open.push({ type, items: [], length })
+    else complete(type, length < 0 ? null : [])
+  }
+
+  /** Reads one line, and the text that it announces. It gives false, and reads nothing, if some bytes are missing. */
+  const step = (): boolean => {
+    const end = bytes.indexOf(lineEnd, at)
+    if (end < 0) return false
+    const [type, rest] = [String.fromCharCode(bytes.readUInt8(at)), bytes.toString("utf8", at + 1, end)]
+    const start = end + lineEnd.length
+    if ("$=!".includes(type) && Number(rest) >= 0) {
+      const textEnd = start + Number(rest)
+      if (bytes.length < textEnd + lineEnd.length) return false
+      at = textEnd + lineEnd.length
+      const text = bytes.toString("utf8", start, textEnd)
+      complete(type, type === "!" ? new ReplyError(text) : text)
+      return true
+    }
+    at = start
+    if ("*~>".includes(type)) begin(type, Number(rest))
+    else if ("%|".includes(type)) begin(type, 2 * Number(rest))
+    else if ("+:,#(".includes(type)) complete(type, rest)
+    else if ("_$=".includes(type)) complete(type, null)
+    else if (type === "-") complete(type, new ReplyError(rest))
+    else throw new Error("the server speaks another protocol")
+    return true
+  }
+
   return (more) => {
     bytes = at === bytes.length ? more : Buffer.concat([bytes.subarray(at), more])
     at = 0
-    reading.next()
+    while (step());
   }
 }
