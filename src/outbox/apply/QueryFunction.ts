@@ -67,6 +67,14 @@ export type Run = <Row>(
   sendText: () => Query<ReadonlyArray<Row>>
 ) => Query<ReadonlyArray<Row>>
 
+/** The function's result, with the column of the fence. */
+interface Answer {
+  readonly answer: string
+  readonly epoch?: string
+}
+
+const rowOf = ({ answer, epoch }: Answer) => Object.assign(JSON.parse(answer), { epoch })
+
 export const make = (session: Session, installation: () => Installation): Run => {
   const names = new Map<string, string>()
   /** The catalog's fingerprint when a call was refused and its text worked. The next call waits for another one. */
@@ -79,22 +87,16 @@ export const make = (session: Session, installation: () => Installation): Run =>
     if (!queryFunctions.includes(name) || serverInfo.startedAt === undefined || fingerprint === refusedAt)
       return sendText()
     const call = `${qualified(schema, name)}(${query === "remove" ? fence.notes : "$1::text"}, $2::text, $3::text, $4::text, '${query}'::text)`
-    return session
-      .autocommit<{ readonly answer: string; readonly epoch?: string }>(
-        `select ${levelColumn}, ${call} as answer${fence.column}`,
-        first,
-        second,
-        third,
-        fourth
-      )
-      .pipe(
-        Effect.map((rows) => rows.map(({ answer, epoch }) => Object.assign(JSON.parse(answer), { epoch }))),
-        Effect.catchIf(isRefusal, () =>
-          Effect.map(sendText(), (rows) => {
-            refusedAt = fingerprint
-            return rows
-          })
-        )
-      )
+    const text = `select ${levelColumn}, ${call} as answer${fence.column}`
+    return Effect.matchEffect(session.autocommit<Answer>(text, first, second, third, fourth), {
+      onSuccess: (rows) => Effect.succeed(rows.map(rowOf)),
+      onFailure: (error) => {
+        if (!isRefusal(error)) return Effect.fail(error)
+        return Effect.map(sendText(), (rows) => {
+          refusedAt = fingerprint
+          return rows
+        })
+      }
+    })
   }
 }

@@ -3,8 +3,9 @@
  * an hour while a query runs.
  */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import type * as Option from "effect/Option"
+import * as Option from "effect/Option"
 import * as Clocks from "../../core/runtime/Clocks.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 
@@ -24,7 +25,7 @@ export const joinWithin = <A, E>(fiber: Fiber.RuntimeFiber<A, E>, millis: number
     const timer = setTimeout(() => resume(Effect.succeedNone), millis)
     fiber.addObserver((exit) => {
       clearTimeout(timer)
-      resume(Effect.asSome(exit))
+      resume(Exit.map(exit, Option.some))
     })
     return Effect.sync(() => clearTimeout(timer))
   })

@@ -44,7 +44,14 @@ export const make = (shared: Pool): Effect.Effect<Reservations, never, Scope.Sco
     const waiters = new Set<Waiter>()
     let isCongested = false
 
-    const reserve: Pool = Effect.suspend(() => Effect.ensuring(shared, Effect.sync(pending.begin())))
+    /** Counts a reservation until it is served or fails. Nothing interrupts one, as {@link reserveFor} explains. */
+    const reserve = (): Pool => {
+      const end = pending.begin()
+      return Effect.flatMap(Effect.exit(shared), (exit) => {
+        end()
+        return exit
+      })
+    }
 
     /** Lends a connection to the waiting queries in turn. One that fails may have broken it, and is the last. */
     const lend = (connection: Connection, first: Waiter | undefined) =>
@@ -61,7 +68,7 @@ export const make = (shared: Pool): Effect.Effect<Reservations, never, Scope.Sco
      * an interrupted wait for the pool would leak the connection.
      */
     const reserveFor = (own?: Waiter) =>
-      Effect.flatMap(reserve, (connection) => lend(connection, own)).pipe(
+      Effect.flatMap(Effect.suspend(reserve), (connection) => lend(connection, own)).pipe(
         Effect.scoped,
         Effect.catchAllCause((cause) =>
           own !== undefined && waiters.delete(own) ? Deferred.failCause(own.connection, cause) : Effect.void
@@ -94,5 +101,5 @@ export const make = (shared: Pool): Effect.Effect<Reservations, never, Scope.Sco
       }
     }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
-    return { pool: Effect.suspend(() => (isCongested ? nextServed : reserve)), request: isRequested.open }
+    return { pool: Effect.suspend(() => (isCongested ? nextServed : reserve())), request: isRequested.open }
   })

@@ -4,6 +4,7 @@
  * cache. The frequent queries, of polls and of writers who wait, are sent in autocommit mode, in one round trip, as
  * long as that works.
  */
+import * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -117,16 +118,14 @@ export const isNotSerializableWithSettings = `(${isNotSerializable} and concat($
 /** The failure of a transaction that could not even be rolled back, because its connection is gone. */
 class Broken extends Data.TaggedError("Broken")<{ readonly error: Failure }> {}
 
-/** Sends a query alone, or in a transaction that has the settings of a `configuration`. */
-const statements = /* @__PURE__ */ Effect.fnUntraced(function* <Row>(
+/** Sends a query in a transaction that has the settings of a `configuration`. */
+const configured = /* @__PURE__ */ Effect.fnUntraced(function* <Row>(
   { atOnce, run }: Connection,
-  configuration: Configuration | undefined,
+  configuration: Configuration,
   text: string,
   parameters: ReadonlyArray<string>,
   ticket: Ticket | undefined
 ) {
-  ticket?.onConnected()
-  if (configuration === undefined) return yield* run<Row>(text, parameters)
   if (atOnce !== undefined) return yield* atOnce<Row>(`${configuration.statements} ${text}`, parameters)
   yield* run(`begin ${level}`)
   ticket?.onStatementAnswered()
@@ -137,6 +136,17 @@ const statements = /* @__PURE__ */ Effect.fnUntraced(function* <Row>(
   yield* run("commit")
   return rows
 })
+
+/** Cleans up after a query that has failed or was interrupted, and passes its `cause` on. */
+const rollBack = (connection: Connection, cause: Cause.Cause<Failure>): Effect.Effect<never, Failure | Broken> =>
+  // One text leaves nothing to roll back, so an empty query tells whether the connection works.
+  Effect.flatMap(Effect.exit(connection.run(connection.atOnce === undefined ? "rollback" : "select")), (exit) => {
+    if (Exit.isSuccess(exit)) return Effect.failCause<Failure | Broken>(cause)
+    // The transaction may still be open, as when a driver's timeout has dropped the `rollback`. It would swallow the
+    // writes of the connection's next user.
+    connection.abandon()
+    return Effect.failCause(Cause.map(cause, (error) => new Broken({ error })))
+  })
 
 /**
  * Runs a query on a connection of the pool, which it reports to `onConnected`. With `wanted` settings, the query gets a
@@ -153,22 +163,15 @@ const transaction = <Row>(
   // The wait for the pool is uninterruptible, since an interrupted one would leak the connection.
   Effect.flatMap(pool, (connection) => {
     onConnected(connection)
+    ticket?.onConnected()
     const { atOnce, run } = connection
     // The outbox may not close a borrowed connection, so only the server's timeout can end a query there.
     const configuration = wanted ?? (connection.isBorrowed === true && atOnce !== undefined ? limited() : undefined)
-    let isBroken = false
-    return Effect.interruptible(statements<Row>(connection, configuration, text, parameters, ticket)).pipe(
-      Effect.onError(() =>
-        // One text leaves nothing to roll back, so an empty query tells whether the connection works.
-        Effect.map(Effect.exit(run(atOnce === undefined ? "rollback" : "select")), (exit) => {
-          isBroken = Exit.isFailure(exit)
-          // The transaction may still be open, as when a driver's timeout has dropped the `rollback`. It would swallow
-          // the writes of the connection's next user.
-          if (isBroken) connection.abandon()
-        })
-      ),
-      Effect.mapError((error) => (isBroken ? new Broken({ error }) : error))
-    )
+    const query =
+      configuration === undefined
+        ? run<Row>(text, parameters)
+        : configured<Row>(connection, configuration, text, parameters, ticket)
+    return Effect.catchAllCause(Effect.interruptible(query), (cause) => rollBack(connection, cause))
   }).pipe(Effect.scoped, Effect.uninterruptible)
 
 const unwrap = (failure: Failure | Broken) => (failure._tag === "Broken" ? failure.error : failure)
@@ -240,18 +243,19 @@ export const make = (pool: Pool): Session => {
         })
       : attempt(limited())
     const fiber = yield* Fibers.forkNow(
-      Effect.zipRight(queue.turnOf(ticket), first).pipe(
-        // The query is sent again, in a transaction, if its connection broke or if it was sent without one. In that
-        // case the cause may be a timeout in the user's session settings, or a conflict under `REPEATABLE READ`.
-        Effect.catchAll((failure) =>
-          (isAutocommit || failure._tag === "Broken") && !isOverdue ? attempt(limited()) : Effect.fail(failure)
-        ),
-        Effect.mapError(unwrap)
+      // The query is sent again, in a transaction, if its connection broke or if it was sent without one. In that case
+      // the cause may be a timeout in the user's session settings, or a conflict under `REPEATABLE READ`.
+      Effect.catchAll(Effect.zipRight(queue.turnOf(ticket), first), (failure) =>
+        (isAutocommit || failure._tag === "Broken") && !isOverdue
+          ? Effect.mapError(attempt(limited()), unwrap)
+          : Effect.fail(unwrap(failure))
       )
     )
-    const rows = yield* Effect.onExit(joinUntilDeadline(fiber, ticket), (exit) =>
-      Effect.sync(() => queue.leave(ticket, Exit.isSuccess(exit) && Option.isSome(exit.value)))
-    )
+    // The caller is uninterruptible here, so the query always leaves the queue.
+    const exit = yield* Effect.exit(joinUntilDeadline(fiber, ticket))
+    queue.leave(ticket, Exit.isSuccess(exit) && Option.isSome(exit.value))
+    if (Exit.isFailure(exit)) return yield* Effect.failCause(exit.cause)
+    const rows = exit.value
     hasTimedOut = Option.isNone(rows) || (hasTimedOut && !mayAutocommit)
     if (Option.isSome(rows)) return rows.value
     isOverdue = true
