@@ -10,6 +10,7 @@ it.effect("a search of no lanes leaves a cursor from which a peek can start", ()
     const settings = {
       notes: notes as Notes.Notes,
       lanes: [],
+      rules: [],
       cursors: Search.start,
       window: undefined
     }

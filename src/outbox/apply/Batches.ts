@@ -78,7 +78,10 @@ export const make = ({ applied, notes, sharesConnections, targets, ...settings }
   const ofPeek: Batches["ofPeek"] = (taken, deletesLater) => {
     if (taken.length === 0) return Effect.succeed(idle)
     const table = notes()
-    const batches = targets.map((target) => ({ target, taken: taken.filter(({ rule }) => rule === target.rule.name) }))
+    const rules = new Set(taken.map(({ rule }) => rule))
+    const batches = targets
+      .filter(({ rule }) => rules.has(rule.name))
+      .map((target) => ({ target, taken: taken.filter(({ rule }) => rule === target.rule.name) }))
     return leases.hold(taken, (release) =>
       settleOnce(table, batches, true, (done) => {
         applied.remember(done)

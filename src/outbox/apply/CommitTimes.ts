@@ -11,20 +11,26 @@ const spacing = 500
 /** How many snapshots are kept. They reach back further than the lag that raises the alarm. */
 const maxSnapshots = 120
 
-/** Snapshots with the times at which they were asked for, the oldest first. */
-export type History = ReadonlyArray<Snapshot & { readonly at: number }>
-
-export const add = (history: History, snapshot: Snapshot, at: number): History => {
-  const isDense = at - (history.at(-2)?.at ?? -Infinity) < spacing
-  return [...(isDense ? history.slice(0, -1) : history.slice(1 - maxSnapshots)), { ...snapshot, at }]
-}
-
 const isOpen = ({ next, running }: Snapshot, xid: number) => xid >= next || running.includes(xid)
 
-/**
- * Returns the last time at which transaction `xid`, whose note was seen in `snapshot`, was still open, or minus
- * infinity if that is not known. A note whose transaction seems to be open even in `snapshot` comes from another
- * server's dump.
- */
-export const notBefore = (history: History, snapshot: Snapshot, xid: number): number =>
-  isOpen(snapshot, xid) ? -Infinity : Math.max(...history.filter((old) => isOpen(old, xid)).map(({ at }) => at))
+export class CommitTimes {
+  /** Snapshots with the times at which they were asked for, the oldest first. */
+  readonly #history: Array<{ readonly snapshot: Snapshot; readonly at: number }> = []
+
+  add(snapshot: Snapshot, at: number): void {
+    const isDense = at - (this.#history.at(-2)?.at ?? -Infinity) < spacing
+    if (isDense) this.#history.pop()
+    else if (this.#history.length === maxSnapshots) this.#history.shift()
+    this.#history.push({ snapshot, at })
+  }
+
+  /**
+   * Returns the last time at which transaction `xid`, whose note was seen in `snapshot`, was still open, or minus
+   * infinity if that is not known. A note whose transaction seems to be open even in `snapshot` comes from another
+   * server's dump.
+   */
+  notBefore(snapshot: Snapshot, xid: number): number {
+    if (isOpen(snapshot, xid)) return -Infinity
+    return Math.max(...this.#history.filter((old) => isOpen(old.snapshot, xid)).map(({ at }) => at))
+  }
+}

@@ -5,7 +5,7 @@
  * A lease needs no fence: one that crosses a change of the claim only delays the new holder.
  */
 import * as Effect from "effect/Effect"
-import type { CatalogWatch } from "../check/CatalogWatch.js"
+import { type CatalogWatch, derived } from "../check/CatalogWatch.js"
 import type { Query, QueryError } from "../connection/Session.js"
 import type { Fenced, Notes } from "./Notes.js"
 
@@ -32,5 +32,5 @@ export const around = (notes: () => Notes, watch: CatalogWatch): (() => Notes) =
     remove: (keys) => write(keys, (own) => notes().remove(own)),
     keep: (updates) => write(updates, (own) => notes().keep(own))
   }
-  return () => (watch.current().standing.epoch === undefined ? notes() : { ...notes(), ...writes })
+  return derived(watch, ({ standing }) => (standing.epoch === undefined ? notes() : { ...notes(), ...writes }))
 }

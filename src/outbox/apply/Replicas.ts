@@ -56,6 +56,7 @@ const checkerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => 
 }
 
 export const make = (replicas: ReadonlyArray<() => Notes>, health: Health, scope: Scope.Scope): CheckReplicas => {
+  if (replicas.length === 0) return () => Effect.succeed(() => "")
   const checkers = replicas.map((replica) => checkerOf(replica, health, scope))
   return (keys, isUrgent) =>
     Effect.map(

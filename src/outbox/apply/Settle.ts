@@ -118,6 +118,6 @@ export const settle = /* @__PURE__ */ Effect.fnUntraced(function* (
   })
   const isContested = yield* remove(done)
   if (kept.length > 0) yield* notes.keep(kept)
-  yield* Effect.all(reports)
+  for (const report of reports) yield* report
   return { hasProgressed, hasPostponed: unfinished.size > 0, isContested, outage: firstOutage }
 })

@@ -30,14 +30,15 @@ export const make = (settings: Settings): Effect.Effect<Waits, never, Scope.Scop
   Effect.gen(function* () {
     const { health, lanes, query, requestRetry, stuck, watch } = settings
 
+    const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.zipRight(log, requestRetry), reason)
     const execute = (waitsForAll: boolean) => {
       // Reads that follow `awaitApplied` hit again at once. A writer does not wait for that further query.
-      const onApplied = waitsForAll ? stuck.check : Effect.void
+      const applied = waitsForAll ? Effect.as(stuck.check, undefined) : Effect.succeed(undefined)
+      const onEnd = (reason: string | undefined): Outboxes.Wait =>
+        reason === undefined ? applied : giveUp(reason, health.warn(message, reason))
       return (run: CatchUp.Run) =>
-        CatchUp.catchUp(settings, run, waitsForAll).pipe(
-          Effect.tap((reason) => (reason === undefined ? onApplied : health.warn(message, reason))),
-          Effect.catchAllCause((cause) => Effect.as(health.failed(message, cause), Runs.queryFailed)),
-          Effect.tap((reason) => (reason === undefined ? Effect.void : requestRetry))
+        Effect.catchAllCause(Effect.flatMap(CatchUp.catchUp(settings, run, waitsForAll), onEnd), (cause) =>
+          giveUp(Runs.queryFailed, health.failed(message, cause))
         )
     }
     const all = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })

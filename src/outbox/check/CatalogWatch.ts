@@ -53,6 +53,19 @@ export interface CatalogWatch {
   readonly run: Effect.Effect<never>
 }
 
+/** Gives what `derive` makes of the current installation. It is made once for each, since every query asks for it. */
+export const derived = <A>(
+  watch: Pick<CatalogWatch, "current">,
+  derive: (installation: Installation.Installation) => A
+): (() => A) => {
+  let last: { readonly installation: Installation.Installation; readonly value: A } | undefined
+  return () => {
+    const installation = watch.current()
+    if (last?.installation !== installation) last = { installation, value: derive(installation) }
+    return last.value
+  }
+}
+
 export const make = ({
   claims,
   health,
