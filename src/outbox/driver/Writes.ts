@@ -17,7 +17,7 @@ export const mayWrite = (writer: Outboxes.Writer, text: string): boolean => {
   const outboxes = Outboxes.ofDriver(writer).filter(({ forStatements }) => forStatements !== undefined)
   return outboxes.length === 0
     ? WriteDetection.mayWrite(text, noFunctions)
-    : outboxes.some(({ forStatements }) => forStatements?.([text]) !== undefined)
+    : outboxes.some((outbox) => Outboxes.mayWrite(outbox, [text]))
 }
 
 /** Whom a writer's wait blocks. `Outboxes.GivingWay` explains the members. */
