@@ -98,10 +98,15 @@ export const sizeOf = (json: Json): number => {
   for (let next = open.pop(); next !== undefined; next = open.pop()) {
     if (typeof next === "string") bytes += 2 * next.length
     else if (typeof next !== "object" || next === null) bytes += 8
-    else {
+    else if (Array.isArray(next)) {
       bytes += 16
-      if (!Array.isArray(next)) for (const name of Object.keys(next)) bytes += 2 * name.length
-      for (const member of Object.values<Json>(next)) open.push(member)
+      for (const item of next) open.push(item)
+    } else {
+      bytes += 16
+      for (const name in next) {
+        bytes += 2 * name.length
+        open.push(Reflect.get(next, name))
+      }
     }
   }
   return bytes

@@ -16,7 +16,10 @@ import * as Redaction from "../../core/telemetry/Redaction.js"
 export const isPlain = (json: unknown, depth: number): boolean => {
   if (typeof json !== "object" || json === null) return true
   if (depth === 0 || Object.hasOwn(json, "__proto__")) return false
-  if (Array.isArray(json)) return json.every((item) => isPlain(item, depth - 1))
+  if (Array.isArray(json)) {
+    for (const item of json) if (!isPlain(item, depth - 1)) return false
+    return true
+  }
   for (const name in json) {
     // JSON has no enumerable inherited members.
     if (!isPlain(json[name as keyof typeof json], depth - 1)) return false

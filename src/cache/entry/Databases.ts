@@ -33,10 +33,13 @@ const withTable = (all: ReadonlySet<Database>, table: string) => [...all].filter
 export const idsFor = (context: ClientContext, tags: ReadonlyArray<string>): Ids | undefined => {
   const all = of(context)
   if (all.size === 0) return undefined
-  const pairs = [...new Set(tags.flatMap((tag) => TableTagPrefix.tableOf(tag) ?? []))].flatMap((table) => {
-    const ids = new Set(withTable(all, table).map(({ id }) => id))
-    return ids.size === 0 ? [] : [[table, [...ids].join(" ")] as const]
-  })
+  const pairs: Array<readonly [table: string, ids: string]> = []
+  for (const table of new Set(tags.map(TableTagPrefix.tableOf))) {
+    if (table === undefined) continue
+    const ids = new Set<string>()
+    for (const { id, tables } of all) if (tables.has(table)) ids.add(id)
+    if (ids.size > 0) pairs.push([table, [...ids].join(" ")])
+  }
   return pairs.length === 0 ? undefined : Object.fromEntries(pairs)
 }
 

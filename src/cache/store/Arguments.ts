@@ -79,11 +79,13 @@ export const ofQuery = (args: unknown): Arguments => {
   return isTuple(shape) ? { arity: shape.elements.length, isList: true, encode: encoderOf(args) } : single(args)
 }
 
+const isObject = (arg: unknown) => typeof arg === "object"
+
 /** Turns a use of a key and its load into a function of the arguments. */
 export const taking = <A, E, R>(f: (...args: Args) => Effect.Effect<A, E, R>, { arity, encode, isList }: Arguments) => {
   const copyOf = (args: Args): Args => {
     try {
-      return args.some((arg) => typeof arg === "object") ? encode(args).copy : args
+      return args.some(isObject) ? encode(args).copy : args
     } catch {
       // The store encodes the arguments too, and decides what follows if they do not fit.
       return args

@@ -71,7 +71,10 @@ export const makingMissing = <A, E, R>(
   { skipped, entryLifetime }: { readonly skipped: ReadonlySet<string>; readonly entryLifetime: number },
   load: (made: Effect.Effect<States>) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
-  const missing = new Map([...states].filter(([key, { _tag }]) => _tag === "Missing" && !skipped.has(key)))
+  const missing = new Map<string, TagState>()
+  states.forEach((state, key) => {
+    if (state._tag === "Missing" && !skipped.has(key)) missing.set(key, state)
+  })
   if (missing.size === 0) return load(Fibers.succeed(states))
   return Effect.acquireUseRelease(
     Fibers.forkNow(lifetimes.makeMissing(missing, { entryLifetime, mayShorten: true })),

@@ -104,10 +104,11 @@ const withoutHiddenTables = ({ context }: Backend, states: TagVersions.States): 
 const disputedOf = ({ loadedAt, seen, tagKeys }: Tagged, states: TagVersions.States): ReadonlyArray<string> => {
   const disputed: Array<{ readonly key: string; readonly isLater: boolean }> = []
   let isEnded = false
-  for (const [at, key] of tagKeys.entries()) {
+  let at = 0
+  for (const key of tagKeys) {
     const state = states.get(key) ?? TagState.unknown
     if (state._tag === "Unknown") return []
-    const verdict = TagState.compare(seen[at], loadedAt, state)
+    const verdict = TagState.compare(seen[at++], loadedAt, state)
     if (verdict !== "valid" && state.isHeld === true) disputed.push({ key, isLater: state.at >= loadedAt })
     else isEnded ||= verdict === "invalid"
   }

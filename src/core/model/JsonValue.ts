@@ -31,8 +31,11 @@ export const freezeData = (value: unknown): void => {
 /** Whether JSON that was read equals an encoded value. Servers keep no order of members, nor undefined ones. */
 export const isSame = (stored: unknown, json: unknown): boolean => {
   if (typeof stored !== "object" || typeof json !== "object" || stored === null || json === null) return stored === json
-  if (Array.isArray(stored) && Array.isArray(json))
-    return stored.length === json.length && stored.every((item, at) => isSame(item, json[at]))
+  if (Array.isArray(stored) && Array.isArray(json)) {
+    if (stored.length !== json.length) return false
+    for (let at = 0; at < stored.length; at++) if (!isSame(stored[at], json[at])) return false
+    return true
+  }
   let members = 0
   for (const name of Object.keys(json)) {
     const member: unknown = Reflect.get(json, name)

@@ -56,6 +56,9 @@ export const textIn = (value: string, kind: Kind | undefined): string => {
   return kind === "secret" ? Secrets.hashed(text) : text
 }
 
+const integer = /^(?:0|-?[1-9]\d*)$/
+const uuid = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i
+
 /**
  * The text that a trigger writes for a value, or undefined if the value is not in its canonical spelling. PostgreSQL
  * also finds the row 7 by `"007"`, and a uuid without its dashes, but the trigger would write another text.
@@ -63,9 +66,9 @@ export const textIn = (value: string, kind: Kind | undefined): string => {
 const textOf = (kind: Exclude<Kind, "secret">, value: unknown): string | undefined => {
   if (kind === "integer" && (typeof value === "bigint" || Number.isSafeInteger(value))) return String(value)
   if (typeof value !== "string") return undefined
-  if (kind === "integer") return /^(?:0|-?[1-9]\d*)$/.test(value) ? value : undefined
+  if (kind === "integer") return integer.test(value) ? value : undefined
   if (kind === "text") return value
-  return /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(value) ? value.toLowerCase() : undefined
+  return uuid.test(value) ? value.toLowerCase() : undefined
 }
 
 /** The texts that a trigger may give for a reader's value, or undefined if they are uncertain. */

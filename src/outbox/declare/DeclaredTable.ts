@@ -137,7 +137,7 @@ const textsOf = (kind: ColumnKinds.Kind | undefined, given: unknown): ReadonlyAr
   for (const value of values) {
     const texts = ColumnKinds.textsOf(kind, value)
     if (texts === undefined) return undefined
-    all.push(...texts)
+    for (const text of texts) all.push(text)
   }
   return all
 }
@@ -178,7 +178,8 @@ export const make = <C extends TableColumns>(table: string, given: C, options: T
   const ignoredColumns = options.ignoredColumns && [...new Set(options.ignoredColumns)].sort()
   // Each list has its own triggers. No column has the empty name, which tells an empty list from none.
   const ignored = ignoredColumns === undefined ? [] : ["", ...ignoredColumns]
-  const all: Rows = { _tag: "Rows", table: id, tagsFor: () => [tag] }
+  const whole = [tag]
+  const all: Rows = { _tag: "Rows", table: id, tagsFor: () => whole }
   return {
     name: Names.ofTable(table, [tag, cache ?? ""], [id, ...columns.map(notedName), ...ignored]),
     table,
@@ -191,18 +192,19 @@ export const make = <C extends TableColumns>(table: string, given: C, options: T
     warnings: unknownOptions(options, (name) => Object.hasOwn(known, name), `schema in the table ${shown(table)}`),
     all,
     where: (values) => {
-      const tags: Array<string> = []
+      let tags: ReadonlyArray<string> = []
       const needed: Array<string> = []
       for (const [column, value] of Object.entries(values ?? {})) {
         const texts = textsOf(kinds.get(column), value)
         if (texts === undefined) return all
-        tags.push(...TableTags.recorded(tag, notedName(column), texts))
+        tags = tags.concat(TableTags.recorded(tag, notedName(column), texts))
         needed.push(ColumnKinds.nameOf(column, kinds.get(column)))
       }
       if (needed.length === 0) return all
       return {
-        ...all,
-        tagsFor: (recordedColumns) => (needed.every((name) => recordedColumns.has(name)) ? tags : [tag])
+        _tag: "Rows",
+        table: id,
+        tagsFor: (recordedColumns) => (needed.every((name) => recordedColumns.has(name)) ? tags : whole)
       }
     }
   }
@@ -246,7 +248,8 @@ export const reads = (all: ReadonlyArray<Rows>): Effect.Effect<void> => {
   }
   return Fibers.withCaller((fiber) => {
     const loads = EnclosingLoads.of(fiber)
-    const tags = new Set<string>()
+    // The loads of a batch get the same lists.
+    const lists = new Set<ReadonlyArray<string>>()
     const warnings = loads[0] !== undefined && Traversals.mayServeOtherLoads(fiber) ? [warnInResolver(loads[0])] : []
     for (const load of loads) {
       for (const { table, tagsFor } of all) {
@@ -255,11 +258,11 @@ export const reads = (all: ReadonlyArray<Rows>): Effect.Effect<void> => {
         load.isUnguarded ||= columns === undefined
         if (columns === undefined) warnings.push(warnUnwatched(load, table))
         const recorded = columns ?? columnsForAudit(load, table)
-        if (recorded !== undefined) for (const tag of tagsFor(recorded)) tags.add(tag)
+        if (recorded !== undefined) lists.add(tagsFor(recorded))
       }
     }
     const { owner } = Namespaces.forWrites(Namespaces.ofReader(fiber))
-    const declared = tags.size === 0 ? Effect.void : EnclosingLoads.dependsOn(loads, owner, [...tags])
+    const declared = lists.size === 0 ? Effect.void : EnclosingLoads.dependsOn(loads, owner, [...lists].flat())
     return warnings.length === 0 ? declared : Effect.zipRight(Effect.all(warnings), declared)
   })
 }

@@ -48,7 +48,7 @@ export const mayBeTruncated = (value: string): boolean => value.length >= maxVal
 /** The tags of a reader of the rows that have one of these values. */
 export const recorded = (table: string, name: string, values: ReadonlyArray<string | null>): ReadonlyArray<string> => {
   const column = ofColumn(table, name)
-  return [`${table}/`, column, ...values.map((value) => ofValue(column, value))]
+  return [`${table}/`, column].concat(values.map((value) => ofValue(column, value)))
 }
 
 /** The values that a reader has named, by their column, both as its tags spell them. */

@@ -88,11 +88,11 @@ export const sleepUntil = (clock: Clock.Clock, at: number): Effect.Effect<void> 
 /** The time of an event of a span, in nanoseconds since 1970. */
 export const unixNanos = (clock: Clock.Clock): bigint => clock.currentTimeNanosUnsafe()
 
-/** Like `Effect.flatMap` on a service's tag, but `f` also gets the current fiber. */
+/** Like `Effect.flatMap` on a service's tag, but in one step of the fiber, which `f` also gets. */
 export const withService = <Self, S, A, E, R>(
   tag: Context.Key<Self, S>,
   f: (service: S, fiber: Fiber.Fiber<unknown, unknown>) => Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R | Self> => Effect.flatMap(tag, (service) => Effect.withFiber((fiber) => f(service, fiber)))
+): Effect.Effect<A, E, R | Self> => Effect.withFiber((fiber) => f(Context.getUnsafe(fiber.context, tag), fiber))
 
 // Results
 
@@ -164,7 +164,9 @@ export const inherited = <A>(
     const keys = before === initial ? [] : keysIn(own).map((key) => Context.Service<never, A>(key))
     // These keys are no requirements of any effect, so the context keeps its type.
     const cleared = keys.length === 0 ? context : (Context.omit(...keys)(context) as Context.Context<R>)
-    return Context.add(Context.add(cleared, ref, value), Context.Service<never, A>(`${name}#${++count}`), value)
+    const next = Context.add(Context.add(cleared, ref, value), Context.Service<never, A>(`${name}#${++count}`), value)
+    merged.set(next, value)
+    return next
   }
   return {
     get: Effect.withFiber((fiber) => Effect.succeed(valueIn(fiber.context))),
