@@ -49,8 +49,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The stage `long` takes the code of older releases from the history.
-          fetch-depth: ${{ matrix.stage == 'long' && '0' || '1' }}
+          # The stages `long` and `bytes` take the code of older releases from the history.
+          fetch-depth: ${{ contains(fromJSON('["long", "bytes"]'), matrix.stage) && '0' || '1' }}
       # The folder belongs to another user, and some stages clone it.
       - run: git config --global safe.directory '*'
       # It installs Valkey, and PostgreSQL 12 and 18.

@@ -32,7 +32,7 @@ const ratio = (rows: ReadonlyArray<Row>, contender: string, to: string, measure:
   return ratios.length === 0 ? undefined : median(ratios)
 }
 
-const grouped = (value: number) => Math.round(value).toLocaleString("en-US")
+export const grouped = (value: number) => Math.round(value).toLocaleString("en-US")
 const shown = (value: number | undefined, digits: number) => (value === undefined ? "" : value.toFixed(digits))
 
 /** A table with aligned columns: the first to the left, the others to the right. */

@@ -3,6 +3,7 @@
  * filled, and then answers each {@link Message}.
  */
 import { median } from "../report.js"
+import { meterHeap } from "./heap.js"
 import type { Place } from "./Place.js"
 import * as ReadWorkload from "./readWorkload.js"
 import { countingProxy } from "./roundTrips.js"
@@ -87,6 +88,14 @@ const answers = {
     inFlight = 1
     left = { calls: task.warmUpCalls / 2, micros: 1000 * task.warmUpMillis }
     return inFlight
+  },
+  /** The bytes that a call allocates, in a round of a fixed size. Calls run one at a time, so they share nothing. */
+  allocated: async () => {
+    const count = "shape" in task.row && task.row.shape === "list" ? 16 : 128
+    const run = await workload.prepare(count)
+    const allocated = meterHeap()
+    await run(1)
+    return allocated() / count
   },
   /** The milliseconds of a single call. */
   latency: async () => (await oneByOne(workload, 201, now))[0],

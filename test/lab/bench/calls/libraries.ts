@@ -2,6 +2,7 @@
 import { setTimeout } from "node:timers/promises"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import { type Caller, withEffect, withPromises } from "./loops.js"
 import { host, optionsOfRedis } from "./Place.js"
 import type { Library, Row } from "./rows.js"
@@ -64,6 +65,19 @@ const ghostdb = async (setup: Setup): Promise<Caller<Call>> => {
   if (row.call === "limit") {
     const { layer } = await import("effect-ghostdb/RateLimiter")
     return withEffect(Layer.provide(layer(), client), await limiting())
+  }
+  if (row.call === "get") {
+    const getOrFill = Effect.map(
+      GhostDB,
+      ({ get, put }) =>
+        ({ key, load }: Call) =>
+          Effect.flatMap(
+            get(key),
+            (found): Effect.Effect<unknown, unknown> =>
+              Option.isSome(found) ? Effect.succeed(found.value) : put(key, String(load()))
+          )
+    )
+    return withEffect(client, getOrFill)
   }
   const { schema }: Shape = shapes[row.shape]
   const store = GhostDB.store("orders", schema, { ttl: `${ttl} millis` })

@@ -21,8 +21,11 @@ export const fiveOffsets = [0, 50, 100, 150, 200]
 /** A call whose load gives a value at once. */
 export interface Row extends Request {
   readonly label: string
-  /** A `near` call is a hit in the process's own memory, a `limit` calls a rate limiter, and a `write` is a `put`. */
-  readonly call: "hit" | "miss" | "near" | "limit" | "write"
+  /**
+   * A `near` call is a hit in the process's own memory, a `limit` calls a rate limiter, and a `write` is a `put`. A `get`
+   * is the client's own, without a store.
+   */
+  readonly call: "hit" | "miss" | "near" | "limit" | "write" | "get"
   readonly shape: keyof typeof shapes
   readonly hasTags?: true
   readonly sharesValues?: true
@@ -64,6 +67,13 @@ export const rows: ReadonlyArray<Row> = [
     beside: ["Effect"]
   },
   { label: "rate limit", call: "limit", shape: "record", beside: ["Effect"] }
+]
+
+/** The further calls whose bytes are compared with those of the previous release. */
+export const byteRows: ReadonlyArray<Row> = [
+  { label: "write of a record", call: "write", shape: "record", beside: [] },
+  { label: "hit of a record, on a node", call: "hit", shape: "record", isOnNode: true, beside: [] },
+  { label: "the client's `get`, on a node", call: "get", shape: "text", isOnNode: true, beside: [] }
 ]
 
 export const readRows: ReadonlyArray<ReadRow> = [

@@ -1,4 +1,4 @@
-/** The values that applications cache: a record, and a list of records. */
+/** The values that applications cache: a record, a list of records, and a short text. */
 import * as Schema from "effect/Schema"
 
 const Order = Schema.Struct({
@@ -65,5 +65,6 @@ export const shapes = {
     keys: 80,
     make: (id) => Array.from({ length: 100 }, (_, at) => order(100 * id + at)),
     revive: (list) => (list as ReadonlyArray<Order>).map(withDate)
-  }
+  },
+  text: { schema: Schema.String, keys: 256, make: (id) => String(id).padStart(40, "x"), revive: (text) => text }
 } satisfies Record<string, Shape>

@@ -22,7 +22,7 @@ interface Options {
 
 const start = Effect.fnUntraced(function* ({ builds }: Options, build: string, label: string, setting: Setting) {
   const { cpu, port } = yield* Servers.redis
-  const ask = yield* started<Message>(builds.get(build)!, "limits/process", String(port), String(setting))
+  const ask = yield* started<Message>(builds.get(build)!, "limits/process", [String(port), String(setting)])
   return { ask, build, cpu, meter: (yield* redisAdmin(port)).meter, label: labelIn(build, label) }
 })
 

@@ -5,9 +5,14 @@ import { type ProcessError, script } from "../processes.js"
 import type { Numbered } from "./answering.js"
 
 /** Starts a script of a compiled checkout, and gives a function that asks it. */
-export const started = <Message extends object>(from: string, name: string, ...args: ReadonlyArray<string>) =>
+export const started = <Message extends object>(
+  from: string,
+  name: string,
+  args: ReadonlyArray<string> = [],
+  nodeArgs?: ReadonlyArray<string>
+) =>
   Effect.gen(function* () {
-    const { ask, receive } = yield* script(scriptIn(from, name), args)
+    const { ask, receive } = yield* script(scriptIn(from, name), args, nodeArgs)
     yield* receive
     const open = new Map<number, Deferred.Deferred<unknown>>()
     let asked = 0

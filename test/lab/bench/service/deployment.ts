@@ -19,14 +19,19 @@ const flush = ({ node }: Servers.Server) =>
     ok(text.includes('"FLUSH"'), text)
   })
 
-/** `from` is the compiled checkout. All ends with the scope. */
-export const deploy = Effect.fnUntraced(function* (contender: Contender, from: string, places: Places) {
+/** `from` is the compiled checkout, and `nodeArgs` are for the service's processes. All ends with the scope. */
+export const deploy = Effect.fnUntraced(function* (
+  contender: Contender,
+  from: string,
+  places: Places,
+  nodeArgs?: ReadonlyArray<string>
+) {
   const { meter, place } = yield* places
   const admin = yield* redisAdmin(place.redis)
   const nodes = yield* Effect.replicateEffect(Servers.one(scriptIn(from, "server"), "standalone"), contender.nodes ?? 0)
   const cpuOfNodes = Effect.map(Effect.all(nodes.map(({ cpu }) => cpu)), sum)
 
-  const start = started<Server.Message>(from, "service/server", contender.cache)
+  const start = started<Server.Message>(from, "service/server", [contender.cache], nodeArgs)
   const processes = [yield* start]
   const askAll = <Answer>(message: Server.Message) => Effect.forEach(processes, (ask) => ask<Answer>(message))
   let ports: ReadonlyArray<number> = []

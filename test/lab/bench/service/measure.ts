@@ -23,6 +23,8 @@ export interface Options {
   readonly warmUp: number
   /** The folder for CPU profiles. */
   readonly profile: string | undefined
+  /** Node.js's arguments for the service's processes of a compiled checkout, in place of the usual ones. */
+  readonly nodeArgsOf?: (from: string) => ReadonlyArray<string>
 }
 
 export interface Result {
@@ -51,7 +53,8 @@ const onAllCores = { concurrency: availableParallelism() }
 const isSameSetUp = (one: Mix, other: Mix | undefined) =>
   one.delay === other?.delay && one.processes === other.processes
 
-const progress = (step: string) => Console.error(`${Math.round(process.uptime())} s: ${step}`)
+/** Tells how far a run is. */
+export const progress = (step: string) => Console.error(`${Math.round(process.uptime())} s: ${step}`)
 
 /** The results of each mix, in the order of the contenders. */
 export const measure = Effect.fnUntraced(function* (places: Places, options: Options) {
@@ -60,12 +63,11 @@ export const measure = Effect.fnUntraced(function* (places: Places, options: Opt
   const askCaller = yield* started<Caller.Message>(builds.get(ownBuild)!, "service/caller")
   const services = yield* Effect.forEach(
     options.contenders,
-    (contender, id) =>
-      Effect.map(deploy(contender, builds.get(contender.build)!, places), (deployment) => ({
-        ...deployment,
-        id,
-        wrong: Arr.empty<Request>()
-      })),
+    Effect.fnUntraced(function* (contender, id) {
+      const from = builds.get(contender.build)!
+      const deployment = yield* deploy(contender, from, places, options.nodeArgsOf?.(from))
+      return { ...deployment, id, wrong: Arr.empty<Request>() }
+    }),
     onAllCores
   )
   type Service = (typeof services)[number]

@@ -50,7 +50,7 @@ export const mayBeOld = ({ cache }: Contender): boolean => byHand.some((kind) =>
 const kinds: ReadonlyArray<Kind> = [{ name: "none", label: "no cache", cache: "none" }, ...byHand, ...ofPackage]
 
 /** `near` names a contender of each checkout, and `near@old` that of one. An unknown name gives none. */
-const contendersOf = (text: string, others: ReadonlyArray<string>): ReadonlyArray<Contender> => {
+export const contendersOf = (text: string, others: ReadonlyArray<string>): ReadonlyArray<Contender> => {
   const [name, only] = text.split("@")
   const kind = kinds.find((one) => one.name === name)
   if (kind === undefined) return []

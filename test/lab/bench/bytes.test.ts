@@ -1,0 +1,66 @@
+/** The meter of allocated bytes, and the verdict on them. Neither needs a server. */
+import { getHeapStatistics } from "node:v8"
+import { describe, expect, it } from "vitest"
+import { previous } from "../../support/releasedCode.js"
+import { rises } from "./bytes/rises.js"
+import { faultsOf, type Rise } from "./bytes/verdict.js"
+import { meterHeap } from "./calls/heap.js"
+
+describe("the verdict", () => {
+  const faultsAt = (own: number, ...recorded: ReadonlyArray<Partial<Rise>>) =>
+    faultsOf(
+      [
+        { label: "a hit", own, other: 1000 },
+        { label: "a miss", own: 5000, other: 5000 }
+      ],
+      recorded.map((rise) => ({ line: "a hit", against: "2.0", upTo: 1.1, reason: "It checks more.", ...rise })),
+      "2.0"
+    )
+
+  it.each([500, 1000, 1030])("accepts %i bytes in place of 1,000", (own) => {
+    expect(faultsAt(own)).toEqual([])
+  })
+
+  it("reports a rise above 3 %", () => {
+    expect(faultsAt(1031)).toEqual(['"a hit" allocates 1.031 times as much, and its limit is 1.03.'])
+  })
+
+  it("reports a line that has no figure", () => {
+    expect(faultsAt(Number.NaN)).toHaveLength(1)
+  })
+
+  it("accepts a recorded rise, but only in its own line", () => {
+    expect(faultsAt(1100, {})).toEqual([])
+    expect(faultsAt(1100, { line: "a miss" })).toHaveLength(1)
+  })
+
+  it("reports a rise beyond its record", () => {
+    expect(faultsAt(1101, {})).toEqual(['"a hit" allocates 1.101 times as much, and its limit is 1.1.'])
+  })
+
+  it("reports a record for another release, which excuses nothing", () => {
+    expect(faultsAt(1050, { against: "1.0" })).toEqual([
+      '"a hit" allocates 1.050 times as much, and its limit is 1.03.',
+      'The rise of "a hit" is recorded against 1.0, and not 2.0.'
+    ])
+  })
+
+  it("reports a record that names no line", () => {
+    expect(faultsAt(1000, { line: "a hat" })).toEqual(['A rise is recorded for "a hat", which is no line.'])
+  })
+})
+
+it("each recorded rise is against the previous release, and has a reason", () => {
+  expect(rises.filter(({ against, reason }) => against !== previous || reason.trim() === "")).toEqual([])
+})
+
+it("the meter counts the bytes that garbage collections have freed", () => {
+  const [arrays, bytesOfArray] = [4000, 80_000]
+  const kept: Array<unknown> = []
+  const before = getHeapStatistics().used_heap_size
+  const allocated = meterHeap()
+  // Each element takes eight bytes, and each array makes the one before it garbage.
+  for (let at = 0; at < arrays; at++) kept[0] = new Array(bytesOfArray / 8)
+  expect(allocated() / (arrays * bytesOfArray)).toBeCloseTo(1, 1)
+  expect(getHeapStatistics().used_heap_size - before).toBeLessThan((arrays * bytesOfArray) / 2)
+})

@@ -1,0 +1,4 @@
+/** The record of the lines that may allocate more than in the previous release. Each release empties it. */
+import type { Rise } from "./verdict.js"
+
+export const rises: ReadonlyArray<Rise> = []

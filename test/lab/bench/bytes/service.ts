@@ -1,0 +1,41 @@
+/** The bytes of the service's requests. */
+import { Array as Arr, Effect } from "effect"
+import type { Database } from "../guide/places.js"
+import { seed } from "../service/data.js"
+import * as Service from "../service/measure.js"
+import { contendersOf, type Mix, ownBuild } from "../service/plan.js"
+import { steady } from "./steady.js"
+import type { Line } from "./verdict.js"
+
+const otherBuild = "the other checkout"
+
+/** Each contender of the other checkout is followed by this checkout's. */
+const contenders = ["plain", "query", "local", "query-nodes-3"].flatMap((name) => contendersOf(name, [otherBuild]))
+
+/** There is one caller, because timing decides which reads of several callers share a request or a load. */
+const mixes: ReadonlyArray<Mix> = [0, 30].map((writes) => ({ writes, delay: 0, callers: 1, processes: 1 }))
+
+/** A line for each contender in each mix. `own` and `other` are compiled checkouts. */
+export const measure = Effect.fnUntraced(function* ({ placesWith }: Database, own: string, other: string) {
+  const measured = yield* Service.measure(yield* placesWith("clubs", seed), {
+    builds: new Map([
+      [ownBuild, own],
+      [otherBuild, other]
+    ]),
+    contenders,
+    mixes,
+    rounds: 3,
+    warmUp: 100,
+    profile: undefined,
+    nodeArgsOf: steady
+  })
+  return measured.flatMap(({ mix, results }) =>
+    Arr.chunksOf(results, 2).map(
+      ([other, own]): Line => ({
+        label: `service: ${own!.contender.label}, ${mix.writes} % writes`,
+        own: 1000 * own!.figures.kilobytes,
+        other: 1000 * other.figures.kilobytes
+      })
+    )
+  )
+})
