@@ -103,7 +103,7 @@ export const sizeOf = (json: Json): number => {
       for (const item of next) open.push(item)
     } else {
       bytes += 16
-      for (const name in next) {
+      for (const name of Object.keys(next)) {
         bytes += 2 * name.length
         open.push(Reflect.get(next, name))
       }

@@ -22,7 +22,8 @@ const replies: ReadonlyArray<readonly [text: string, reply: Reply, isPushed?: tr
   ["*2\r\n|1\r\n+ttl\r\n*1\r\n:9\r\n:1\r\n|0\r\n%0\r\n", ["1", []]],
   ["*2\r\n-ERR one\r\n=-1\r\n", [new ReplyError("ERR one"), null]],
   [">2\r\n$10\r\ninvalidate\r\n*2\r\n$3\r\np:a\r\n$3\r\np:b\r\n", ["invalidate", ["p:a", "p:b"]], true],
-  [">2\r\n$10\r\ninvalidate\r\n_\r\n", ["invalidate", null], true]
+  [">2\r\n$10\r\ninvalidate\r\n_\r\n", ["invalidate", null], true],
+  ["|1\r\n+ttl\r\n:9\r\n>1\r\n+described\r\n", ["described"], true]
 ]
 
 it("are read, wherever the bytes are split", () => {
@@ -35,6 +36,6 @@ it("are read, wherever the bytes are split", () => {
   }
 })
 
-it("are refused if they are of another protocol", () => {
-  expect(() => reader(() => {})(Buffer.from("HTTP/1.1 400 Bad Request\r\n"))).toThrow("another protocol")
+it.each(["HTTP/1.1 400 Bad Request", "", "$x", "*1.5"])("are refused if they begin with the line %j", (line) => {
+  expect(() => reader(() => {})(Buffer.from(`${line}\r\n`))).toThrow("another protocol")
 })

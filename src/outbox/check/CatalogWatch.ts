@@ -53,7 +53,10 @@ export interface CatalogWatch {
   readonly run: Effect.Effect<never>
 }
 
-/** Gives what `derive` makes of the current installation. It is made once for each, since every query asks for it. */
+/**
+ * Gives what `derive` makes of the current installation. It runs once for each installation, and so must read nothing
+ * else that changes.
+ */
 export const derived = <A>(
   watch: Pick<CatalogWatch, "current">,
   derive: (installation: Installation.Installation) => A

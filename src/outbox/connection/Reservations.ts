@@ -44,7 +44,7 @@ export const make = (shared: Pool): Effect.Effect<Reservations, never, Scope.Sco
     const waiters = new Set<Waiter>()
     let isCongested = false
 
-    /** Counts a reservation until it is served or fails. Nothing interrupts one, as {@link reserveFor} explains. */
+    /** Counts a reservation until it is served or fails. It must not be interrupted, which would leak the connection. */
     const reserve = (): Pool => {
       const end = pending.begin()
       return Effect.flatMap(Effect.exit(shared), (exit) => {

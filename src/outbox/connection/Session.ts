@@ -4,7 +4,7 @@
  * cache. The frequent queries, of polls and of writers who wait, are sent in autocommit mode, in one round trip, as
  * long as that works.
  */
-import * as Cause from "effect/Cause"
+import type * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -141,11 +141,11 @@ const configured = /* @__PURE__ */ Effect.fnUntraced(function* <Row>(
 const rollBack = (connection: Connection, cause: Cause.Cause<Failure>): Effect.Effect<never, Failure | Broken> =>
   // One text leaves nothing to roll back, so an empty query tells whether the connection works.
   Effect.flatMap(Effect.exit(connection.run(connection.atOnce === undefined ? "rollback" : "select")), (exit) => {
-    if (Exit.isSuccess(exit)) return Effect.failCause<Failure | Broken>(cause)
+    const isBroken = Exit.isFailure(exit)
     // The transaction may still be open, as when a driver's timeout has dropped the `rollback`. It would swallow the
     // writes of the connection's next user.
-    connection.abandon()
-    return Effect.failCause(Cause.map(cause, (error) => new Broken({ error })))
+    if (isBroken) connection.abandon()
+    return Effect.mapError(Effect.failCause(cause), (error) => (isBroken ? new Broken({ error }) : error))
   })
 
 /**

@@ -10,6 +10,15 @@ export type Reply = string | null | ReplyError | ReadonlyArray<Reply>
 
 const lineEnd = "\r\n"
 
+const otherProtocol = () => new Error("the server speaks another protocol")
+
+/** The length of a text or an aggregate. A negative one stands for null. */
+const lengthOf = (digits: string): number => {
+  const length = Number(digits)
+  if (!Number.isInteger(length)) throw otherProtocol()
+  return length
+}
+
 /** A list, a map, a pushed message or an attribute that still lacks items. */
 interface Aggregate {
   readonly type: string
@@ -41,7 +50,7 @@ export const reader = (onReply: (reply: Reply, isPushed: boolean) => void): ((by
 
   const begin = (type: string, length: number) => {
     if (length > 0) open.push({ type, items: [], length })
-    else complete(type, length < 0 ? null : [])
+    else complete(type, [])
   }
 
   /** Reads one line, and the text that it announces. It gives false, and reads nothing, if some bytes are missing. */
@@ -50,21 +59,21 @@ export const reader = (onReply: (reply: Reply, isPushed: boolean) => void): ((by
     if (end < 0) return false
     const [type, rest] = [String.fromCharCode(bytes.readUInt8(at)), bytes.toString("utf8", at + 1, end)]
     const start = end + lineEnd.length
-    if ("$=!".includes(type) && Number(rest) >= 0) {
-      const textEnd = start + Number(rest)
-      if (bytes.length < textEnd + lineEnd.length) return false
-      at = textEnd + lineEnd.length
-      const text = bytes.toString("utf8", start, textEnd)
+    const length = "$=!*~>%|".includes(type) ? lengthOf(rest) : 0
+    if ("$=!".includes(type) && length >= 0) {
+      if (bytes.length < start + length + lineEnd.length) return false
+      at = start + length + lineEnd.length
+      const text = bytes.toString("utf8", start, start + length)
       complete(type, type === "!" ? new ReplyError(text) : text)
       return true
     }
     at = start
-    if ("*~>".includes(type)) begin(type, Number(rest))
-    else if ("%|".includes(type)) begin(type, 2 * Number(rest))
+    if (type === "_" || length < 0) complete(type, null)
+    else if ("*~>".includes(type)) begin(type, length)
+    else if ("%|".includes(type)) begin(type, 2 * length)
     else if ("+:,#(".includes(type)) complete(type, rest)
-    else if ("_$=".includes(type)) complete(type, null)
     else if (type === "-") complete(type, new ReplyError(rest))
-    else throw new Error("the server speaks another protocol")
+    else throw otherProtocol()
     return true
   }
 

@@ -161,6 +161,7 @@ export const inherited = <A>(
     const [own, before] = [context as Context.Context<never>, valueIn(context as Context.Context<never>)]
     const value = change(before)
     if (merge === undefined) return Context.add(context, ref, value)
+    // Nobody sets such a value back to `initial`, so a context with that value has none of these keys.
     const keys = before === initial ? [] : keysIn(own).map((key) => Context.Service<never, A>(key))
     // These keys are no requirements of any effect, so the context keeps its type.
     const cleared = keys.length === 0 ? context : (Context.omit(...keys)(context) as Context.Context<R>)

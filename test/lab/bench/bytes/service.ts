@@ -1,4 +1,5 @@
 /** The bytes of the service's requests. */
+import { deepEqual } from "node:assert/strict"
 import { Array as Arr, Effect } from "effect"
 import type { Database } from "../guide/places.js"
 import { seed } from "../service/data.js"
@@ -29,6 +30,13 @@ export const measure = Effect.fnUntraced(function* ({ placesWith }: Database, ow
     profile: undefined,
     nodeArgsOf: steady
   })
+  // A service that fails or gives old values may allocate less.
+  const wrong = measured.flatMap(({ results }) => results.filter(({ wrong }) => wrong.length > 0))
+  deepEqual(
+    wrong.map(({ contender }) => contender.name),
+    [],
+    "these contenders have given wrong responses"
+  )
   return measured.flatMap(({ mix, results }) =>
     Arr.chunksOf(results, 2).map(
       ([other, own]): Line => ({
