@@ -3,7 +3,7 @@
  * `npm run lab -- bytes`. It fails if a line has risen by more than 3 %, unless `rises.ts` allows that.
  *
  *   --against DIR   compares with that checkout instead, without the recorded rises. `.` shows how well the bytes repeat
- *   --only PART     `service` or `calls`
+ *   --only PART     `service`, `paths` or `calls`
  *   --effect N      one edition, 3 or 4
  */
 import { resolve } from "node:path"
@@ -17,6 +17,7 @@ import { onPostgres } from "../guide/places.js"
 import { grouped, table } from "../report.js"
 import { progress } from "../service/measure.js"
 import * as Calls from "./calls.js"
+import * as Paths from "./paths.js"
 import { checkOut } from "./release.js"
 import { rises } from "./rises.js"
 import * as Service from "./service.js"
@@ -25,7 +26,7 @@ import { faultsOf, limitOf } from "./verdict.js"
 const { values: args } = parseArgs({
   options: { against: { type: "string" }, only: { type: "string" }, effect: { type: "string" } }
 })
-const parts = Object.entries({ service: Service.measure, calls: Calls.measure }).filter(
+const parts = Object.entries({ service: Service.measure, paths: Paths.measure, calls: Calls.measure }).filter(
   ([name]) => name === (args.only ?? name)
 )
 const editions = ([4, 3] as const).filter((effect) => args.effect === undefined || args.effect === String(effect))
@@ -34,6 +35,8 @@ const fail = (message: string) => {
   process.exitCode = 1
   return Console.error(message)
 }
+
+const listed = (counts: ReadonlyArray<number>) => counts.map((count) => count.toFixed(1)).join(", ")
 
 const linesOf = Effect.fnUntraced(function* (effect: 3 | 4, checkout: string) {
   const prepared = (checkout: string) =>
@@ -47,7 +50,7 @@ const linesOf = Effect.fnUntraced(function* (effect: 3 | 4, checkout: string) {
 }, Effect.scoped)
 
 const main = Effect.gen(function* () {
-  if (parts.length === 0) return yield* fail("--only is service or calls")
+  if (parts.length === 0) return yield* fail("--only is service, paths or calls")
   if (editions.length === 0) return yield* fail("--effect is 3 or 4")
   if (!Postgres.isInstalled) return yield* fail("the comparison needs PostgreSQL")
   const checkout = args.against === undefined ? yield* checkOut : resolve(args.against)
@@ -59,13 +62,21 @@ const main = Effect.gen(function* () {
     args.against === undefined ? rises.filter(({ line }) => isWhole || lines.some(({ label }) => label === line)) : []
   yield* Console.log(
     table([
-      ["bytes", "this checkout", args.against === undefined ? previous : "the other", "ratio", "limit"],
-      ...lines.map(({ label, other, own }) => [
+      [
+        "bytes",
+        "this checkout",
+        args.against === undefined ? previous : "the other",
+        "ratio",
+        "limit",
+        "fibers, scopes, timers"
+      ],
+      ...lines.map(({ counts, label, other, own }) => [
         label,
         grouped(own),
         grouped(other),
         (own / other).toFixed(3),
-        String(limitOf(label, recorded, previous))
+        String(limitOf(label, recorded, previous)),
+        counts === undefined ? "" : `${listed(counts[0])} (${listed(counts[1])})`
       ])
     ])
   )

@@ -5,6 +5,8 @@ export interface Line {
   readonly label: string
   readonly own: number
   readonly other: number
+  /** The fibers, scopes and timers of a call, in this checkout and in the other. They decide nothing. */
+  readonly counts?: readonly [own: ReadonlyArray<number>, other: ReadonlyArray<number>]
 }
 
 /** A rise above the {@link tolerance} that is accepted. */
