@@ -40,3 +40,21 @@ it("two timers that fire in one turn end no command before its deadline", async 
   await turn()
   expect(expired).toEqual([5000])
 })
+
+it("commands whose deadlines are rounded to the same time share one timer", () => {
+  const started: Array<number> = []
+  const open = new OpenCalls({
+    add: (deadline) => {
+      started.push(deadline)
+      return () => {}
+    }
+  })
+  class Call extends OpenCall {
+    constructor(readonly deadline: number) {
+      super()
+    }
+    expire(): void {}
+  }
+  for (const deadline of [501, 502, 510, 511, 500]) open.add(new Call(deadline))
+  expect(started).toEqual([510, 500])
+})

@@ -49,13 +49,13 @@ export class OpenCalls {
   }
 
   /**
-   * Sets the timer for a deadline, unless it fires earlier already. The timer is not cancelled when the last command
+   * Sets the timer for a deadline, unless it fires by then already. The timer is not cancelled when the last command
    * ends, because restarting it costs more than letting it fire for nothing.
    */
   private wake(deadline: number): void {
-    if (deadline >= this.wakesAt) return
-    this.cancel()
     const at = precision * Math.ceil(deadline / precision)
+    if (at >= this.wakesAt) return
+    this.cancel()
     this.wakesAt = at
     // Replies that have arrived while the process was busy are read first. By then `wakesAt` may be another timer's.
     this.cancel = this.deadlines.add(at, () => setImmediate(() => this.expireOverdue(at)))
