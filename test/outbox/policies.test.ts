@@ -76,7 +76,7 @@ const services = {
   ])
 }
 
-const withoutMembership: Edit = [/yield\* Outbox\.reads\(memberRows.*/, ""]
+const withoutMembership: Edit = [/memberRows\.where.*/, ""]
 
 /** With these edits, each read of the Drizzle service follows an insert in a transaction, which its load is given. */
 const inTransaction: ReadonlyArray<Edit> = [
