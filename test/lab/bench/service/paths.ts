@@ -73,8 +73,8 @@ const replies = new Map(
   Array.from({ length: calls }, (_, event) => [
     idOf("event", 3000 + event),
     Array.from({ length: 18 }, (_, at) => ({
-      member_id: idOf("member", 5 * event + at),
-      user_id: idOf("user", 5 * event + at),
+      member_id: Row.Id.make(idOf("member", 5 * event + at)),
+      user_id: Row.Id.make(idOf("user", 5 * event + at)),
       name: `Member number ${at}`,
       avatar: `https://example.org/avatars/${at}.png`,
       answer: "yes" as const,
