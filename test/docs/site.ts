@@ -56,6 +56,11 @@ const searches = {
   "bulk import": "guide/outbox.html#bulk-imports",
   "sliding expiration": "guide/stores.html#sliding-expiration",
   "staging preview": "guide/with-postgresql.html#staging-previews-and-laptops",
+  "cache always misses": "guide/errors.html#the-cache-always-misses",
+  "bypass cache for one request": "guide/client.html#bypass-the-cache-for-one-request",
+  "composite key multiple arguments": "guide/keys-and-values.html#composite-keys",
+  "connection pool exhausted": "guide/outbox.html#if-the-connection-pool-is-exhausted",
+  "soft delete": "guide/outbox.html#soft-deletes",
   NoMoreServers: "guide/errors.html",
   'Error: Dynamic require of "events" is not supported': "guide/errors.html#dynamic-require-of-events",
   "GhostDB has another ring than other clients": "guide/errors.html#another-program-misses-my-entries"
