@@ -55,12 +55,15 @@ it("each recorded rise is against the previous release, and has a reason", () =>
 })
 
 it("the meter counts the bytes that garbage collections have freed", () => {
-  const [arrays, bytesOfArray] = [4000, 80_000]
+  const [arrays, bytesOfArray] = [80_000, 4000]
   const kept: Array<unknown> = []
   const before = getHeapStatistics().used_heap_size
   const allocated = meterHeap()
   // Each element takes eight bytes, and each array makes the one before it garbage.
   for (let at = 0; at < arrays; at++) kept[0] = new Array(bytesOfArray / 8)
-  expect(allocated() / (arrays * bytesOfArray)).toBeCloseTo(1, 1)
+  // The arrays' headers count too, and so do the unused ends of V8's pages.
+  const ratio = allocated() / (arrays * bytesOfArray)
+  expect(ratio).toBeGreaterThan(0.9)
+  expect(ratio).toBeLessThan(1.25)
   expect(getHeapStatistics().used_heap_size - before).toBeLessThan((arrays * bytesOfArray) / 2)
 })
