@@ -12,8 +12,8 @@ makeMethods(it)
 FastCheck.configureGlobal({ seed: 1 })
 
 // Lets the event loop turn between two tests. The runner gives up on a process that is silent for a minute, which can happen on a
-// busy machine in a series of tests that never wait.
-afterEach(() => setImmediate())
+// busy machine in a series of tests that never wait. Only the second turn is sure to have read the runner's replies.
+afterEach(() => setImmediate().then(() => setImmediate()))
 
 // If two values have a different number of keys, chai compares what they iterate over. An Option iterates over one object without
 // visible members, so that a none would equal a some.

@@ -1,4 +1,5 @@
 /** Generated schemas with the values of PostgreSQL's drivers, in the sources and in the releases from 0.10.0 on. */
+import { setImmediate } from "node:timers/promises"
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Logger, Option, Schema } from "effect"
@@ -36,6 +37,8 @@ describe.each(await codeSince("0.10.0-e14565d"))("$name and the sources", ({ rel
       Effect.gen(function* () {
         const counts = { stored: 0, unstored: 0 }
         for (const { isClear, schema, seed, values } of cases) {
+          // Nothing else here waits, and the runner gives up on a process that is silent for a minute.
+          yield* Effect.promise(() => setImmediate())
           for (const value of values.slice(0, 3)) {
             const what = `seed ${seed}: ${show(value)}`
             const read = ({ GhostDB }: Release, load: Effect.Effect<unknown, unknown>) =>

@@ -108,12 +108,11 @@ class Run {
     const building = Effect.flatMap(Effect.exit(Scope.extend(build, scope)), (exit) => Deferred.done(built, exit))
     if (!plan.isPerRequest) process.after(0, phase.io, () => process.fork(building))
 
-    // Each read timeout has a circuit breaker of its own.
-    const flooded = [250, 500].map((millis) =>
+    // Each read timeout has a circuit breaker of its own. The stores are made late, since early releases lack them.
+    const flooded = (millis: number) =>
       code.GhostDB.store(`flood-${millis}`, Schema.Null, { ttl: 1, readTimeout: `${millis} millis` })
-    )
     this.floods.push((key) => {
-      const reads = Effect.forEach(flooded, (store) => store.get(key), atOnce)
+      const reads = Effect.forEach([250, 500].map(flooded), (store) => store.get(key), atOnce)
       process.fork(Effect.flatMap(Deferred.await(built), ([db]) => Effect.provideService(reads, code.GhostDB, db!)))
     })
 
