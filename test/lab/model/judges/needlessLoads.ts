@@ -94,7 +94,9 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
   if (time.history.values.some((one) => isWaitedFor(one) && isPrivate(one, "some"))) return undefined
   // L21: a load whose tags are hidden is not shared.
   if (time.hidesForOtherTenant(by, entry, theirs.began, until)) return undefined
-  const isThreatened = (value: Value) => threats(time, { value, since: value.askedAt - 2 }, until).length > 0
+  // L7: in `together`, a load records the tags' versions that memory had when its group began.
+  const sinceOf = ({ askedAt, read }: Value) => Math.min(askedAt, read?.countsFrom ?? askedAt) - 2
+  const isThreatened = (value: Value) => threats(time, { value, since: sinceOf(value) }, until).length > 0
   // L2: callers who come after a write do not get the value of a load from before it.
   if (isThreatened(other) || isThreatened(load) || ofNamedTags(time, other, read, until).length > 0) return undefined
   // L3, L6, L7: a third load may have been stored first, and have ended since, be of another version, or be hidden by a
