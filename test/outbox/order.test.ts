@@ -4,7 +4,7 @@ import { Effect, Fiber, Layer, Schema } from "effect"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
+import { poll } from "../support/until.js"
 import {
   count,
   drained,
@@ -89,7 +89,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* run(`update ${notes} set due = 'infinity' where rule = 'first'`, "insert into users values (2)")
         yield* endlessLeases
         // The second transaction's notes pass those that wait.
-        yield* Effect.all([start(rules), until(Effect.map(count(), (left) => left === 3))])
+        yield* Effect.all([start(rules), poll(count(), (left) => left === 3)])
         yield* Effect.all([run(`update ${notes} set due = now()`), drained])
         assert.deepStrictEqual(removed, ["first", "second", "third", "first", "second", "third"])
       }).pipe(isolated({ cluster: { nodes: 1 } }))
