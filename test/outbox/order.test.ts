@@ -3,6 +3,7 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber, Layer, Schema } from "effect"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
+import { batchSize } from "../../src/outbox/apply/Leases.js"
 import * as Postgres from "../support/postgres.js"
 import { poll } from "../support/until.js"
 import {
@@ -79,21 +80,31 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       )
     }
 
-    it.effect("while another process has the name's note, and each entry is removed once", () =>
-      Effect.gen(function* () {
-        const removed: Array<string> = []
-        const ruleOf = (name: string) =>
-          Effect.map(intercepted(Effect.sync(() => removed.push(name))), (store) => ofUsers(name, store))
-        const rules = [yield* ruleOf("first"), yield* ruleOf("second"), yield* ruleOf("third")]
-        yield* run(Outbox.migration(rules), "insert into users values (1)")
-        yield* run(`update ${notes} set due = 'infinity' where rule = 'first'`, "insert into users values (2)")
-        yield* endlessLeases
-        // The second transaction's notes pass those that wait.
-        yield* Effect.all([start(rules), poll(count(), (left) => left === 3)])
-        yield* Effect.all([run(`update ${notes} set due = now()`), drained])
-        assert.deepStrictEqual(removed, ["first", "second", "third", "first", "second", "third"])
-      }).pipe(isolated({ cluster: { nodes: 1 } }))
-    )
+    // Each case keeps the polls to one way. A peek and a lane's worker may lock each other's notes, whose delete is then
+    // left to the end of a lease, and these leases have none.
+    for (const [way, size] of Object.entries({ "by peeks": 2, "lane by lane": batchSize })) {
+      it.effect(`${way} while another process has the name's note, and each entry is removed once`, () =>
+        Effect.gen(function* () {
+          const removed: Array<string> = []
+          const ruleOf = (name: string) =>
+            Effect.map(intercepted(Effect.sync(() => removed.push(name))), (store) => ofFirstUser(name, store))
+          const rules = [yield* ruleOf("first"), yield* ruleOf("second"), yield* ruleOf("third")]
+          const left = (notes: number) => poll(count("size = 1"), (left) => left === notes)
+          // The first poll always goes lane by lane.
+          yield* Effect.all([start(rules), run("insert into users values (2)"), drained])
+          // The polls' way depends on the size of these notes, which nobody takes.
+          yield* inTransaction(run("delete from users", `update ${notes} set due = 'infinity', size = ${size}`))
+          yield* endlessLeases
+          yield* inTransaction(
+            run("insert into users values (1)", `update ${notes} set due = 'infinity' where rule = 'first'`)
+          )
+          // The next transaction's notes pass those that wait.
+          yield* Effect.all([run("delete from users"), left(3)])
+          yield* Effect.all([run(`update ${notes} set due = now() where size = 1 and rule = 'first'`), left(0)])
+          assert.deepStrictEqual(removed, ["first", "second", "third", "first", "second", "third"])
+        }).pipe(isolated({ cluster: { nodes: 1 } }))
+      )
+    }
 
     for (const [way, options, write] of [
       ["the poll", {}, run(rename)],
