@@ -80,6 +80,12 @@ const unsharedRequest = (time: Timeline, read: Read, load: Value): Objection => 
 
 const isReload = (one: Value) => one.read?.got.some((got) => got !== one && got.ended < one.askedAt) === true
 
+/** L2: in `together`, a load's lookup counts from the group's start, but sees its own client's writes at once. */
+const hasOldVersions = (time: Timeline, value: Value, until: number) =>
+  value.by.isConsistent &&
+  value.read?.isNested === false &&
+  threats(time, { value, since: value.read.countsFrom - 2 }, until).some(({ by }) => by !== value.by)
+
 /** Why a load should not have begun beside another one of its key, or so soon after it. */
 const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Objection => {
   const { by, entry, step } = read
@@ -94,11 +100,10 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
   if (time.history.values.some((one) => isWaitedFor(one) && isPrivate(one, "some"))) return undefined
   // L21: a load whose tags are hidden is not shared.
   if (time.hidesForOtherTenant(by, entry, theirs.began, until)) return undefined
-  // L7: in `together`, a load records the tags' versions that memory had when its group began.
-  const sinceOf = ({ askedAt, read }: Value) => Math.min(askedAt, read?.countsFrom ?? askedAt) - 2
-  const isThreatened = (value: Value) => threats(time, { value, since: sinceOf(value) }, until).length > 0
+  const isThreatened = (value: Value) => threats(time, { value, since: value.askedAt - 2 }, until).length > 0
   // L2: callers who come after a write do not get the value of a load from before it.
   if (isThreatened(other) || isThreatened(load) || ofNamedTags(time, other, read, until).length > 0) return undefined
+  if (hasOldVersions(time, other, until)) return undefined
   // L3, L6, L7: a third load may have been stored first, and have ended since, be of another version, or be hidden by a
   // miss that a near cache holds.
   const isOvertaken = time.history.values.some(
@@ -110,6 +115,7 @@ const secondLoad = (time: Timeline, read: Read, load: Value, other: Value): Obje
       time.storedBy(rival) > startOf(time, other) &&
       (rival.version !== read.version ||
         isThreatened(rival) ||
+        hasOldVersions(time, rival, until) ||
         freshUntil(time, rival, read) < until ||
         mayBeLate(time, rival, read))
   )
