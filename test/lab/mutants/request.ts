@@ -99,7 +99,7 @@ const overlaps = (some: ReadonlyArray<Place>, others: ReadonlyArray<Place>): Rea
 const fitting: ReadonlyArray<readonly [source: RegExp, tests: RegExp]> = [
   [/^src\/cache\/audit\//, /^test\/(cache\/audit|outbox\/(audits|sharing)\.)/],
   [
-    /^src\/outbox\/\w+\/(ColumnKinds|DeclaredTable|Guard|Marks|TableTags)\.ts/,
+    /^src\/outbox\/\w+\/(ColumnKinds|DeclaredTable|TableTags|TrustedTables)\.ts/,
     /^test\/outbox\/(audits|history|sharing|table-costs|tables)\./
   ],
   [/^src\/outbox\/driver\//, /^test\/outbox\/drivers\//],
