@@ -1,5 +1,6 @@
 /** Runs once before all tests: puts their temporary files into one folder, which is removed after the run. */
-import { chmodSync, mkdtempSync, rmSync } from "node:fs"
+import { chmodSync, mkdtempSync } from "node:fs"
+import { rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { share } from "./redis/shared.js"
@@ -17,6 +18,7 @@ export default (): (() => Promise<void>) => {
     await endServers()
     if (before === undefined) delete process.env.TMPDIR
     else process.env.TMPDIR = before
-    rmSync(folder, { recursive: true, force: true })
+    // A process writes its compiled modules as it exits, which the last ones may still be doing.
+    await rm(folder, { recursive: true, force: true, maxRetries: 10 })
   }
 }
