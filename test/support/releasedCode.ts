@@ -20,7 +20,8 @@ export const releases = [
   "0.7.0-78c141e",
   "0.8.0-c0bb0de",
   "0.9.0-793bfd2",
-  "0.10.0-e14565d"
+  "0.10.0-e14565d",
+  "0.11.0-68d9281"
 ] as const
 
 /** The folder of a release on record. */

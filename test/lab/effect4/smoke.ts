@@ -122,7 +122,8 @@ for (const release of [
   "0.7.0-78c141e",
   "0.8.0-c0bb0de",
   "0.9.0-793bfd2",
-  "0.10.0-e14565d"
+  "0.10.0-e14565d",
+  "0.11.0-68d9281"
 ]) {
   const program = readFileSync(join(root, "test/released", release, "program.ts"), "utf8")
   const { problems, text } = rewrite("program.ts", program, surface)
