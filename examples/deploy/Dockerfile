@@ -1,9 +1,9 @@
 # A node of GhostDB. In a clone:
 #
 #   npm ci && npm pack --pack-destination examples/deploy
-#   docker build --tag ghostdb:0.11.0 examples/deploy
+#   docker build --tag ghostdb:0.12.0 examples/deploy
 FROM node:22-slim
-ARG VERSION=0.11.0
+ARG VERSION=0.12.0
 COPY effect-ghostdb-$VERSION.tgz /tmp/package.tgz
 RUN npm install --global /tmp/package.tgz
 RUN mkdir --mode 0700 /data && chown node /data
@@ -14,5 +14,5 @@ EXPOSE 7991
 HEALTHCHECK --interval=10s CMD ["node", "-e", "fetch('http://127.0.0.1:7991/health').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 # Saving the entries may take longer than the 10 seconds that Docker waits: docker run --stop-timeout 120
 STOPSIGNAL SIGTERM
-# Options that follow the image's name are added: docker run ghostdb:0.11.0 --memory 4g
+# Options that follow the image's name are added: docker run ghostdb:0.12.0 --memory 4g
 ENTRYPOINT ["ghostdb", "serve", "--nodes", "1", "--host", "0.0.0.0", "--data", "/data"]

@@ -35,7 +35,7 @@ const [shortestWait, longestWait] = [100, 1600]
 /**
  * Takes the advisory lock by which migrations run one at a time.
  *
- * COMPAT(0.10.0, neighbour): The migration of 0.10.0 takes the same lock.
+ * COMPAT(0.11.0, neighbour): The migration of 0.11.0 takes the same lock.
  */
 const takeAdvisoryLock = "perform pg_advisory_xact_lock(hashtext('ghostdb_outbox'));"
 
