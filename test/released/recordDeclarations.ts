@@ -111,17 +111,37 @@ const nameText = (name: ts.Node): string => {
   return name.getText()
 }
 
-/** The type behind a name that the package uses, but does not export. */
-const unexported = (name: ts.Node): ts.TypeNode | undefined => {
+/** The alias behind a name that the package uses, but does not export. */
+const unexported = (name: ts.Node): ts.TypeAliasDeclaration | undefined => {
   const symbol = checker.getSymbolAtLocation(name)
   if (symbol === undefined || paths.has(originOf(symbol))) return undefined
-  return declarationsOf(originOf(symbol)).find(ts.isTypeAliasDeclaration)?.type
+  return declarationsOf(originOf(symbol)).find(ts.isTypeAliasDeclaration)
 }
+
+/** Whether a type is conditional, also behind a name that the package does not export. */
+const isConditional = (type: ts.TypeNode): boolean =>
+  ts.isConditionalTypeNode((ts.isTypeReferenceNode(type) && unexported(type.typeName)?.type) || type)
 
 /** Schemas of words that have a name, by their text: elsewhere they may be written out. */
 const schemas = new Map<string, string>()
 
-const text = (node: ts.Node): string => {
+/** The texts of the type arguments of an alias that is being written out, by the names of its parameters. */
+type Bindings = ReadonlyMap<string, string>
+
+/** The type that a reference to an unexported alias stands for. */
+const expanded = (alias: ts.TypeAliasDeclaration, { typeArguments }: ts.TypeReferenceNode, outer: Bindings): string => {
+  const own = new Map<string, string>()
+  for (const [at, { default: fallback, name }] of (alias.typeParameters ?? []).entries()) {
+    const given = typeArguments?.[at]
+    const argument = given ? textWith(given, outer) : fallback && textWith(fallback, own)
+    if (argument) own.set(name.text, /^[\w.]+$/.test(argument) ? argument : `(${argument})`)
+  }
+  return `(${textWith(alias.type, own)})`
+}
+
+const text = (node: ts.Node): string => textWith(node, new Map())
+
+const textWith = (node: ts.Node, bindings: Bindings): string => {
   const source = node.getSourceFile()
   let written = ""
   let at = node.getStart(source)
@@ -135,12 +155,15 @@ const text = (node: ts.Node): string => {
       replace(inner, `typeof ${schema}`)
       return
     }
-    const type = ts.isTypeReferenceNode(inner) ? unexported(inner.typeName) : undefined
-    if (type !== undefined) {
-      replace(inner, `(${text(type)})`)
-      return
+    if (ts.isTypeReferenceNode(inner)) {
+      const alias = unexported(inner.typeName)
+      const whole = alias ? expanded(alias, inner, bindings) : bindings.get(inner.getText())
+      if (whole !== undefined) {
+        replace(inner, whole)
+        return
+      }
+      replace(inner.typeName, nameText(inner.typeName))
     }
-    if (ts.isTypeReferenceNode(inner)) replace(inner.typeName, nameText(inner.typeName))
     if (ts.isTypeQueryNode(inner)) replace(inner.exprName, nameText(inner.exprName))
     if (ts.isExpressionWithTypeArguments(inner)) replace(inner.expression, nameText(inner.expression))
     ts.forEachChild(inner, visit)
@@ -216,18 +239,27 @@ const parameter = (node: ts.ParameterDeclaration, at: number): string =>
     : `_${at}${node.questionToken ? "?" : ""}: ${text(node.type)}`
 
 /** With how many arguments a function can be called. */
-const counts = ({ parameters }: ts.SignatureDeclaration): string => {
+const counts = (parameters: ReadonlyArray<ts.ParameterDeclaration>): string => {
   const least = parameters.filter(({ questionToken }) => questionToken === undefined).length
   return Array.from({ length: parameters.length - least + 1 }, (_, more) => least + more).join(" | ")
 }
 
+/** Whether a parameter is a rest that takes no argument, and only selects an overload by its conditional type. */
+const selectsOverload = ({ dotDotDotToken, type }: ts.ParameterDeclaration) =>
+  dotDotDotToken !== undefined && type !== undefined && isConditional(type)
+
 /** A value of this type is given. */
 const given = (name: string, type: ts.Node, current: string, generic?: Generic) => {
-  if (ts.isFunctionTypeNode(type) || ts.isMethodDeclaration(type)) {
-    const released = `${declared(type)}(${type.parameters.map(parameter).join(", ")}) => ${type.type ? text(type.type) : "any"}`
+  if (ts.isFunctionTypeNode(type) || ts.isMethodDeclaration(type) || ts.isFunctionDeclaration(type)) {
+    const parameters = type.parameters.filter((one) => !selectsOverload(one))
+    const released = `${declared(type)}(${parameters.map(parameter).join(", ")}) => ${type.type ? text(type.type) : "any"}`
     // A function with a rest parameter has no number of arguments to keep.
-    const hasRest = type.parameters.some(({ dotDotDotToken }) => dotDotDotToken !== undefined)
-    state(name, hasRest ? `Gives<${released}, ${current}>` : `Calls<${released}, ${current}, ${counts(type)}>`, generic)
+    const hasRest = parameters.some(({ dotDotDotToken }) => dotDotDotToken !== undefined)
+    state(
+      name,
+      hasRest ? `Gives<${released}, ${current}>` : `Calls<${released}, ${current}, ${counts(parameters)}>`,
+      generic
+    )
   } else state(name, `Gives<${text(type)}, ${current}>`, generic)
 }
 
@@ -295,6 +327,12 @@ const base = (path: string, declaration: ts.ClassDeclaration): ts.TypeNode | und
 const isStatic = (member: ts.ClassElement) =>
   ts.canHaveModifiers(member) && ts.getModifiers(member)?.some(({ kind }) => kind === ts.SyntaxKind.StaticKeyword)
 
+/**
+ * The name of a signature that has so many overloads after it. The last one keeps the plain name, since a function had
+ * that before it got others.
+ */
+const overloadName = (path: string, later: number) => (later === 0 ? path : `${path}, overload ${later}`)
+
 const all = [...paths].flatMap(([symbol, path]) =>
   declarationsOf(symbol)
     .filter((node) => values.has(symbol) || ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node))
@@ -305,7 +343,12 @@ for (const { node, path } of all) {
   follow(node.type, "given")
   if (/^Schema\.Literals?</.test(node.type.getText())) schemas.set(node.type.getText(), path)
 }
-for (const { node, path } of all) {
+for (const [at, { node, path }] of all.entries()) {
+  if (ts.isFunctionDeclaration(node)) {
+    follow(node, "given")
+    const later = all.slice(at + 1).filter((other) => other.path === path && ts.isFunctionDeclaration(other.node))
+    given(overloadName(path, later.length), node, `typeof ${path}`)
+  }
   if (ts.isVariableDeclaration(node) && node.type && node.type.getText() !== "unique symbol") {
     const words =
       schemas.has(node.type.getText()) && ts.isTypeReferenceNode(node.type) ? node.type.typeArguments?.[0] : undefined
@@ -320,15 +363,10 @@ for (const { node, path } of all) {
     follow(member, "given")
     const name = member.name?.getText()
     const value = ts.isPropertyDeclaration(member) ? member.type : member
-    // The last overload keeps the plain name, since that signature is the one that a function had before it got others.
     const later = statics.slice(at + 1).filter((other) => other.name?.getText() === name).length
-    if (value) given(`${path}.${name}${later === 0 ? "" : `, overload ${later}`}`, value, `(typeof ${path})["${name}"]`)
+    if (value) given(overloadName(`${path}.${name}`, later), value, `(typeof ${path})["${name}"]`)
   }
 }
-
-/** Whether a type is conditional, also behind a name that the package does not export. */
-const isConditional = (type: ts.TypeNode): boolean =>
-  ts.isConditionalTypeNode((ts.isTypeReferenceNode(type) && unexported(type.typeName)) || type)
 
 for (const { node, path, symbol } of all) {
   if (ts.isInterfaceDeclaration(node)) {
