@@ -10,7 +10,7 @@ import * as Servers from "../redis/servers.js"
 import * as Postgres from "../support/postgres.js"
 import { poll } from "../support/until.js"
 import { cacheIdPrefix, claims, type Node, of, processesOf, reset, schemas, startNode } from "./declaredTables.js"
-import { codeSince, previous, type Release, sources } from "./releases.js"
+import { codeSince, isSince, previous, type Release, sources } from "./releases.js"
 
 const releases = await codeSince("0.10.0-e14565d")
 
@@ -32,12 +32,40 @@ const startHolder = (release: Release, server: string) =>
 const startTaking = (release: Release, server: string) =>
   Effect.tap(startHolder(release, server), ({ applyNotes }) => Effect.zipRight(write, applyNotes))
 
+/** Starts a process whose cache is a `GhostDBMemory`. */
+const startInMemory = (release: Release) =>
+  Layer.build(Layer.provide(release.Outbox.layer([of(release).orgs], noPolls), release.GhostDBMemory()))
+
 const json = (query: string) => Effect.map(value(query), (text) => JSON.parse(text))
 
-/**
- * What a release stores while the second cache stands in for the first. The ids, marks and times differ in each run, so
- * words take their places.
- */
+const storedClaims = Effect.all({
+  claims: json(`select json_object_agg(queue, state) from ${claims}`),
+  held: json("select held from ghostdb.ghostdb_outbox_layers order by seen desc limit 1")
+})
+
+/** The ids, marks and times differ in each run, so words take their places. */
+const withWords = <Stored extends Effect.Effect.Success<typeof storedClaims>>(
+  stored: Stored,
+  began: number
+): Stored => {
+  const holders: ReadonlyArray<{ cache: string; mark: string; memory?: string }> = stored.claims[queue].holders
+  const text = holders.reduce(
+    (text, { cache, mark, memory }, at) => text.replaceAll(memory ?? cache, `id ${at}`).replaceAll(mark, `mark ${at}`),
+    JSON.stringify(stored, (_, one) => (typeof one === "number" && began <= one && one <= Date.now() ? "time" : one))
+  )
+  return JSON.parse(text)
+}
+
+/** What a release stores while a `GhostDBMemory` holds the claim. */
+const storedInMemoryBy = (release: Release) =>
+  Effect.gen(function* () {
+    const began = Date.now()
+    yield* run(`delete from ${claims}`)
+    yield* startInMemory(release)
+    return withWords(yield* storedClaims, began)
+  }).pipe(Effect.scoped)
+
+/** What a release stores while the second cache stands in for the first. */
 const storedBy = (release: Release, first: Node, second: Node) =>
   Effect.gen(function* () {
     const began = Date.now()
@@ -46,21 +74,14 @@ const storedBy = (release: Release, first: Node, second: Node) =>
     yield* startTaking(release, second.address)
     const entries = yield* poll(second.node.entries, (all) => all.some(({ key }) => key === markKey))
     const stored = {
-      claims: yield* json(`select json_object_agg(queue, state) from ${claims}`),
-      held: yield* json("select held from ghostdb.ghostdb_outbox_layers order by seen desc limit 1"),
+      ...(yield* storedClaims),
       cache: Object.fromEntries(
         entries
           .filter(({ key }) => key === markKey || key.startsWith(cacheIdPrefix))
           .map(({ key, value }) => [key, JSON.parse(value)])
       )
     }
-    const holders: ReadonlyArray<{ cache: string; mark: string }> = stored.claims[queue].holders
-    const text = holders.reduce(
-      (text, { cache, mark }, at) => text.replaceAll(cache, `id ${at}`).replaceAll(mark, `mark ${at}`),
-      JSON.stringify(stored, (_, one) => (typeof one === "number" && began <= one && one <= Date.now() ? "time" : one))
-    )
-    const named: typeof stored = JSON.parse(text)
-    return named
+    return withWords(stored, began)
   }).pipe(Effect.scoped)
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
@@ -92,17 +113,28 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }).pipe(isolated())
       )
 
+      if (isSince("0.11.0-68d9281", name)) {
+        it.effect("have the id of a GhostDBMemory where the sources store it", () =>
+          Effect.gen(function* () {
+            yield* migrate(release)
+            const stored = yield* storedInMemoryBy(release)
+            assert.deepStrictEqual(stored.held, { [queue]: "id 0" })
+            assert.include(stored.claims[queue].holders[0], { cache: "in-process", memory: "id 0" })
+            assert.deepStrictEqual(yield* storedInMemoryBy(sources), stored)
+          }).pipe(isolated())
+        )
+      }
+
       // Only neighbouring releases run side by side.
       if (name !== previous) return
 
       it.effect("are not kept from the release's cache by a running GhostDBMemory of the sources", () =>
         Effect.gen(function* () {
           yield* migrate(release)
-          const memory = Layer.provide(sources.Outbox.layer([of(sources).orgs], noPolls), sources.GhostDBMemory())
           const { address } = yield* startNode
           const holders = value(`select jsonb_array_length(state -> 'holders') from ${claims}`)
-          yield* Effect.scoped(Effect.zipRight(Layer.build(memory), startHolder(release, address)))
-          yield* Layer.build(memory)
+          yield* Effect.scoped(Effect.zipRight(startInMemory(sources), startHolder(release, address)))
+          yield* startInMemory(sources)
           assert.strictEqual(yield* holders, "2")
           yield* startHolder(release, address)
           assert.strictEqual(yield* holders, "1")
@@ -124,6 +156,18 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
               assert.strictEqual(yield* count(), 1)
               yield* holder.applyNotes
               assert.deepStrictEqual(yield* holder.missingIn("reader"), ["orgs"])
+            }).pipe(isolated())
+          )
+
+          it.effect(`stay with a running GhostDBMemory beside another if ${who}, after ${whose} migration`, () =>
+            Effect.gen(function* () {
+              yield* migrate(migrating)
+              const holder = value(`select state #>> '{holders,-1,memory}' from ${claims}`)
+              yield* startInMemory(first)
+              const id = yield* holder
+              assert.isNotEmpty(id)
+              yield* startInMemory(next)
+              assert.strictEqual(yield* holder, id)
             }).pipe(isolated())
           )
 

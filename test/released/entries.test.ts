@@ -212,6 +212,10 @@ const changes = {
   "0.5.0-1e3acdd": [
     ["the failures of a batch and of one key", '"loader"', '"batch"'],
     ["a report of stores", '"missReasons"', '"reasons"']
+  ],
+  "0.11.0-68d9281": [
+    ["a value with dates, a bigint, bytes and undefined", '"9223372036854775809"', "9223372036854775809"],
+    ["keys that are dates of a driver", ".678Z", "Z"]
   ]
 } as const
 

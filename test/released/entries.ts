@@ -639,6 +639,50 @@ const sinceC0bb0de: Kinds = {
   }
 }
 
+/** A row as PostgreSQL's drivers give it. */
+const Row = Schema.Struct({
+  at: Schema.DateFromSelf,
+  due: Schema.Union(Schema.DateFromSelf, Schema.DateFromString),
+  count: Schema.BigIntFromSelf,
+  bytes: Schema.Uint8ArrayFromSelf,
+  scores: Schema.Array(Schema.UndefinedOr(Schema.Number))
+})
+const row = {
+  at: ann.since,
+  due: new Date(0),
+  count: 2n ** 63n + 1n,
+  bytes: Uint8Array.of(0, 255),
+  scores: [1, undefined]
+}
+
+const rows = ({ GhostDB }: Release, name: string) =>
+  GhostDB.store(name, Row, { ...patient, version: 1, failure: { schema: Row, ttl: "1 hour" } })
+
+const withSingleArgument = ({ GhostDB }: Release, result: Effect.Effect<string>) =>
+  GhostDB.memoize("single", () => result, { ...patient, version: 1, args: Schema.Number, schema: Schema.String })
+
+const since68d9281: Kinds = {
+  "a value with dates, a bigint, bytes and undefined": {
+    write: (from) => rows(from, "row").put("1", row),
+    read: (from) => rows(from, "row").getOrElse("1", never),
+    expected: row
+  },
+  "a failure with dates, a bigint, bytes and undefined": {
+    write: (from) => Effect.flip(rows(from, "failed-row").getOrElse("1", Effect.fail(row))),
+    read: (from) => Effect.flip(rows(from, "failed-row").getOrElse("1", never)),
+    expected: row
+  },
+  ...keysOf("dates of a driver", Schema.DateFromSelf, [new Date(0), ann.since]),
+  ...keysOf("bigints of a driver", Schema.BigIntFromSelf, [-1n, 2n ** 63n, 2n ** 63n + 1n]),
+  ...keysOf("bytes of a driver", Schema.Uint8ArrayFromSelf, [Uint8Array.of(0), Uint8Array.of(0, 255)]),
+  ...keysOf("rows of a driver", Row, [row, { ...row, count: 2n ** 63n }]),
+  "the result of a memoized function with the schema of a single argument": {
+    write: (from) => withSingleArgument(from, Effect.succeed("seven"))(7),
+    read: (from) => withSingleArgument(from, never)(7),
+    expected: "seven"
+  }
+}
+
 /** The kinds of entries that a release stores, by its folder. */
 export const kindsOf = (release: string): Kinds => ({
   ...ofAllReleases,
@@ -648,5 +692,6 @@ export const kindsOf = (release: string): Kinds => ({
   ...(isSince("0.4.0-65f182a", release) ? since65f182a : {}),
   ...(isSince("0.5.0-1e3acdd", release) ? since1e3acdd : {}),
   ...(isSince("0.6.0-f53ebfb", release) ? sinceF53ebfb : {}),
-  ...(isSince("0.8.0-c0bb0de", release) ? sinceC0bb0de : {})
+  ...(isSince("0.8.0-c0bb0de", release) ? sinceC0bb0de : {}),
+  ...(isSince("0.11.0-68d9281", release) ? since68d9281 : {})
 })

@@ -20,6 +20,7 @@ import * as eleventh from "./0.9.0-793bfd2/program.js"
 import * as twelfth from "./0.10.0-e14565d/program.js"
 import * as twelfthOnV3 from "./0.10.0-e14565d/program-v3.js"
 import * as thirteenth from "./0.11.0-68d9281/program.js"
+import * as thirteenthOnV3 from "./0.11.0-68d9281/program-v3.js"
 import { missing } from "./check.js"
 import { accepted, refused } from "./commandLines.js"
 import type { ReleaseName } from "./releases.js"
@@ -44,7 +45,7 @@ const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.8.0-c0bb0de": Effect.zipRight(tenth.program, withRedis(tenth.onRedis)),
   "0.9.0-793bfd2": eleventh.program,
   "0.10.0-e14565d": Effect.zipRight(twelfth.program, twelfthOnV3.program),
-  "0.11.0-68d9281": thirteenth.program
+  "0.11.0-68d9281": Effect.zipRight(thirteenth.program, thirteenthOnV3.program)
 }
 
 if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")
