@@ -13,7 +13,6 @@ export interface Caller {
   readonly isWrapped: boolean
   readonly nearCaches: ReadonlyArray<NearPlan>
   readonly isConsistent: boolean
-  readonly isReleased: boolean
 }
 
 /** A key of a store of a tenant. There is one object for each. */
@@ -30,14 +29,9 @@ export interface Entry {
 export const versionOf = ({ client }: Caller, { options }: Entry): number =>
   options.version === "by client" ? client % 2 : 0
 
-/** The options of R26 and R27 that a caller's store has. The last release knows neither. */
-export const reloadOptionsOf = (
-  { isReleased }: Caller,
-  { failure, maxReloads, replacesStale }: StorePlan
-): { readonly maxReloads?: number; readonly replacesStale?: true } =>
-  isReleased
-    ? {}
-    : { ...(maxReloads && { maxReloads }), ...(failure !== undefined && replacesStale && { replacesStale }) }
+/** R27: whether the failure of a reload takes the place of an entry's stale value. */
+export const replacesStale = ({ options }: Entry): boolean =>
+  options.failure !== undefined && options.replacesStale === true
 
 /** What a load or a write has produced. */
 export interface Value {

@@ -20,8 +20,7 @@ export const callerOf = (program: Program, plan: ClientPlan, client: number, ten
   isPerRequest: plan.isPerRequest === true,
   isWrapped: program.tenants !== undefined || plan.layers.includes("count"),
   nearCaches: plan.layers.filter((layer) => typeof layer === "object"),
-  isConsistent: isConsistent(plan),
-  isReleased: plan.isReleased === true
+  isConsistent: isConsistent(plan)
 })
 
 /** A wrapper as the guide shows it: it spreads the client, and runs an effect before each command. */

@@ -2,7 +2,7 @@
 import { Duration, Effect, Option, Request, RequestResolver, Schedule, Schema } from "effect"
 import type { GhostDB, Invalidating } from "effect-ghostdb"
 import { fromEither } from "../../../src/core/model/fromEither.js"
-import { type Caller, type Report, reloadOptionsOf } from "./History.js"
+import type { Caller, Report } from "./History.js"
 import {
   effective,
   listedTag,
@@ -68,8 +68,7 @@ const inMillis = (time: Option.Option<Duration.Duration>) => Option.getOrUndefin
 
 const furtherTags = Array.from({ length: 10 }, (_, at) => `further:${at}`)
 
-const optionsOf = (at: number, plan: StorePlan, by: Caller, hasManyTags = false) => {
-  const { replacesStale, ...limit } = reloadOptionsOf(by, plan)
+const optionsOf = (at: number, plan: StorePlan, version: number, hasManyTags = false) => {
   const {
     absenceTtl,
     audit,
@@ -77,10 +76,9 @@ const optionsOf = (at: number, plan: StorePlan, by: Caller, hasManyTags = false)
     failure,
     isNamed,
     key,
-    maxReloads,
     readTimeout,
     reloadBackoff,
-    replacesStale: _,
+    replacesStale,
     staleFor,
     tags,
     timeout,
@@ -89,7 +87,6 @@ const optionsOf = (at: number, plan: StorePlan, by: Caller, hasManyTags = false)
   } = plan
   return {
     ...same,
-    ...limit,
     prefix: prefixOf(at, plan),
     key: key && keySchemas[key],
     ttl: ttl?.isFunction ? ({ isKept }: Thing) => (isKept ? ttl.millis / 1000 : 0) : millis(ttl?.millis),
@@ -102,7 +99,7 @@ const optionsOf = (at: number, plan: StorePlan, by: Caller, hasManyTags = false)
     absenceTtl: millis(absenceTtl),
     tags: tags && (tags === "list" ? [listedTag] : (_: Thing, key: unknown) => [tagOfKey(numberOf(key))]),
     extraTags: hasManyTags && tags ? furtherTags.concat(extraTags ?? []) : extraTags && [extraTags],
-    version: plan.version === "by client" ? (by.client % 2) + 1 : plan.version,
+    version: plan.version === "by client" ? version + 1 : plan.version,
     reloadBackoff: reloadBackoff && Schedule.spaced(reloadBackoff),
     ...(readTimeout && { readTimeout: millis(readTimeout) }),
     ...(audit && { audit: { share: 1, grace: millis(audit) } })
@@ -130,17 +127,17 @@ export interface Store {
   readonly write: (write: Write, things: ReadonlyArray<Thing>) => Call<ReadonlyArray<unknown>>
 }
 
-export const make = (code: Code, at: number, program: Program, by: Caller, mayLag: boolean): Store => {
+export const make = (code: Code, at: number, program: Program, { client }: Caller, mayLag: boolean): Store => {
   const given = program.stores[at] ?? {}
   const plan = effective(given)
   const options = {
-    ...optionsOf(at, plan.isNamed ? given : plan, by, program.hasManyTags),
+    ...optionsOf(at, plan.isNamed ? given : plan, client % 2, program.hasManyTags),
     ...(mayLag && { audit: false })
   }
   // A named store is told none of its defaults, and takes its prefix from its name if it can.
   const named = {
     ...({ ...options, prefix: given.prefix && options.prefix } as object),
-    ttl: optionsOf(at, plan, by).ttl as Duration.Duration
+    ttl: optionsOf(at, plan, 0).ttl as Duration.Duration
   }
   const store: Store["plain"] = plan.isNamed ? code.GhostDB.store(`s${at}`, Thing, named) : typed(code, options)
   const keyOf = (key: number) =>

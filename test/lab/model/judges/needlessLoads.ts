@@ -1,5 +1,5 @@
 /** The judge of the second guarantee, R9 to R12: when a read may miss, load or wait. */
-import { type Change, type Read, reloadOptionsOf, type Value, versionOf } from "../History.js"
+import { type Change, type Read, replacesStale, type Value, versionOf } from "../History.js"
 import { contentsFor, freshUntil, type Held, mayBeLate, ofNamedTags, startOf, threats } from "./Contents.js"
 import { type Finding, shown } from "./Finding.js"
 import { isOrderly } from "./oldValues.js"
@@ -29,7 +29,7 @@ export const excuseForMiss = (time: Timeline, read: Read, until: number): string
 const needlessWait = (time: Timeline, read: Read, load: Value): Objection => {
   const { lock, staleFor, timeout } = read.entry.options
   // R27: who waits for a reload gets its failure only if that replaces the value.
-  const replaces = load.kind !== "failure" || reloadOptionsOf(load.by, load.entry.options).replacesStale
+  const replaces = load.kind !== "failure" || replacesStale(load.entry)
   const hasWaited = read.got.includes(load) && (timeout?.soft === undefined || !replaces)
   // R6: a load does wait. L15: a resolver knows only fresh values.
   if (staleFor === undefined || !hasWaited || read.isNested || read.way === "resolve") return undefined

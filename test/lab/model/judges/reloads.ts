@@ -1,5 +1,5 @@
 /** The judge of R26 and R27, and of that part of R12 by which a stale value is reloaded. */
-import { type Read, reloadOptionsOf, type Value } from "../History.js"
+import { type Read, replacesStale, type Value } from "../History.js"
 import { mayBeReload, threats } from "./Contents.js"
 import { type Finding, shown } from "./Finding.js"
 import { type Demand, Limit } from "./Limit.js"
@@ -29,7 +29,7 @@ const demandOf = (time: Timeline, read: Read): Demand => {
 
 /** The limit that a read is under, if it has one. */
 const limitOf = (time: Timeline, { by, entry, step, storeName }: Read): Limit | undefined => {
-  const { maxReloads } = reloadOptionsOf(by, entry.options)
+  const { maxReloads } = entry.options
   if (maxReloads === undefined) return undefined
   const rivals = time.history.reads.filter(
     (other) =>
@@ -89,7 +89,7 @@ const isUndisturbed = (time: Timeline, reload: Value, until: number): boolean =>
 
 /** R27: what reads may get after the failure of a reload. */
 const ofFailure = (time: Timeline, failure: Value): ReadonlyArray<Finding> => {
-  const { by, ended, entry, id, read: own } = failure
+  const { ended, entry, id, read: own } = failure
   const old = reloadedBy(time, failure)
   if (old === undefined || own === undefined) return []
   const storedBy = time.storedBy(failure)
@@ -98,7 +98,7 @@ const ofFailure = (time: Timeline, failure: Value): ReadonlyArray<Finding> => {
     detail: `${shown(read)} got #${got.id}, after the failure #${id} of a reload of #${old.id}`
   })
   const { reads } = time.history
-  if (!reloadOptionsOf(by, entry.options).replacesStale || failure.isAbandoned) {
+  if (!replacesStale(entry) || failure.isAbandoned) {
     const later = reads.filter(({ began, got }) => got.includes(failure) && storedBy < began)
     return later.map(finding("R27, a failure that must replace nothing", failure))
   }

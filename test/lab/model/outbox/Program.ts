@@ -58,7 +58,7 @@ export interface StorePlan {
   /** It is read only by `getOrElseMany`, and a key without rows is cached as an absence. */
   readonly hasAbsences?: true
   readonly lock?: true
-  /** It is an `Outbox.query`, which has no batches, absences or rules. A released process has a store of its name. */
+  /** It is an `Outbox.query`, which has no batches, absences or rules. */
   readonly query?: {
     readonly isLocal?: true
     /** Its option `reads` names only the first source. The load declares each other one before or after its query. */
@@ -209,12 +209,6 @@ export const usualPollInterval = 200
 export const nearTtl = 300
 
 export const briefTtl = 300
-
-/** The options for reloads that a process gives a store. The previous release has neither R26 nor R27. */
-export const reloadPlanOf = (store: StorePlan | undefined, { isReleased }: ProcessPlan): ReloadPlan | undefined => {
-  const plan = store?.query?.reloads
-  return plan && isReleased ? { failureTtl: plan.failureTtl ?? 0 } : plan
-}
 
 /** The values that a row must have in each of some columns. */
 export type Selection = { readonly [Column in keyof Row]?: ReadonlyArray<Row[Column]> }

@@ -18,7 +18,6 @@ import {
   type ProcessPlan,
   type Program,
   type ReloadPlan,
-  reloadPlanOf,
   type Selection,
   type Source,
   schemaOf,
@@ -90,7 +89,7 @@ export const make = (program: Program, plan: ProcessPlan, released: Code | undef
     const [{ lock, query }, [first, ...rest]] = [store, namedSources(store)]
     if (query === undefined || first === undefined) return undefined
     const load = (key: number) => Effect.flatMap(Loader, (load) => load(key))
-    const reloads = reloadPlanOf(store, plan)
+    const { reloads } = query
     const reading = (reads: Outbox.QueryOptions<[number]>["reads"]) => {
       const usual = { args: Schema.Number, schema: Value, ttl: "1 hour", namespace: "optional", reads } as const
       const options = { ...usual, ...(reloads && optionsForReloads(reloads)) }

@@ -3,13 +3,13 @@ import type { Finding } from "../../judges/Finding.js"
 import { type Demand, Limit } from "../../judges/Limit.js"
 import { longestBackoff } from "../../judges/needlessLoads.js"
 import type { Load, Read } from "../History.js"
-import { briefTtl, type ReloadPlan, reloadPlanOf } from "../Program.js"
+import { briefTtl, type ReloadPlan } from "../Program.js"
 import { shown } from "./oldValues.js"
 import { settling } from "./queries.js"
 import type { Timeline } from "./Timeline.js"
 
-const optionsOf = (timeline: Timeline, { life, store }: Read): ReloadPlan | undefined =>
-  reloadPlanOf(timeline.history.program.stores[store], timeline.planOf(life.process))
+const optionsOf = (timeline: Timeline, { store }: Read): ReloadPlan | undefined =>
+  timeline.history.program.stores[store]?.query?.reloads
 
 /** The load whose value this one has reloaded, if its own read has got that. */
 export const reloadedBy = (load: Load): Load | undefined => (load.read.origin === load ? undefined : load.read.origin)
