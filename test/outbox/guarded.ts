@@ -8,8 +8,8 @@ import * as Service from "../../src/core/backend/Service.js"
 import * as Health from "../../src/outbox/check/Health.js"
 import * as Installation from "../../src/outbox/check/Installation.js"
 import * as TrustedTables from "../../src/outbox/check/TrustedTables.js"
-import * as Pool from "../../src/outbox/connection/Pool.js"
-import * as Session from "../../src/outbox/connection/Session.js"
+import * as Pool from "../../src/tables/connection/Pool.js"
+import * as Session from "../../src/tables/connection/Session.js"
 import { until } from "../support/until.js"
 
 export interface Options {

@@ -3,7 +3,7 @@
  * that hangs still ends with the outbox's own reason. Files share their process, so the defaults come back afterwards.
  */
 import { afterAll, beforeEach, expect } from "vitest"
-import { timeLimits } from "../../src/outbox/connection/TimeLimits.js"
+import { timeLimits } from "../../src/tables/connection/TimeLimits.js"
 import { defaults } from "./timeLimits.js"
 
 if (expect.getState().testPath?.includes("/test/outbox/")) {

@@ -29,7 +29,7 @@ export const files: Readonly<Record<string, string>> = {
     "Effect 4 has no batched traversals: its resolvers collect requests by themselves",
   "test/outbox/drivers/without-sql.test.ts": "Effect 4 has the SQL client itself",
   "test/outbox/page.test.ts": "the main line's documents",
-  "test/outbox/private-member.test.ts": "the driver for Effect 4 closes a silent connection by itself",
+  "test/tables/private-member.test.ts": "the driver for Effect 4 closes a silent connection by itself",
   "test/lab/effect4/": "tests this program",
   "test/cli/": "the command is the main line's",
   "test/server/sizing.test.ts": "reads the flags of the command, which is the main line's",

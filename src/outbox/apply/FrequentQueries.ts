@@ -2,9 +2,9 @@
  * The texts of the queries that each poll and each waiting writer sends: the peeks, and the delete. `QueryFunction.ts`
  * installs the same texts in the database. All parameters are texts.
  */
-import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../connection/Session.js"
+import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../../tables/connection/Session.js"
+import { literal } from "../../tables/declare/Quote.js"
 import * as Names from "../declare/Names.js"
-import { literal } from "../declare/Quote.js"
 import { batchSize, leased } from "./Leases.js"
 import * as Peek from "./Peek.js"
 

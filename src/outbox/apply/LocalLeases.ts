@@ -5,8 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../connection/RealTime.js"
-import { timeLimits } from "../connection/TimeLimits.js"
+import * as RealTime from "../../tables/connection/RealTime.js"
+import { timeLimits } from "../../tables/connection/TimeLimits.js"
 import * as Notes from "./Notes.js"
 
 /** A lease is the set of those who wait for its end. */

@@ -10,11 +10,11 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Pool from "../../tables/connection/Pool.js"
+import * as Session from "../../tables/connection/Session.js"
+import { describe, named, type Rule } from "../../tables/declare/Rule.js"
 import * as Listen from "../connection/Listen.js"
-import * as Pool from "../connection/Pool.js"
-import * as Session from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
-import { describe, named, type Rule } from "../declare/Rule.js"
 
 /** The default of `pollInterval`, in milliseconds. */
 export const defaultPollInterval = 200

@@ -4,12 +4,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Sha256 from "../../cache/keys/Sha256.js"
+import { isRefusal } from "../../tables/connection/Pool.js"
+import { levelColumn, type Query, type Session } from "../../tables/connection/Session.js"
+import { dollarQuoted, literal, qualified } from "../../tables/declare/Quote.js"
 import * as CatalogVersions from "../check/CatalogVersions.js"
 import type { Installation } from "../check/Installation.js"
-import { isRefusal } from "../connection/Pool.js"
-import { levelColumn, type Query, type Session } from "../connection/Session.js"
 import * as Names from "../declare/Names.js"
-import { dollarQuoted, literal, qualified } from "../declare/Quote.js"
 import * as FrequentQueries from "./FrequentQueries.js"
 import * as Peek from "./Peek.js"
 

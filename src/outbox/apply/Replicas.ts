@@ -7,9 +7,9 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Fibers from "../../core/runtime/Fibers.js"
+import * as RealTime from "../../tables/connection/RealTime.js"
+import { timeLimits } from "../../tables/connection/TimeLimits.js"
 import type { Health } from "../check/Health.js"
-import * as RealTime from "../connection/RealTime.js"
-import { timeLimits } from "../connection/TimeLimits.js"
 import { type Notes, nameOf, type PrimaryKey } from "./Notes.js"
 
 /**

@@ -10,8 +10,8 @@ import type * as Scope from "effect/Scope"
 import type { Wait } from "../../cache/transactions/Outboxes.js"
 import * as AsyncContext from "../../core/runtime/AsyncContext.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../connection/RealTime.js"
-import { timeLimits } from "../connection/TimeLimits.js"
+import * as RealTime from "../../tables/connection/RealTime.js"
+import { timeLimits } from "../../tables/connection/TimeLimits.js"
 import type { Run } from "./CatchUp.js"
 
 /**

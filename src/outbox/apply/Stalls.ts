@@ -8,9 +8,9 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../connection/RealTime.js"
-import type { Session } from "../connection/Session.js"
-import { timeLimits } from "../connection/TimeLimits.js"
+import * as RealTime from "../../tables/connection/RealTime.js"
+import type { Session } from "../../tables/connection/Session.js"
+import { timeLimits } from "../../tables/connection/TimeLimits.js"
 
 /** The number of ticks after which the queries count as stalled. */
 const ticks = 10

@@ -16,9 +16,9 @@ import type { Backend } from "../../core/backend/Backend.js"
 import * as Outage from "../../core/backend/Outage.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
+import * as RealTime from "../../tables/connection/RealTime.js"
+import { timeLimits } from "../../tables/connection/TimeLimits.js"
 import type { Health } from "../check/Health.js"
-import * as RealTime from "../connection/RealTime.js"
-import { timeLimits } from "../connection/TimeLimits.js"
 import type { Stalls } from "./Stalls.js"
 
 /** The milliseconds that a writer waits before probes begin, and the pause between two probes. */

@@ -2,8 +2,9 @@
  * SQL expressions by which a layer learns at once that a migration has moved, upgraded or replaced its outbox. They
  * need no rights.
  */
+
+import { array, identifier, literal } from "../../tables/declare/Quote.js"
 import * as Names from "../declare/Names.js"
-import { array, identifier, literal } from "../declare/Quote.js"
 import { startTime } from "./LostCommits.js"
 
 /**

@@ -3,9 +3,9 @@
  * database can sleep.
  */
 import * as Effect from "effect/Effect"
-import type { Query, Session } from "../connection/Session.js"
+import type { Query, Session } from "../../tables/connection/Session.js"
+import type { Rule } from "../../tables/declare/Rule.js"
 import * as Names from "../declare/Names.js"
-import type { Rule } from "../declare/Rule.js"
 import * as CatalogVersions from "./CatalogVersions.js"
 import type { Negotiator } from "./claims/Negotiator.js"
 import { checkInterval, type Health } from "./Health.js"

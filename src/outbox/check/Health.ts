@@ -8,9 +8,9 @@ import * as Metric from "effect/Metric"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Instrument from "../../core/runtime/Instrument.js"
 import { LogThrottle } from "../../core/runtime/LogThrottle.js"
-import { timeLimits } from "../connection/TimeLimits.js"
+import { timeLimits } from "../../tables/connection/TimeLimits.js"
+import { describe, named, type Rule } from "../../tables/declare/Rule.js"
 import * as Names from "../declare/Names.js"
-import { describe, named, type Rule } from "../declare/Rule.js"
 import type { Installation } from "./Installation.js"
 
 /** The shortest pause between two checks of the installation, in milliseconds. */

@@ -4,10 +4,10 @@
  * only once, so a program with the other table and another cache would discard this program's notes.
  */
 import { quoted } from "../../core/model/shown.js"
+import { array, identifier, literal } from "../../tables/declare/Quote.js"
+import { describe, type Rule } from "../../tables/declare/Rule.js"
+import * as TableTags from "../../tables/declare/TableTags.js"
 import * as Names from "../declare/Names.js"
-import { array, identifier, literal } from "../declare/Quote.js"
-import { describe, type Rule } from "../declare/Rule.js"
-import * as TableTags from "../declare/TableTags.js"
 
 /** A rule that is installed on a table. The table's partitions and children do not count. */
 export interface Installed {

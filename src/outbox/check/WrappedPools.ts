@@ -9,8 +9,8 @@ import type * as Scope from "effect/Scope"
 import type { Writer } from "../../cache/transactions/Outboxes.js"
 import * as Writers from "../../cache/transactions/Writers.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import { hasCode } from "../connection/Pool.js"
-import type { Session } from "../connection/Session.js"
+import { hasCode } from "../../tables/connection/Pool.js"
+import type { Session } from "../../tables/connection/Session.js"
 import { checkInterval, type Health } from "./Health.js"
 
 export interface Settings {

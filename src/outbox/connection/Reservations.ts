@@ -11,9 +11,9 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import * as Fibers from "../../core/runtime/Fibers.js"
-import { InFlight } from "./InFlight.js"
-import type { Connection, Failure, Pool } from "./Pool.js"
-import * as RealTime from "./RealTime.js"
+import { InFlight } from "../../tables/connection/InFlight.js"
+import type { Connection, Failure, Pool } from "../../tables/connection/Pool.js"
+import * as RealTime from "../../tables/connection/RealTime.js"
 
 /** A pool that lets a query wait for so many milliseconds is congested. */
 const longWait = 200

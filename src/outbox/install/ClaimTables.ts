@@ -13,8 +13,9 @@
  * | `layers.seen`  | when the layer has last reported                                                        |
  * | `layers.until` | when the layer counts as ended, unless it reports again                                 |
  */
+
+import { dollarQuoted, literal, qualified } from "../../tables/declare/Quote.js"
 import * as Names from "../declare/Names.js"
-import { dollarQuoted, literal, qualified } from "../declare/Quote.js"
 
 const tablesIn = (schema: string) => Names.claimTables.map((name) => qualified(schema, name))
 

@@ -3,10 +3,10 @@
  * transaction ids, and each rule has two triggers. A layer works on it until the migration has run.
  */
 
+import { literal, qualified } from "../../tables/declare/Quote.js"
+import * as PartitionMoves from "../../tables/triggers/PartitionMoves.js"
 import * as Names from "../declare/Names.js"
-import { literal, qualified } from "../declare/Quote.js"
 import type { Layout } from "./NoteColumns.js"
-import * as PartitionMoves from "./PartitionMoves.js"
 import * as TriggerFunction from "./TriggerFunction.js"
 
 /** The table of 0.2.0, which is read as one queue. It has no transaction ids, so each poll reads it from the start. */
@@ -26,7 +26,7 @@ export const layout: Layout = {
 }
 
 /**
- * A rule's trigger function of 0.2.0. `TriggerFunction.sourceFragmentsOf` recognizes its source as it does the current
+ * A rule's trigger function of 0.2.0. `ChangedRows.sourceFragmentsOf` recognizes its source as it does the current
  * function's.
  */
 export const triggerFunction = (schema: string, rule: string): string =>

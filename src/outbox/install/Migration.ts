@@ -1,16 +1,16 @@
 /** The statements that install the outbox and remove a rule. Each is one statement, which any driver can run. */
 
+import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.js"
+import type { Rule } from "../../tables/declare/Rule.js"
+import * as TableTags from "../../tables/declare/TableTags.js"
+import { dataOf } from "../../tables/triggers/ChangedRows.js"
+import * as LockRetries from "../../tables/triggers/LockRetries.js"
 import * as Names from "../declare/Names.js"
-import { array, dollarQuoted, identifier, literal } from "../declare/Quote.js"
-import type { Rule } from "../declare/Rule.js"
-import * as TableTags from "../declare/TableTags.js"
 import * as ClaimTables from "./ClaimTables.js"
 import * as Compat from "./Compat.js"
-import * as IgnoredColumns from "./IgnoredColumns.js"
-import * as LockRetries from "./LockRetries.js"
 import * as NotesTable from "./NotesTable.js"
+import * as RuleTriggers from "./RuleTriggers.js"
 import * as TriggerFunction from "./TriggerFunction.js"
-import * as Triggers from "./Triggers.js"
 import * as WrongNames from "./WrongNames.js"
 
 const block = (code: string) =>
@@ -39,6 +39,7 @@ const statement = (
       ? `format(${dollarQuoted(sql.replaceAll("%", "%%").replaceAll(Names.schemaPlaceholder, "%1$s"))}, home)`
       : dollarQuoted(sql)
   return LockRetries.statement({
+    product: "outbox",
     schema: schema === undefined ? found : literal(schema),
     // A layer looks for all its rules in one schema, so they move together.
     isAtomic: `exists (
@@ -47,10 +48,12 @@ const statement = (
       where proname = any (array[${Names.functions("").map((prefix) => `${literal(prefix)} || rule`)}]::name[])
         and nspname in (${own}, 'public', home)
     ) as functions where not is_home)`,
-    steps: stepsOf(schema ?? Names.schemaPlaceholder).map(({ code, locks }) => ({
-      locks: text(locks),
-      work: text(block(code))
-    }))
+    steps: LockRetries.listed(
+      stepsOf(schema ?? Names.schemaPlaceholder).map(({ code, locks }) => ({
+        locks: text(locks),
+        work: text(block(code))
+      }))
+    )
   })
 }
 
@@ -70,7 +73,7 @@ const createSchema = (schema: string) => `
  * may need a setting that only writers have.
  */
 const probe = (schema: string, rule: Rule) =>
-  `with unused as (select ${TriggerFunction.dataOf("r", rule)} from ${Names.table(rule)} as r)
+  `with unused as (select ${dataOf("r", rule)} from ${Names.table(rule)} as r)
   insert into ${Names.notes(schema)} (data) select null where false`
 
 const setRoot = (rule: Rule) => `\n  root := ${literal(Names.table(rule))}::regclass;`
@@ -80,7 +83,7 @@ const setRoot = (rule: Rule) => `\n  root := ${literal(Names.table(rule))}::regc
  * yet.
  */
 const check = (schema: string, rule: Rule) =>
-  `${WrongNames.check(rule)}\n  execute ${literal(probe(schema, rule))};${Triggers.check(schema, rule)}${IgnoredColumns.check(rule)}`
+  `${WrongNames.check(rule)}\n  execute ${literal(probe(schema, rule))};${RuleTriggers.check(schema, rule)}${RuleTriggers.checkIgnored(rule)}`
 
 /** Writes a note that invalidates all readers of a declared table. */
 const noteAllRows = (schema: string, name: string) =>
@@ -92,7 +95,7 @@ const noteAllRows = (schema: string, name: string) =>
  * database was recreated and the cache was not.
  */
 const invalidateIfTriggersDiffer = (schema: string, rule: Rule) => `
-  if exists (${Triggers.changes(rule)}) then
+  if exists (${RuleTriggers.changes(schema, rule)}) then
     ${noteAllRows(schema, rule.name)}
   end if;`
 
@@ -100,8 +103,8 @@ const install = (schema: string, rule: Rule, notifies: boolean) =>
   setRoot(rule) +
   (rule.kinds ? invalidateIfTriggersDiffer(schema, rule) : "") +
   TriggerFunction.create(schema, rule, notifies) +
-  Triggers.replaceOthers(schema, rule) +
-  Triggers.create(schema, rule)
+  RuleTriggers.replaceOthers(schema, rule) +
+  RuleTriggers.create(schema, rule)
 
 /**
  * Creates what is missing of the table of notes, the claims and the function for the layer's queries, and then of each
@@ -129,7 +132,7 @@ export const up = (
         ].join("")
       },
       ...rules.map((rule) => ({
-        locks: Triggers.locks(outboxSchema, rule),
+        locks: RuleTriggers.locks(outboxSchema, rule),
         code: install(outboxSchema, rule, notifies)
       }))
     ]

@@ -2,16 +2,12 @@
  * The SQL of a rule's trigger function, which writes the notes. It runs inside the user's write, so it catches its own
  * errors, waits only briefly for a lock, reads no shared table, and leaves `lastval()` alone.
  */
-import * as ColumnKinds from "../declare/ColumnKinds.js"
-import * as Names from "../declare/Names.js"
-import { array, dollarQuoted, identifier, literal } from "../declare/Quote.js"
-import type { Rule } from "../declare/Rule.js"
-import * as Secrets from "../declare/Secrets.js"
-import * as TableTags from "../declare/TableTags.js"
-import * as IgnoredColumns from "./IgnoredColumns.js"
 
-/** The most rows in a note. */
-const maxRowsPerNote = 1000
+import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.js"
+import type { Rule } from "../../tables/declare/Rule.js"
+import { maxRowsPerNote, objectOf, readChanges, summary, textOf } from "../../tables/triggers/ChangedRows.js"
+import * as IgnoredColumns from "../../tables/triggers/IgnoredColumns.js"
+import * as Names from "../declare/Names.js"
 
 /**
  * The most bytes in the setting that lists a transaction's notes. A longer list is replaced by `tooMany`, because
@@ -41,48 +37,6 @@ const formats =
 /** The types whose text depends on no setting. A function that notes only such columns saves the cost of `formats`. */
 const plainTypes = ["int2", "int4", "int8", "numeric", "text", "varchar", "bpchar", "uuid", "bool"]
 
-const textOf = (row: string, { kinds }: Rule, column: string) =>
-  ColumnKinds.textIn(`${row}.${identifier(column)}`, kinds?.get(column))
-
-/** An expression for a column's name in a note. */
-const nameOf = ({ kinds }: Rule, column: string) => literal(Secrets.notedName(column, kinds?.get(column)))
-
-/**
- * The SQL fragments, one for each column, that a trigger function's source contains if it notes all the rule's columns.
- */
-export const sourceFragmentsOf = (rule: Rule): ReadonlyArray<string> =>
-  rule.columns.map((column) => textOf("new", rule, column))
-
-const objectOf = (rule: Rule, value: (column: string, at: number) => string) =>
-  `jsonb_build_object(${rule.columns.map((column, at) => `${nameOf(rule, column)}, ${value(column, at)}`).join(", ")})`
-
-export const dataOf = (row: string, rule: Rule): string => objectOf(rule, (column) => textOf(row, rule, column))
-
-/**
- * The PL/pgSQL that reads the changed rows into `changes`. It stops at `packSize + 1` rows, which shows that they do
- * not fit in one note.
- */
-const readChanges = (rule: Rule) => {
-  const limit = rule.columns.length === 0 ? 1 : maxRowsPerNote + 1
-  const from = (...tables: ReadonlyArray<string>) =>
-    `array(${tables.map((table) => `select ${dataOf("r", rule)} from ${table} as r`).join(" union all ")} limit ${limit})`
-  const ofRow = (old: string, next: string, operation: string) =>
-    `case ${operation} when 'INSERT' then array[${dataOf(next, rule)}] when 'DELETE' then array[${dataOf(old, rule)}]
-            else array[${dataOf(old, rule)}, ${dataOf(next, rule)}] end`
-  return `
-      if tg_op = 'UPDATE' and tg_level = 'STATEMENT' then changes := ${from("old_rows", "new_rows")};
-      elsif tg_level = 'ROW' then
-        begin
-          changes := ${ofRow("old", "new", "tg_op")};
-        exception when datatype_mismatch then
-          -- A column's type has changed since this session made its plan.
-          execute ${literal(`select ${ofRow("($1)", "($2)", "$3")}`)} into changes using old, new, tg_op;
-        end;
-      elsif tg_op = 'INSERT' then changes := ${from("new_rows")};
-      elsif tg_op = 'DELETE' then changes := ${from("old_rows")};${rule.kinds ? `\n      else changes := array['${TableTags.unknownRows}'::jsonb];` : ""}
-      end if;`
-}
-
 const firstId = Names.firstId("txid_current()")
 
 /**
@@ -101,24 +55,9 @@ const openPacks = (rule: Rule) => {
             end || ${literal(` as r) as texts (${names})) as once) as packed group by pack`)};`
 }
 
-/**
- * The PL/pgSQL that opens the cursor `packs` for a declared table. The cursor has one row, the data of a single note:
- * the distinct values of each column, or `true` for a column with too many. So the size of a statement changes neither
- * the number of its notes nor the number of tags.
- */
-const openSummary = (rule: Rule) => {
-  const ofColumn = (column: string) => {
-    const entry = (value: string) => `jsonb_build_object(${nameOf(rule, column)}, ${value})`
-    const texts = `select distinct ${textOf("r", rule, column)} collate "C" as text from changed as r limit ${TableTags.maxValues + 1}`
-    return `select unnest(case when count(*) > ${TableTags.maxValues} then array[${entry("true")}]
-                else array_agg(${entry("text")}) end) from (${texts}) as texts`
-  }
-  const entries = rule.columns.map(ofColumn).join(" union all ") || "select '{}'::jsonb"
-  return `
-            open packs no scroll for execute 'with changed as not materialized (' || case tg_op
-              when 'UPDATE' then 'table old_rows union all table new_rows' when 'INSERT' then 'table new_rows' else 'table old_rows'
-            end || ${literal(`) select jsonb_agg(entry), count(*)::int from (${entries}) as entries (entry)`)};`
-}
+/** The PL/pgSQL that opens the cursor `packs` for a declared table. Its one row is the data of a single note. */
+const openSummary = (rule: Rule) => `
+            open packs no scroll for execute ${summary(rule)};`
 
 /**
  * The PL/pgSQL that reports changes which have left no note: it logs a warning, and stores the time in the sequence

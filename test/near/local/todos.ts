@@ -4,7 +4,7 @@ import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Outboxes from "../../../src/cache/transactions/Outboxes.js"
 import * as Service from "../../../src/core/backend/Service.js"
-import * as ColumnKinds from "../../../src/outbox/declare/ColumnKinds.js"
+import * as ColumnKinds from "../../../src/tables/declare/ColumnKinds.js"
 import { counter } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
 

@@ -4,8 +4,8 @@ import { EventEmitter } from "node:events"
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outboxes from "../../../src/cache/transactions/Outboxes.js"
-import { Usage } from "../../../src/outbox/driver/Hooked.js"
-import * as Pg from "../../../src/outbox/driver/Pg.js"
+import { Usage } from "../../../src/tables/driver/Hooked.js"
+import * as Pg from "../../../src/tables/driver/Pg.js"
 import { turns } from "../stoppedTime.js"
 
 class Client extends EventEmitter {

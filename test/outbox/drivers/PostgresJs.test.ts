@@ -3,8 +3,8 @@
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outboxes from "../../../src/cache/transactions/Outboxes.js"
-import { Usage } from "../../../src/outbox/driver/Hooked.js"
-import * as PostgresJs from "../../../src/outbox/driver/PostgresJs.js"
+import { Usage } from "../../../src/tables/driver/Hooked.js"
+import * as PostgresJs from "../../../src/tables/driver/PostgresJs.js"
 import { turns } from "../stoppedTime.js"
 
 const update = "update users set name = ''"

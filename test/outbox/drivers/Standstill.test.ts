@@ -4,7 +4,7 @@ import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { vi } from "vitest"
 import * as StuckPools from "../../../src/cache/flight/StuckPools.js"
-import { Standstill } from "../../../src/outbox/driver/Standstill.js"
+import { Standstill } from "../../../src/tables/driver/Standstill.js"
 import { pass, stopTime } from "../stoppedTime.js"
 
 it.scopedLive("each new transaction gets its half second, and the watch ends only with the last", () =>

@@ -3,8 +3,8 @@
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as EnclosingLoads from "../../../src/cache/tags/EnclosingLoads.js"
-import * as Callers from "../../../src/outbox/driver/Callers.js"
-import * as Trackers from "../../../src/outbox/driver/Trackers.js"
+import * as Callers from "../../../src/tables/driver/Callers.js"
+import * as Trackers from "../../../src/tables/driver/Trackers.js"
 import { turns } from "../stoppedTime.js"
 
 it.scopedLive("without async hooks, a load is not blamed for a query that its fiber has started before it", () =>

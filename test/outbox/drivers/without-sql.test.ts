@@ -2,8 +2,8 @@
 import { SqlClient, Statement } from "@effect/sql"
 import { expect, it } from "@effect/vitest"
 import { build } from "esbuild"
-import * as Transformer from "../../../src/outbox/audit/Transformer.js"
-import { clientTag } from "../../../src/outbox/connection/ClientTag.js"
+import * as Transformer from "../../../src/tables/audit/Transformer.js"
+import { clientTag } from "../../../src/tables/connection/ClientTag.js"
 
 it("the outbox imports nothing but Effect", async () => {
   const options = { bundle: true, format: "esm", packages: "external", write: false, metafile: true } as const

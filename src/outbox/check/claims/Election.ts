@@ -3,7 +3,7 @@
  * cache, its holder. A layer with another cache is a guest. A `Claim` is a stored format.
  */
 import * as TagIds from "../../../cache/tags/TagIds.js"
-import { timeLimits } from "../../connection/TimeLimits.js"
+import { timeLimits } from "../../../tables/connection/TimeLimits.js"
 
 /** A cache that holds a claim, or has held it. The times are the database's, in milliseconds since 1970. */
 export interface Holder {

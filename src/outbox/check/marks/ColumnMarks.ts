@@ -11,7 +11,7 @@
  * `ALTER … TYPE … USING` with the same type shows only in that the last two have both changed.
  */
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
-import * as Triggers from "../../install/Triggers.js"
+import * as Triggers from "../../../tables/triggers/Triggers.js"
 import type { Mark } from "./Mark.js"
 
 /**

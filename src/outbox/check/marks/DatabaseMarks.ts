@@ -1,9 +1,9 @@
 /** The marks that follow from a check of the database. */
 import * as Sha256 from "../../../cache/keys/Sha256.js"
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
+import type { Rule } from "../../../tables/declare/Rule.js"
+import * as TableTags from "../../../tables/declare/TableTags.js"
 import * as Names from "../../declare/Names.js"
-import type { Rule } from "../../declare/Rule.js"
-import * as TableTags from "../../declare/TableTags.js"
 import type { Installation } from "../Installation.js"
 import * as LostCommits from "../LostCommits.js"
 import * as ColumnMarks from "./ColumnMarks.js"

@@ -7,7 +7,7 @@ import { dollarQuoted } from "../declare/Quote.js"
 
 /**
  * One step of a migration. Both members are expressions for texts of SQL, and may use the SQL variable `home`, which is
- * the outbox's schema.
+ * the schema of the table of notes.
  */
 export interface Step {
   /**
@@ -19,12 +19,19 @@ export interface Step {
 }
 
 export interface Plan {
-  /** An expression for the outbox's schema. */
+  /** What is migrated, for messages. */
+  readonly product: "outbox" | "PgCache"
+  /** An expression for the schema of the table of notes. */
   readonly schema: string
   /** A condition under which all steps must commit together. */
   readonly isAtomic: string
-  readonly steps: ReadonlyArray<Step>
+  /** The PL/pgSQL that puts the texts of each {@link Step} into the arrays `locks` and `works`. It may use `wanted`. */
+  readonly steps: string
 }
+
+/** The member `steps` for a list of steps. */
+export const listed = (steps: ReadonlyArray<Step>): string =>
+  steps.map(({ locks, work }, at) => `\n  locks[${at + 1}] := ${locks};\n  works[${at + 1}] := ${work};\n`).join("")
 
 /**
  * How long an attempt waits for its locks at first and at most, in milliseconds. A wait of twice the usual
@@ -122,7 +129,7 @@ const lockTables = `
  * The statement that runs all steps. Outside a transaction, each step commits by itself, so that no attempt needs the
  * tables of several rules at once. The statement fails when a step has not got its locks for a minute.
  */
-export const statement = ({ schema, isAtomic, steps }: Plan): string =>
+export const statement = ({ isAtomic, product, schema, steps }: Plan): string =>
   `do ${dollarQuoted(`declare
   usual text := current_setting('lock_timeout');
   usual_messages text := current_setting('client_min_messages');
@@ -151,9 +158,7 @@ begin
   ${takeAdvisoryLock}
   home := ${schema};
 
-  -- Each step has a query for the tables that it must lock, and its work.${steps
-    .map(({ locks, work }, at) => `\n  locks[${at + 1}] := ${locks};\n  works[${at + 1}] := ${work};\n`)
-    .join("")}
+  -- Each step has a query for the tables that it must lock, and its work.${steps}
   -- The rest runs the steps, each in a transaction of its own if that is possible.${findMayCommit}
   is_stepwise := may_commit and not ${isAtomic};
   since := clock_timestamp();
@@ -176,7 +181,7 @@ begin
     exception when lock_not_available or deadlock_detected then
       if clock_timestamp() > since + interval '1 minute' then
         raise lock_not_available using
-          message = format('GhostDB outbox: other sessions have kept %s locked for a minute: try again later', coalesce(target::text, 'a table')),
+          message = format('GhostDB ${product}: other sessions have kept %s locked for a minute: try again later', coalesce(target::text, 'a table')),
           hint = case when may_commit then 'The steps before this one are committed.'
             else 'Nothing is changed. Outside a transaction, the statement locks only one of your tables at a time.' end;
       end if;

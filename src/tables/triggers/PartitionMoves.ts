@@ -30,17 +30,25 @@ const now = "extract(epoch from statement_timestamp())::text"
 /**
  * The condition that the client's statement is one `UPDATE` of the table, whose transition tables have all its rows.
  */
-const isPlainUpdate = ({ table }: Rule) =>
-  /^\w+$/.test(table)
+const isPlainUpdate = (table: string | undefined) =>
+  table !== undefined
     ? `pg_trigger_depth() = 0 and current_query() ~* ${literal(`^\\s*update\\s+("?\\w+"?\\.)?"?${table}"?\\s[^;]*;?\\s*$`)}`
     : "false"
 
+/** The name of a rule's table, if it can stand in a regular expression as it is. */
+export const wordOf = ({ table }: Rule): string | undefined => (/^\w+$/.test(table) ? table : undefined)
+
+/** The part of the settings' names that tells one set of triggers from another. */
+export const idOf = (name: string): string => Sha256.hex(name).slice(0, 8)
+
+export type Conditions = Readonly<Record<"merge" | "leave" | "enter", string>>
+
 /**
  * The `WHEN` conditions of the three triggers: `merge` at the start of an update, `leave` for a deleted row and `enter`
- * for an inserted row. `merge` is never true: it only records in a setting that the update has begun.
+ * for an inserted row. `merge` is never true: it only records in a setting that the update has begun. The arguments come
+ * from {@link idOf} and {@link wordOf}.
  */
-export const conditionsOf = (rule: Rule): Readonly<Record<"merge" | "leave" | "enter", string>> => {
-  const id = Sha256.hex(rule.name).slice(0, 8)
+export const conditionsOf = (id: string, word: string | undefined): Conditions => {
   const [updating, moving] = [`'ghostdb.updating_${id}'`, `'ghostdb.moving_${id}'`]
   // Whether the current statement has made this setting. The test for an empty setting saves reading the clock for most
   // rows.
@@ -50,7 +58,7 @@ export const conditionsOf = (rule: Rule): Readonly<Record<"merge" | "leave" | "e
   // may be a `MERGE`.
   const isFirst = `strpos(coalesce(current_setting(${updating}, true), ''), ${now}) = 0`
   return {
-    merge: `set_config(${updating}, case when ${isPlainUpdate(rule)} and ${isFirst} then 'plain ' else '' end || ${now}, true) is null`,
+    merge: `set_config(${updating}, case when ${isPlainUpdate(word)} and ${isFirst} then 'plain ' else '' end || ${now}, true) is null`,
     leave: `case when ${isSet(updating)} then set_config(${moving}, ${now}, true) > '' end`,
     enter: isSet(moving)
   }

@@ -2,13 +2,13 @@
 // @ts-nocheck: The fakes have only the members that an audit uses.
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Replay from "../../src/outbox/audit/Replay.js"
-import * as RowsRead from "../../src/outbox/audit/RowsRead.js"
-import * as TablesReadCache from "../../src/outbox/audit/TablesReadCache.js"
-import * as DeclaredTable from "../../src/outbox/declare/DeclaredTable.js"
-import * as TableTags from "../../src/outbox/declare/TableTags.js"
-import { held, pass, started, stopTime } from "./stoppedTime.js"
-import { setLimits } from "./timeLimits.js"
+import * as Replay from "../../src/tables/audit/Replay.js"
+import * as RowsRead from "../../src/tables/audit/RowsRead.js"
+import * as TablesReadCache from "../../src/tables/audit/TablesReadCache.js"
+import * as DeclaredTable from "../../src/tables/declare/DeclaredTable.js"
+import * as TableTags from "../../src/tables/declare/TableTags.js"
+import { held, pass, started, stopTime } from "../outbox/stoppedTime.js"
+import { setLimits } from "../outbox/timeLimits.js"
 
 const tableOf = (name, more) => ({ oid: name, schema: "public", name, family: [], referrers: [], ...more })
 

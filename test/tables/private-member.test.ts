@@ -3,12 +3,23 @@ import { SqlClient } from "@effect/sql"
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
+import { startIdle } from "../outbox/drivers/support.js"
+import * as SilentProxy from "../outbox/SilentProxy.js"
+import {
+  count,
+  fill,
+  isolated,
+  isRemoved,
+  ofUsers,
+  run,
+  Server,
+  serverLayer,
+  session,
+  users
+} from "../outbox/support.js"
+import { withLimits } from "../outbox/timeLimits.js"
 import * as Postgres from "../support/postgres.js"
 import { recorder } from "../support/recorder.js"
-import { startIdle } from "./drivers/support.js"
-import * as SilentProxy from "./SilentProxy.js"
-import { count, fill, isolated, isRemoved, ofUsers, run, Server, serverLayer, session, users } from "./support.js"
-import { withLimits } from "./timeLimits.js"
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a driver whose connections cannot be closed", (it) => {

@@ -1,0 +1,120 @@
+/** The SQL that puts a rule's triggers on its table, and replaces those that write to another outbox. */
+import { quoted } from "../../core/model/shown.js"
+import { array, literal } from "../../tables/declare/Quote.js"
+import { describe, type Rule } from "../../tables/declare/Rule.js"
+import * as Mistakes from "../../tables/triggers/Mistakes.js"
+import * as PartitionMoves from "../../tables/triggers/PartitionMoves.js"
+import * as Triggers from "../../tables/triggers/Triggers.js"
+import { canUseStatementTriggers, membersOf } from "../../tables/triggers/Triggers.js"
+import * as Names from "../declare/Names.js"
+import * as Compat from "./Compat.js"
+
+const subjectOf = (schema: string, rule: Rule): Triggers.Subject => ({
+  name: (event) => literal(Names.trigger(event, rule.name)),
+  triggerFunction: literal(Names.triggerFunction(schema, rule.name)),
+  clause: (clauseOf) =>
+    literal(clauseOf(PartitionMoves.conditionsOf(PartitionMoves.idOf(rule.name), PartitionMoves.wordOf(rule))))
+})
+
+/**
+ * A query for the rule's triggers that are missing, superfluous or in the wrong state. It needs `root`, the rule's
+ * table. Before PostgreSQL 15, it accepts a partitioned table's row triggers in the default state, since the migration
+ * may be unable to change them.
+ */
+export const changes = (schema: string, rule: Rule): string =>
+  `select from (select ${canUseStatementTriggers("root")} as can_pack) as way, lateral (${Triggers.wantedOf(subjectOf(schema, rule), "can_pack")}) as triggers
+    where tgenabled is distinct from state and not (tgenabled is not distinct from 'O' and level = 'for each row'
+      and current_setting('server_version_num')::int < 150000
+      and (select relkind = 'p' or relispartition from pg_class where oid = member))`
+
+/** The `from` and `where` of a query for the rule's triggers that call another function than its current one. */
+const others = (schema: string, rule: Rule) => `(${membersOf("root")}) as members join pg_trigger on tgrelid = member
+    join pg_proc on pg_proc.oid = tgfoid join pg_namespace on pg_namespace.oid = pronamespace
+    where proname = any (${array(Names.functions(rule.name), "name")})
+      and tgfoid is distinct from to_regprocedure(${literal(Names.triggerFunction(schema, rule.name))})`
+
+/** A query for the tables whose triggers must change, as `LockRetries.Step` describes it. */
+export const locks = (schema: string, rule: Rule): string =>
+  Triggers.locks(
+    literal(Names.table(rule)),
+    subjectOf(schema, rule),
+    `\n    union all select member, true from ${others(schema, rule)}`
+  )
+
+/** Creates the rule's triggers. It uses the variables `root`, `packs` and `step`. */
+export const create = (schema: string, rule: Rule): string => {
+  const subject = subjectOf(schema, rule)
+  return `${Triggers.create(subject)}
+  -- Who adds a partition copies the row trigger, and needs the right to its function.
+  for step in select distinct relowner::regrole as owner from (${membersOf("root")}) as members join pg_class on oid = member loop
+    execute format('grant execute on function %s to %s', ${subject.triggerFunction}, step.owner);
+  end loop;`
+}
+
+/**
+ * Drops the rule's triggers that write to an outbox in another schema, and takes their notes over. A function stays
+ * while other tables use it.
+ *
+ * COMPAT(0.2.0, data): It also drops the triggers of 0.2.0, whose function has another name.
+ */
+export const replaceOthers = (schema: string, rule: Rule): string => {
+  const move = `with moved as (delete from %s where rule = $1 returning data, noted) insert into %s (rule, data, noted)
+        select $1, jsonb_path_query(data, 'lax $[*]'), noted from moved`
+  return `
+  for step in
+    select tgfoid::regprocedure as noter, format('%I.ghostdb_outbox', nspname) as notes,
+      array_agg(format('drop trigger if exists %I on %s', tgname, member) order by member <> root) as drops
+    from ${others(schema, rule)}
+    group by tgfoid, nspname
+  loop
+    execute array_to_string(step.drops, ';');
+    if not exists (select from pg_trigger where tgfoid = step.noter and tgrelid not in (${membersOf("root")}))
+      and step.noter::text <> step.noter::oid::text then
+      execute format('drop function %s', step.noter);
+    end if;
+    if to_regclass(step.notes) <> ${literal(Names.notes(schema))}::regclass then
+      execute format(${literal(move)},
+        step.notes, ${literal(Names.notes(schema))}) using ${literal(Names.queue(rule.name))};
+    end if;
+  end loop;`
+}
+
+/** Fails the migration for a rule whose notes could not be written, or would be wrong. */
+export const check = (schema: string, rule: Rule): string => {
+  const subject = describe(rule)
+  const columns = array(rule.columns, "name")
+  const removal = `run the SQL of Outbox.removal(${quoted(rule.name)}) first`
+  const [conflict, remedy, verb] =
+    rule.kinds === undefined
+      ? ["is also installed on", `give the rule another name, or ${removal}`, "names"]
+      : ["shares its trigger function with", removal, "is declared with"]
+  const before = literal(`${subject} ${conflict} the table `)
+  const after = literal(`, which lacks one of its columns: ${remedy}`)
+  return `
+  for step in ${Mistakes.virtualColumns(columns)} loop
+    raise exception using message = ${literal(`${subject} ${verb} the virtual column `)} || quote_ident(step.attname)
+      || ', which is null in a trigger: make it stored, or name the columns that it is made of';
+  end loop;
+  -- All triggers of a rule's name share one function.
+  for step in select distinct tgrelid::regclass as other from pg_trigger
+  where tgfoid in (to_regprocedure(${literal(Names.triggerFunction(schema, rule.name))}), to_regprocedure(${literal(Compat.triggerFunction(schema, rule.name))})) loop
+    if not ${columns} <@ array(select attname from pg_attribute where attrelid = step.other) then
+      raise exception using message = ${before} || step.other || ${after};
+    end if;
+  end loop;`
+}
+
+/**
+ * The PL/pgSQL that fails the migration if a virtual column is computed from an ignored one, and is not ignored itself.
+ * A trigger sees it as null, and so would miss its change. It uses the variables `root` and `step`.
+ */
+export const checkIgnored = (rule: Rule): string => {
+  if (rule.ignoredColumns === undefined) return ""
+  const ignored = array(rule.ignoredColumns, "name")
+  return `
+  for step in ${Mistakes.computedFrom(ignored)}
+  loop
+    raise exception using message = 'GhostDB outbox: the virtual column "' || step.attname
+      || ${literal(`" of ${Names.table(rule)} is computed from one of its ignoredColumns. Ignore both columns, or neither`)};
+  end loop;`
+}

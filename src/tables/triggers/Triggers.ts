@@ -1,0 +1,130 @@
+/**
+ * The SQL that puts a rule's triggers on its table.
+ *
+ * Statement triggers are cheap for large statements, but fire only for the table that a statement names, and not for
+ * logical replication. So each table also has a row trigger. Where statement triggers see all other writes, the row
+ * trigger fires only in the role `replica`. A partitioned table keeps the row trigger on, because partitions that are
+ * made later inherit it. A partitioned table also has the triggers of `PartitionMoves.ts`.
+ */
+
+import type { Conditions } from "./PartitionMoves.js"
+import * as PartitionMoves from "./PartitionMoves.js"
+
+export type Event = "row" | "insert" | "update" | "delete" | "truncate" | "merge" | "leave" | "enter"
+
+/** One rule's triggers. Each member gives SQL expressions, so that the SQL can serve a list of rules in a loop. */
+export interface Subject {
+  readonly name: (event: Event) => string
+  /** The signature of the triggers' function, as a text. */
+  readonly triggerFunction: string
+  /** The text of a clause that `clauseOf` makes of the conditions in `PartitionMoves.ts`. */
+  readonly clause: (clauseOf: (conditions: Conditions) => string) => string
+}
+
+/**
+ * A query for a table and all that inherit from it, as its partitions do. Other sessions' temporary tables cannot be
+ * altered. `pg_partition_tree` would lock each partition, and so could deadlock with a transaction that truncates some.
+ */
+export const membersOf = (table: string): string =>
+  `with recursive tree (member) as (select ${table} union select inhrelid::regclass from tree
+    join pg_inherits on inhparent = member join pg_class on oid = inhrelid and relpersistence <> 't') select member from tree`
+
+/**
+ * The SQL condition that statement triggers, which pack many rows into one note, can record a table's writes. They miss
+ * what is written through a parent, and would make writes to a foreign child fail. A partitioned table needs PostgreSQL
+ * 15, before which only a superuser can switch a partition's row trigger.
+ */
+export const canUseStatementTriggers = (table: string): string => `(
+      not exists (select from pg_inherits where inhrelid = ${table})
+      and case (select relkind from pg_class where oid = ${table})
+        when 'r' then not exists (select from pg_inherits where inhparent = ${table})
+        when 'p' then current_setting('server_version_num')::int >= 150000
+          and not exists (select from (${membersOf(table)}) as members join pg_class on oid = member where relkind = 'f')
+        else false end)`
+
+const transitions = {
+  insert: "new table as new_rows",
+  update: "old table as old_rows new table as new_rows",
+  delete: "old table as old_rows"
+}
+
+/**
+ * A query for the triggers that a table and its partitions or children should have, with the actual `tgenabled` of
+ * each. The wanted `state` is a letter of `pg_trigger.tgenabled`: `O` fires for ordinary writes, `R` for those of
+ * logical replication, and `A` for all. A trigger whose state is null must not exist. The query needs `root`, which is
+ * the rule's table, and `packs`, which is the result of `canUseStatementTriggers`.
+ */
+export const wantedOf = ({ clause, name }: Subject, packs = "packs"): string => {
+  const ofStatement = (event: keyof typeof transitions) =>
+    `(${name(event)}, 'after ${event}', 'referencing ${transitions[event]} for each statement', case when ${packs} then 'O' end)`
+  const ofMove = (event: keyof Conditions, time: string, level: string, where: string) =>
+    `(${name(event)}, '${time}', ${clause((conditions) => `for each ${level} when (${conditions[event]})`)},
+        case when ${packs} and (${where}) and ${PartitionMoves.arePossible} then 'O' end)`
+  return `
+    select member, wanted.*, tgenabled::text
+    from (${membersOf("root")}) as members join pg_class on oid = member, lateral (values
+      (${name("row")}, 'after insert or update or delete', 'for each row', case when ${packs} and relkind = 'r' then 'R' else 'A' end),
+      (${name("truncate")}, 'before truncate', 'for each statement', 'A'),
+      ${ofStatement("insert")},
+      ${ofStatement("update")},
+      ${ofStatement("delete")},
+      ${ofMove("merge", "before update", "statement", "relkind = 'p'")},
+      ${ofMove("leave", "after delete", "row", "relkind = 'p' or relispartition")},
+      ${ofMove("enter", "after insert", "row", "relkind = 'p' or relispartition")}
+    ) as wanted (name, event, level, state)
+    left join lateral (select tgname, tgenabled from pg_trigger where tgrelid = member and tgname = name) as has on true
+    where (relkind <> 'f' or level = 'for each row')`
+}
+
+/**
+ * A query for the tables whose triggers must change, as `LockRetries.Step` describes it. Dropping a trigger needs a
+ * lock that stops readers too. `table` is an expression for the table's name, and `more` may add tables by a `union`.
+ */
+export const locks = (table: string, subject: Subject, more = ""): string => `
+  select member, is_exclusive from cast(${table} as regclass) as root,
+    lateral (select ${canUseStatementTriggers("root")} as packs) as way, lateral (
+    select member, state is null as is_exclusive from (${wantedOf(subject)}) as triggers where tgenabled is distinct from state${more}
+  ) as changes order by member <> root`
+
+/**
+ * Creates the rule's triggers. It changes only what is not as it should be, so that a second run locks no table. It
+ * uses the variables `root`, `packs` and `step`.
+ */
+export const create = (subject: Subject): string => {
+  const ofRows = (["row", "leave", "enter"] as const).map(subject.name)
+  const wanted = wantedOf(subject)
+  return `
+  packs := ${canUseStatementTriggers("root")};
+  -- A table that was attached with a row trigger of its own cannot get the copy of its parent's.
+  for step in select member, tgname from (${membersOf("root")}) as members
+    join pg_class on pg_class.oid = member and relispartition and member <> root
+    join pg_trigger on tgrelid = member and tgname = any (array[${ofRows.join(", ")}]::name[])
+    where not exists (select from pg_depend where classid = 'pg_trigger'::regclass and objid = pg_trigger.oid and deptype = 'P')
+  loop
+    execute format('drop trigger if exists %I on %s', step.tgname, step.member);
+  end loop;
+  for step in ${wanted}
+    and (state is null) = (tgname is not null) and (member = root or not relispartition or not level ^@ 'for each row')
+  loop
+    if step.state is null then
+      execute format('drop trigger if exists %I on %s', step.name, step.member);
+    else
+      begin
+        execute format('create trigger %I %s on %s %s execute function %s', step.name, step.event, step.member, step.level, ${subject.triggerFunction});
+      exception when duplicate_object then
+        -- Another migration has made it after this transaction's snapshot.
+      end;
+    end if;
+  end loop;
+  for step in ${wanted}
+    and tgenabled::text <> state order by member <> root
+  loop
+    begin
+      execute format('alter table only %s enable %s trigger %I', step.member,
+        case step.state when 'A' then 'always' when 'R' then 'replica' else '' end, step.name);
+    exception when insufficient_privilege then
+      -- Before PostgreSQL 15, a partition's row trigger stays as it is: it notes all but replicated rows.
+      if step.tgenabled <> 'O' or step.state <> 'A' then raise; end if;
+    end;
+  end loop;`
+}
