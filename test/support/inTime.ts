@@ -26,3 +26,13 @@ export const timed = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<re
       Effect.map(Clock.currentTimeMillis, (end) => end - start)
     )
   )
+
+/** Runs an effect, and tells whether the event loop has had a turn meanwhile. */
+export const takesTurn = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+  Effect.suspend(() => {
+    let hadTurn = false
+    setImmediate(() => {
+      hadTurn = true
+    })
+    return Effect.map(effect, (result) => ({ result, hadTurn }))
+  })

@@ -13,6 +13,7 @@ import * as RequestLimit from "../../core/model/RequestLimit.js"
 import { escaped, shorten } from "../../core/model/shown.js"
 import { type JsonText, type Reply, withheld } from "../../core/model/Wire.js"
 import type { Deadlines } from "../../core/runtime/Deadlines.js"
+import * as EventLoop from "../../core/runtime/EventLoop.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Registry } from "../../core/runtime/Registry.js"
 import type * as Telemetry from "../../core/telemetry/Telemetry.js"
@@ -52,6 +53,8 @@ export interface Environment {
     effect: Effect.Effect<A, E>,
     orElse: (fault: Fault) => Effect.Effect<A, E>
   ) => Effect.Effect<A, E>
+  /** A command runs this before it fails for lack of a node's answer: see {@link beforeFailing}. */
+  readonly beforeFailing: Effect.Effect<void>
   /** Whether a command of the fiber has a span. */
   readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
 }
@@ -257,6 +260,15 @@ export const noMoreServers = (failures: ReadonlyArray<NodeFailure>): NoMoreServe
   Error.stackTraceLimit = stackTraceLimit
   return error
 }
+
+/**
+ * Lets a failure wait as an answer would. A command can fail without any I/O, as when its node is dead, silent or
+ * congested. A caller in a loop would then starve the timers and sockets of the process, also those that would end the
+ * trouble. `Effect.yieldNow` is only a microtask in Effect 3, which is enough only for nodes in this process: their
+ * answers take no turn of the event loop either.
+ */
+export const beforeFailing = (isInProcess: boolean): Effect.Effect<void> =>
+  isInProcess ? Effect.yieldNow() : Fibers.async<void>((resume) => EventLoop.inLaterTurn(() => resume(Effect.void)))
 
 /** Records in the metrics that a command has failed because its key is invalid, and returns the error. */
 export const refuse = (recorder: Telemetry.Recorder, error: KeyError): KeyError => {
