@@ -20,13 +20,18 @@ export interface Content {
   readonly json: unknown
 }
 
-export interface Suspect {
+/** What the comparison needs of a suspect. */
+export interface Compared {
   readonly key: string
-  readonly found: Found
-  readonly entry: StoredEntry
+  readonly entry: Content
   readonly loads: Array<Content>
   /** The entry differs from all loads in these parts. */
   paths: ReadonlyArray<Compare.Path>
+}
+
+export interface Suspect extends Compared {
+  readonly found: Found
+  readonly entry: StoredEntry
 }
 
 export const suspectOf = (found: Found, entry: StoredEntry): Suspect => ({
@@ -37,7 +42,9 @@ export const suspectOf = (found: Found, entry: StoredEntry): Suspect => ({
   paths: []
 })
 
-type Store<A, E, R> = Pick<Call<A, E, R>, "entries" | "settings">
+interface Store<A, E, R> extends Pick<Call<A, E, R>, "entries"> {
+  readonly settings: Pick<Call<A, E, R>["settings"], "audit" | "failures">
+}
 
 /**
  * Records a load's result in the suspect, and returns whether its entry still differs from all loads. `exit` is
@@ -45,7 +52,7 @@ type Store<A, E, R> = Pick<Call<A, E, R>, "entries" | "settings">
  */
 export const differsAfter = <A, E, R>(
   store: Store<A, E, R>,
-  suspect: Suspect,
+  suspect: Compared,
   exit: Exit.Exit<A, unknown> | undefined
 ): Effect.Effect<boolean, never, R> => {
   const differs = Effect.gen(function* () {
@@ -81,7 +88,7 @@ const whole: ReadonlyArray<Compare.Path> = [[]]
 /** The parts in which the entry differs from all loads so far. */
 const pathsOf = <A, E, R>(
   store: Store<A, E, R>,
-  suspect: Suspect
+  suspect: Compared
 ): Effect.Effect<ReadonlyArray<Compare.Path>, unknown, R> => {
   const { entry, loads } = suspect
   const kind = loads[0]?._tag
@@ -99,7 +106,7 @@ const pathsOf = <A, E, R>(
 /** Like `pathsOf`, but compares the decoded values that callers get, which may be equal although their JSON is not. */
 const pathsOfDecoded = <A, E, R>(
   { entries, settings }: Store<A, E, R>,
-  { entry, key, loads }: Suspect
+  { entry, key, loads }: Compared
 ): Effect.Effect<ReadonlyArray<Compare.Path>, unknown, R> =>
   Effect.gen(function* () {
     const { equivalence } = settings.audit

@@ -47,7 +47,7 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
         const ofOptions = new Set(Entries.tagKeysOf(entries, this.settings, [previous.value], id))
         const kept = one.compared?.entry?.tagKeys.filter((key) => !ofOptions.has(key)) ?? []
         // A load that has gained tags of its own, and kept nothing of the previous value, has made a wholly new value.
-        for (const { gained } of loads) {
+        for (const { gained } of loads.filter(EnclosingLoads.isOfStore)) {
           if (gained.size === 0 || hasPartOf(previous.value, value)) for (const key of kept) gained.add(key)
         }
         return value

@@ -16,17 +16,27 @@ export interface Definition<Self> {
   readonly client: Effect.Effect<GhostDBService, never, Self>
 }
 
-/** Makes `call` warn when it gets a defined argument for a parameter that `args` lacks. */
-export const reporting = <Self, A, E, R>(
-  { arity, client, declared, name }: Definition<Self>,
+/** Makes `call` run `warn` first when it gets a defined argument for a parameter that `args` lacks. */
+export const warning = <Self, A, E, R>(
+  { arity, declared }: Pick<Definition<Self>, "arity" | "declared">,
+  warn: Effect.Effect<void, never, Self>,
   call: (...args: Args) => Effect.Effect<A, E, R>
 ): ((...args: Args) => Effect.Effect<A, E, R | Self>) => {
   if (declared <= arity) return call
-  const warn = Effect.flatMap(client, (db) => Warnings.droppedArgument(Service.backendOf(db).context, name))
   return (...given) =>
     given.slice(arity, declared).some((arg) => arg !== undefined)
       ? Effect.zipRight(warn, call(...given))
       : call(...given)
+}
+
+/** {@link warning} with the log of the definition's client. */
+export const reporting = <Self, A, E, R>(
+  definition: Definition<Self>,
+  call: (...args: Args) => Effect.Effect<A, E, R>
+): ((...args: Args) => Effect.Effect<A, E, R | Self>) => {
+  const { client, name } = definition
+  const warn = Effect.flatMap(client, (db) => Warnings.droppedArgument(Service.backendOf(db).context, name))
+  return warning(definition, warn, call)
 }
 
 /** The definition with the client of the running fiber. */

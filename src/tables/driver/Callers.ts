@@ -19,6 +19,9 @@ export const enable = (): void => {
   isEnabled = true
 }
 
+/** Whether any driver has been wrapped. */
+export const areFollowed = (): boolean => isEnabled
+
 /** Runs an audited load. `ifUntracked` runs if this runtime may hide some of its statements. */
 export const observe = <A, E, R>(
   load: Effect.Effect<A, E, R>,
