@@ -25,6 +25,7 @@ import type * as Protocol from "../protocol/Protocol.js"
 import type { Connections, EarlierRequest } from "../transport/Transport.js"
 import type { Abandoned } from "./Abandoned.js"
 import type * as FailoverState from "./FailoverState.js"
+import * as NodeLimit from "./NodeLimit.js"
 
 /** What every command needs. */
 export interface Environment {
@@ -168,6 +169,7 @@ export class Outgoing<A> {
   /** The request's size, if it was found to exceed `maxRequestBytes`. */
   #oversize: number | undefined
   #wasRefused = false
+  #isOverNodeLimit = false
 
   constructor(
     protected readonly env: Environment,
@@ -179,7 +181,14 @@ export class Outgoing<A> {
   body(): JsonText | undefined {
     const body = this.request.encode()
     this.#oversize = oversizeBytes(body, this.env.settings.maxRequestBytes)
-    return this.#oversize === undefined ? body : undefined
+    if (this.#oversize !== undefined) return undefined
+    this.#isOverNodeLimit = NodeLimit.isExceeded(this.env.settings, body)
+    return body
+  }
+
+  /** The fault of this request, which is `cutOff` if its size may be the cause. */
+  explained(fault: Fault | Protocol.Redirected): Fault | Protocol.Redirected {
+    return this.#isOverNodeLimit ? NodeLimit.explained(fault) : fault
   }
 
   /** One attempt on one node. */
@@ -233,16 +242,14 @@ export const warnOversized = (
 /** The HTTP status with which a node, or a proxy in front of it, refuses a request that is too large for it. */
 export const tooLarge = 413
 
-/** Warns of a request that a node has refused as {@link tooLarge}. */
+/** Warns of a request that a node has refused for its size, by default with the status {@link tooLarge}. */
 export const warnRefused = (
   env: Environment,
-  { command, encode }: Pick<Protocol.Request<unknown>, "command" | "encode">,
-  key: string | undefined
+  request: Pick<Protocol.Request<unknown>, "command" | "encode">,
+  key: string | undefined,
+  what = "refused (HTTP 413): it is too large for the node, which takes 4 MiB, or for a proxy; set maxRequestBytes to their limit"
 ): Effect.Effect<void> =>
-  Effect.suspend(() => {
-    const what = "refused (HTTP 413): it is too large for the node, or for a proxy; set maxRequestBytes to their limit"
-    return warnOversized(env, command, key, oversizeBytes(encode(), 0), what)
-  })
+  Effect.suspend(() => warnOversized(env, request.command, key, oversizeBytes(request.encode(), 0), what))
 
 // Time
 

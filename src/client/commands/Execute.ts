@@ -28,6 +28,7 @@ import {
   type ToRequest
 } from "./Command.js"
 import { runWithFailover } from "./Failover.js"
+import * as NodeLimit from "./NodeLimit.js"
 
 /** Makes the function that adds the steps of a command to its span, as events. */
 export const eventsOf =
@@ -169,7 +170,7 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
   }
 
   onFault(fault: Fault | Protocol.Redirected): CommandResult<A> {
-    return this.command.fallBack({ node: this.to.node, dialect: this.to.dialect, fault })
+    return this.command.fallBack({ node: this.to.node, dialect: this.to.dialect, fault: this.explained(fault) })
   }
 }
 
@@ -258,5 +259,7 @@ export const runProbe = (env: Environment, node: string, fault?: Fault): Effect.
       route: (state) => Routing.routeTo(state, node, false)
     }
     const dialect = env.cluster.state.current.nodes.get(node)?.dialect
-    return Effect.ignore(runUnkeyed(env, probe, fault && { node, dialect, fault }))
+    // The size of an abandoned request is unknown here, and it may have been the cause of a reset.
+    const isEvidence = fault !== undefined && !(fault.reason === "Reset" && NodeLimit.isRaised(env.settings))
+    return Effect.ignore(runUnkeyed(env, probe, isEvidence ? { node, dialect, fault } : undefined))
   })

@@ -12,7 +12,7 @@ import { type PendingRequest, RequestQueue, type Tick } from "./RequestQueue.js"
  * its socket takes bytes.
  */
 export class ConnectionPool implements Owner {
-  readonly queue = new RequestQueue()
+  readonly queue: RequestQueue
   readonly limit = new RequestLimit()
   replyCount = 0
   private readonly connections: Array<Connection> = []
@@ -33,7 +33,9 @@ export class ConnectionPool implements Owner {
     private readonly endpoint: HttpEndpoint,
     private readonly size: number,
     private readonly headOf: (command: string) => string
-  ) {}
+  ) {
+    this.queue = new RequestQueue(endpoint.maxSharedBytes)
+  }
 
   /** A request's head, up to the digits of its Content-Length. */
   head(command: string): string {

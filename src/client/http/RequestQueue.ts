@@ -41,6 +41,8 @@ export interface Requester {
 export class PendingRequest {
   /** When the request was last written, not counting the time in which this process was paused. */
   writtenAt = 0
+  /** Set once the request's body has turned out to be so large that it needs its connection to itself. */
+  isAlone = false
 
   constructor(
     /** The request's HTTP head, up to the digits of its Content-Length. */
@@ -172,6 +174,9 @@ export class RequestQueue {
   /** No request in the queue has an earlier deadline. */
   nextDeadline = Infinity
 
+  /** A request with a body of more than `maxSharedBytes` is the only one in flight on its connection. */
+  constructor(private readonly maxSharedBytes = Infinity) {}
+
   get length(): number {
     return this.requests.length
   }
@@ -213,7 +218,7 @@ export class RequestQueue {
     let requests = 0
     let text = ""
     let bytes: Uint8Array | undefined
-    while (requests < most && bytes === undefined && text.length < fullBatch) {
+    while (requests < most && bytes === undefined && text.length < fullBatch && inFlight.oldest?.isAlone !== true) {
       const request = this.requests.shift()
       if (request === undefined) break
       if (!request.isWanted) {
@@ -228,7 +233,7 @@ export class RequestQueue {
         continue
       }
       const fits = earlier.length === 0 || requests + earlier.length < room
-      if (!fits && inFlight.length > 0) {
+      if ((!fits || request.isAlone) && inFlight.length > 0) {
         this.requests.unshift(request)
         break
       }
@@ -236,6 +241,11 @@ export class RequestQueue {
       if (payload === undefined) {
         request.drop()
         continue
+      }
+      request.isAlone = this.isTooLargeToShare(payload)
+      if (request.isAlone && inFlight.length > 0) {
+        this.requests.unshift(request)
+        break
       }
       request.writtenAt = writtenAt
       if (earlier.length > 0) {
@@ -273,6 +283,11 @@ export class RequestQueue {
     this.requests = new Deque()
     this.nextDeadline = Infinity
     for (const request of requests) request.settle(failure)
+  }
+
+  /** No character takes more than three bytes, so a short text is not measured. */
+  private isTooLargeToShare(payload: Payload): boolean {
+    return payload.length * 3 > this.maxSharedBytes && Buffer.byteLength(payload) > this.maxSharedBytes
   }
 
   /** Removes settled and abandoned requests, and finds the earliest deadline. */

@@ -108,7 +108,8 @@ export interface GhostDBOptions {
   readonly tls?: TlsOptions | undefined
   /**
    * The size limit of a request. A larger one is not sent, and its command answers `NOT_STORED`. Default 4 MiB, which
-   * servers accept.
+   * is also the nodes' own limit. Raise it only for a server that takes more, such as Redis: a node refuses a larger
+   * request, which then answers `NOT_STORED` too.
    */
   readonly maxRequestBytes?: number | undefined
   /** The size limit of a reply. A larger one is a failure. Default 64 MiB. */

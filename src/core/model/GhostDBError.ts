@@ -3,6 +3,7 @@
  * file with {@link NodesFileError}.
  */
 import * as Schema from "effect/Schema"
+import { cutOff } from "./RequestLimit.js"
 import { escaped, quoted, shown } from "./shown.js"
 
 /**
@@ -109,6 +110,7 @@ export const isHangUp = ({ detail, reason }: Fault): boolean =>
 /** The advice that an error message gives if all nodes have failed in this way; undefined if there is none. */
 const adviceOn = ({ detail, node, reason, status }: NodeFailure): string | undefined => {
   if (node.startsWith("redis:")) return undefined
+  if (detail === cutOff.detail) return "split or compress the value"
   if (detail.includes("name servers")) return "check the node's name, and the name servers of this machine"
   if (reason === "Unreachable" && isAboutTls(detail)) {
     return "see the options `protocol` and `tls`: both sides must speak HTTPS, and the client must trust the certificate"

@@ -45,8 +45,9 @@ export interface DataCommands {
   /** The value of a key, none on a miss. A stored `null` is `Option.some(null)`. */
   readonly get: (key: string) => Effect.Effect<Option.Option<Json>, NoMoreServers | KeyError>
   /**
-   * Stores a value, and replaces one that is there. `NOT_STORED` if the request is larger than `maxRequestBytes`:
-   * the old value then stays, so `delete` it if it must not be read. A store's `put` does that by itself.
+   * Stores a value, and replaces one that is there. `NOT_STORED` if the request is larger than `maxRequestBytes`, or
+   * than the nodes' 4 MiB: the old value then stays, so `delete` it if it must not be read. A store's `put` does that
+   * by itself.
    *
    * A value that cannot be serialised at run time, such as one with a cycle, is a defect that names the key.
    *

@@ -6,6 +6,7 @@
 import type { Buffer } from "node:buffer"
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from "node:http"
 import type { Socket } from "node:net"
+import { nodeLimit } from "../../core/model/RequestLimit.js"
 import { refusal } from "../node/Requests.js"
 import { jsonType, type NodeReply } from "../node/ServerDialect.js"
 import { Turns } from "./FairScheduling.js"
@@ -16,7 +17,7 @@ import type { Access } from "./TokenAuth.js"
 import { Unread } from "./UnreadReplies.js"
 
 /** A request with a larger body resets the connection without being read, as on GhostDB's Go servers. */
-export const maxBodyBytes = 4 * 1024 * 1024
+export const maxBodyBytes = nodeLimit
 
 const tooLarge = refusal(413, "A request may have 4 MiB at most")
 

@@ -1,0 +1,23 @@
+/**
+ * Requests over the 4 MiB that nodes take, which a client sends if its `maxRequestBytes` is raised. A node breaks their
+ * connection, and a Go server may send status 400 first. That is no evidence against the node. But another server may
+ * take such a request, and any connection can break. So `Failover` sends the request once more, and takes it for too
+ * large if it is cut off again while the node answers a ping.
+ */
+import type { Settings } from "../../core/model/GhostDBConfig.js"
+import type { Fault } from "../../core/model/GhostDBError.js"
+import { oversizeBytes } from "../../core/model/JsonCodec.js"
+import { cutOff, nodeLimit } from "../../core/model/RequestLimit.js"
+import type { JsonText } from "../../core/model/Wire.js"
+import type { Redirected } from "../protocol/Protocol.js"
+
+/** Whether the client sends requests over the nodes' limit at all. */
+export const isRaised = ({ maxRequestBytes }: Settings): boolean => maxRequestBytes > nodeLimit
+
+/** Whether a body that the client sends is over the nodes' limit. */
+export const isExceeded = (settings: Settings, body: JsonText): boolean =>
+  isRaised(settings) && oversizeBytes(body, nodeLimit) !== undefined
+
+/** The fault of a request over the nodes' limit: `cutOff` if its size may be the cause, and otherwise the same. */
+export const explained = <F extends Fault | Redirected>(fault: F): F | Fault =>
+  fault.reason === "Reset" || ("status" in fault && fault.status === 400) ? cutOff : fault

@@ -1,0 +1,138 @@
+/** A client whose `maxRequestBytes` is above the 4 MiB that nodes take. A node breaks the connection of a larger request. */
+import { once } from "node:events"
+import * as Http from "node:http"
+import type { AddressInfo } from "node:net"
+import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
+import { describe, expect, it } from "@effect/vitest"
+import { Array as Arr, Effect, Either, Layer, Option, Schedule, Schema } from "effect"
+import {
+  Client,
+  FetchTransport,
+  GhostDB,
+  type GhostDBOptions,
+  HttpClientTransport,
+  SocketTransport
+} from "effect-ghostdb"
+import * as NodeServer from "effect-ghostdb/NodeServer"
+import { topologyNow } from "../support/clients.js"
+import { patient } from "../support/patient.js"
+import { recorder } from "../support/recorder.js"
+
+const large = "x".repeat(4_300_000)
+const texts = GhostDB.store("text", Schema.String, { ttl: "1 hour", readTimeout: "1 minute" })
+
+/** With these options, the first failure that counts makes a node dead. */
+const strict = { ...patient, maxRequestBytes: 16_000_000, failureThreshold: 1, retry: Schedule.stop }
+
+const clientOf = (nodes: ReadonlyArray<string>, transport = SocketTransport.layer, options: GhostDBOptions = {}) =>
+  Layer.provide(Client.layer({ ...strict, ...options, nodes }), transport)
+
+/** A server that takes any size. `onLarge` may end a large request in its own way, and then returns true. */
+const lenient = (onLarge: (response: Http.ServerResponse, server: Http.Server) => boolean) =>
+  Effect.acquireRelease(
+    Effect.promise(async () => {
+      const server = Http.createServer((request, response) => {
+        if (Number(request.headers["content-length"]) > large.length && onLarge(response, server)) return
+        const Message = request.url === "/ping" ? "Pong!" : "STORED"
+        const reply = JSON.stringify({ Gobj: { Key: "", Value: null, TTL: -1 }, Status: 1, Message, Error: "" })
+        request.resume().on("end", () => response.end(reply))
+      })
+      await once(server.listen(0, "127.0.0.1"), "listening")
+      return server
+    }),
+    (server) => Effect.sync(() => server.close().closeAllConnections())
+  ).pipe(Effect.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`))
+
+describe.each([
+  ["sockets", SocketTransport.layer],
+  ["fetch", FetchTransport.layer],
+  ["an HttpClient", Layer.provide(HttpClientTransport.layer, NodeHttpClient.layer)]
+])("a request over the nodes' limit, over %s", (_, transport) => {
+  it.scopedLive("is not stored, names that limit, and counts against no node", () =>
+    Effect.gen(function* () {
+      const { address } = yield* NodeServer.make()
+      const log = recorder()
+      yield* Effect.gen(function* () {
+        expect(yield* GhostDB.put("a", large)).toBe("NOT_STORED")
+        expect(yield* GhostDB.add("a", large)).toBe("NOT_STORED")
+        const answers = yield* GhostDB.putMany(Object.entries({ a: 1, b: large, c: 3 }))
+        expect([...answers.values()]).toEqual(["STORED", "NOT_STORED", "STORED"].map(Either.right))
+        yield* texts.put("key", "old")
+        expect(yield* texts.put("key", large)).toBe("NOT_STORED")
+        expect(yield* texts.get("key")).toEqual(Option.none())
+        expect((yield* topologyNow).dead).toEqual([])
+      }).pipe(Effect.provide(Layer.provideMerge(clientOf([address], transport), log.layer)))
+      const warnings = log.lines.filter(({ level }) => level === "WARN")
+      expect(warnings.map(({ annotations }) => annotations.command)).toEqual(["put", "add", "put", "put"])
+      for (const { text } of warnings) expect(text).toContain("4 MiB")
+    })
+  )
+
+  it.scopedLive("fails none of the small requests beside it", () =>
+    Effect.gen(function* () {
+      const { address } = yield* NodeServer.make()
+      const values = Arr.makeBy(40, (at) => (at % 10 === 5 ? large : "small"))
+      const answers = yield* Effect.forEach(values, (value, at) => GhostDB.put(`${at}`, value), {
+        concurrency: "unbounded"
+      }).pipe(Effect.provide(Layer.provideMerge(clientOf([address], transport), recorder().layer)))
+      expect(answers).toEqual(values.map((value) => (value === large ? "NOT_STORED" : "STORED")))
+    })
+  )
+})
+
+it.scopedLive("a request over the limit of a raft leader is not stored, although each reset starts a search", () =>
+  Effect.gen(function* () {
+    const members = yield* NodeServer.cluster({ nodes: 3, dialect: "raft" })
+    const client = Layer.provideMerge(clientOf(members.map(({ address }) => address)), recorder().layer)
+    expect(yield* Effect.provide(GhostDB.put("key", large), client)).toBe("NOT_STORED")
+  })
+)
+
+describe("a request over 4 MiB to another server", () => {
+  const put = (...nodes: Array<string>) =>
+    Effect.provide(
+      Effect.zip(Effect.either(GhostDB.put("key", large)), topologyNow),
+      Layer.provideMerge(clientOf(nodes), recorder().layer)
+    )
+
+  it.scopedLive("is not stored if the server answers with status 400, as the Go servers may", () =>
+    Effect.gen(function* () {
+      const node = yield* lenient((response) => !!response.writeHead(400).end("Error when parsing request"))
+      expect((yield* put(node))[0]).toEqual(Either.right("NOT_STORED"))
+    })
+  )
+
+  it.scopedLive("is stored if only one connection breaks", () =>
+    Effect.gen(function* () {
+      let count = 0
+      const node = yield* lenient((response) => ++count === 1 && !!response.destroy())
+      expect((yield* put(node))[0]).toEqual(Either.right("STORED"))
+    })
+  )
+
+  for (const last of [1, 2]) {
+    it.scopedLive(`finds the server dead if that ends during attempt ${last}`, () =>
+      Effect.gen(function* () {
+        let count = 0
+        const node = yield* lenient((response, server) => {
+          if (++count === last) server.close().closeAllConnections()
+          return !!response.destroy()
+        })
+        const [answer, { dead }] = yield* put(node)
+        expect(Either.isLeft(answer)).toBe(true)
+        expect(dead.map(({ node }) => node)).toEqual([node])
+      })
+    )
+  }
+})
+
+it.scopedLive("the warnings of a value over the default maxRequestBytes name the nodes' limit", () =>
+  Effect.gen(function* () {
+    const { address } = yield* NodeServer.make()
+    const log = recorder()
+    const client = clientOf([address], SocketTransport.layer, { maxRequestBytes: undefined })
+    yield* Effect.provide(texts.getOrElse("key", Effect.succeed(large)), Layer.provideMerge(client, log.layer))
+    expect(log.lines).not.toEqual([])
+    for (const line of log.lines) expect(JSON.stringify(line)).toContain("4 MiB")
+  })
+)
