@@ -146,7 +146,7 @@ describe("OffHeapKeyspace", () => {
       for (const [id, length] of puts) {
         const value = "x".repeat(length)
         expect(entries.apply(put(`${id}`, value), 0)).toBe(true)
-        expect(entries.taken).toBeLessThanOrEqual(maxMemory)
+        expect(entries.usage().bytes).toBeLessThanOrEqual(maxMemory)
         const before = [...expected.filter(([key]) => key !== `${id}`), [`${id}`, value] as const]
         const kept = entries.length
         expected = before.slice(-kept)
@@ -238,6 +238,40 @@ describe("OffHeapKeyspace", () => {
       expect(listed(copy, now)).toHaveLength(100)
       expect(listed(copy, now).at(-1)?.[0]).toBe("é3")
     }
+  })
+
+  it("reports the memory of the present entries, which falls when they are deleted or expire", () => {
+    const entries = new OffHeapKeyspace(unlimited)
+    const empty = entries.usage().bytes
+    for (let i = 0; i < 100; i++) entries.apply(put(`${i}`, "x".repeat(10_000), i < 50 ? never : 1000), 0)
+    const full = entries.usage().bytes
+    expect(full - empty).toBeGreaterThan(1_000_000)
+    for (let i = 0; i < 50; i++) entries.apply({ _tag: "Delete", key: `${i}` }, 0)
+    expect(entries.usage().bytes - empty).toBe((full - empty) / 2)
+    entries.sweep(1000, never)
+    expect(entries.usage().bytes).toBe(empty)
+  })
+
+  it.each([
+    { limit: "half the entries", limits: { keyspaceSize: 2000, maxMemory: 2 ** 24 }, sizeOf: () => 10 },
+    { limit: "a tenth of the entries", limits: { keyspaceSize: 400, maxMemory: 2 ** 24 }, sizeOf: () => 10 },
+    { limit: "less memory", limits: { keyspaceSize: never, maxMemory: 2 ** 20 }, sizeOf: () => 500 },
+    {
+      limit: "less memory, and a few large old values",
+      limits: { keyspaceSize: never, maxMemory: 2 ** 20 },
+      sizeOf: (i: number) => (i < 40 ? 100_000 : 10)
+    }
+  ])("a copy with $limit keeps the most recently used ones, and counts the rest as evicted", ({ limits, sizeOf }) => {
+    const source = new OffHeapKeyspace({ keyspaceSize: never, maxMemory: 2 ** 24 })
+    for (let i = 0; i < 4000; i++) source.apply(put(`${i}`, "v".repeat(sizeOf(i))), i * 1000)
+    const copy = new OffHeapKeyspace(limits)
+    for (let bucket = 0; bucket < source.bucketCount; bucket++) source.forBucket(bucket, (entry) => copy.restore(entry))
+    copy.sortByUse()
+    const kept = listed(copy, 0).map(([key]) => Number(key))
+    const latest = Math.floor(0.8 * kept.length)
+    expect(kept.slice(-latest)).toEqual(Array.from({ length: latest }, (_, i) => 4000 - latest + i))
+    expect(kept.length === limits.keyspaceSize || copy.usage().bytes > 0.8 * limits.maxMemory).toBe(true)
+    expect(copy.evictions).toBe(4000 - kept.length)
   })
 
   it("size reads no expiry times until an entry expires, and then under 500 of 5,000", () => {

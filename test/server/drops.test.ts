@@ -83,6 +83,14 @@ describe("a node logs and counts the entries that it drops", () => {
     }))
 })
 
+test("a node that restarts with less room logs how many entries it has lost", (lines) =>
+  Effect.gen(function* () {
+    yield* standalone({ snapshot: yield* saved, entries: 1 })
+    expect(lines.filter(({ level }) => level === "WARN")).toMatchObject([
+      { text: expect.stringContaining("the snapshot does not fit"), annotations: { entries: 1, lost: 2 } }
+    ])
+  }))
+
 test("a node for development logs them too", (lines) =>
   Effect.gen(function* () {
     const { address } = yield* NodeServer.make()

@@ -1,0 +1,42 @@
+/**
+ * Chooses what to evict while a snapshot is restored that does not fit. A snapshot is in the order of its hash buckets,
+ * so the order of arrival says nothing about use. An arriving entry therefore displaces only entries that were used
+ * before it, the oldest first.
+ *
+ * Sorting for each arrival would take too long, so arrivals wait unsorted behind the others, until they are an eighth of
+ * the node. At worst, that share is kept in place of entries that were used later.
+ */
+import type { BlockMemory } from "./BlockMemory.js"
+import { usedAtOf } from "./EntryHeader.js"
+import type { EvictionOrder } from "./EvictionOrder.js"
+
+const mostUnsorted = 1 / 8
+
+export class RestoreOrder {
+  /** The entries that have arrived since the last sorting, and their blocks. */
+  private entries = 0
+  private blocks = 0
+
+  constructor(
+    private readonly order: EvictionOrder,
+    private readonly memory: BlockMemory
+  ) {}
+
+  /** Notes that an entry of that many bytes has been restored. */
+  added(bytes: number): void {
+    this.entries += 1
+    this.blocks += this.memory.blocksFor(bytes)
+  }
+
+  /** The entry to evict for one that was last used in the second `use`; 0 if none is older. */
+  victimFor(use: number): number {
+    const { memory, order } = this
+    if (this.entries > mostUnsorted * order.length || this.blocks > mostUnsorted * memory.used) {
+      order.sortByUse()
+      this.entries = 0
+      this.blocks = 0
+    }
+    const victim = order.victim()
+    return usedAtOf(memory, victim) < use ? victim : 0
+  }
+}
