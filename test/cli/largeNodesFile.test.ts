@@ -1,7 +1,9 @@
-/** The command refuses a nodes file that is too large, without reading it. */
+/** The command refuses a nodes file that is too large, without reading it, and a ring that is too large. */
 import { existsSync, truncateSync } from "node:fs"
 import { expect, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Cause, Effect, Either } from "effect"
+import { Ring } from "effect-ghostdb"
+import { outcome } from "../../src/cli/terminal/exit.js"
 import { fileOf, live } from "./scene.js"
 import { runHere } from "./support.js"
 
@@ -16,6 +18,15 @@ live("a huge nodes file is refused, and is not taken for a file of serve", () =>
     expect((yield* runHere(["serve", "--port", "0", "--file", file])).stderr).toContain("exists already")
   })
 )
+
+it("a ring that does not fit in memory is no bug, and the message names the remedy", () => {
+  const error = Either.getOrThrow(Either.flip(Either.try(() => Ring.make(["a", "b"], { replicas: 2 ** 52 }))))
+  expect(error).toBeInstanceOf(RangeError)
+  expect(outcome(Cause.die(error))).toEqual({
+    code: 2,
+    line: `ghostdb: a ring of 2 nodes with ${2 ** 52} replicas each does not fit in memory: lower replicas`
+  })
+})
 
 it.scopedLive.skipIf(!existsSync("/dev/zero"))("a nodes file without a size and an end is refused", () =>
   Effect.map(runHere(["ring"], { nodes: "/dev/zero" }), (ended) => expect(ended).toMatchObject(refused))

@@ -44,6 +44,19 @@ const end = ({ child, ended }: { child: { kill: (signal: "SIGTERM") => boolean }
   })
 
 describe("ghostdb serve for production", () => {
+  it.scopedLive.each([
+    { args: ["--data", "data"], env: {}, says: /production mode: no nodes file is written; --file gdb.conf writes/ },
+    { args: [], env: { GHOSTDB_TOKEN: "a-token-of-some-length" }, says: /GHOSTDB_TOKEN is set.*no nodes file.*--file/ }
+  ])("says that it writes no nodes file, and so does the advice of ping", ({ args, env, says }) =>
+    Effect.gen(function* () {
+      const cwd = folder()
+      const running = yield* serve(["--nodes", "1", "--port", "0", ...args], { cwd, env: { ...process.env, ...env } })
+      const ping = yield* start(process.execPath, [command.main, "ping"], { cwd })
+      assert.match((yield* ping.ended).stderr, /no nodes file.*--data.*GHOSTDB_TOKEN.*--file/)
+      assert.match((yield* end(running)).stderr, says)
+    })
+  )
+
   it.scopedLive.skipIf(!isLinux)(
     "gives each node a process, starts it again, and keeps the entries over a restart",
     () =>
@@ -76,7 +89,13 @@ describe("ghostdb serve for production", () => {
           .map((line) => JSON.parse(line))
         assert.deepStrictEqual(
           log.map(({ message }) => message),
-          ["serving", "a node's process ended: starting it again", "SIGTERM: ending", "SIGTERM: ended"]
+          [
+            "serving",
+            "production mode: no nodes file is written; --file gdb.conf writes one",
+            "a node's process ended: starting it again",
+            "SIGTERM: ending",
+            "SIGTERM: ended"
+          ]
         )
         assert.deepStrictEqual(readdirSync(data).sort(), ["any-1.snapshot", "any-2.snapshot"])
         // The operator has a nodes file.

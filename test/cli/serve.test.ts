@@ -49,6 +49,13 @@ describe("ghostdb serve", () => {
     })
   )
 
+  it.scopedLive("takes a host in brackets, as a nodes file has it", () =>
+    Effect.gen(function* () {
+      // The address is one of IPv4 in the notation of IPv6, so that no interface needs IPv6.
+      assert.notMatch(yield* errorsOn("[::ffff:127.0.0.1]"), /other machines/)
+    })
+  )
+
   it.scopedLive("writes through no link that lies where its temporary file would be", () =>
     Effect.gen(function* () {
       const folder = yield* temporaryFolder

@@ -6,6 +6,7 @@ import { takeSnapshot } from "../../src/cli/reports/takeSnapshot.js"
 import * as output from "../../src/cli/terminal/output.js"
 import * as MonitorState from "../../src/client/operator/MonitorState.js"
 import * as RawServer from "../support/RawServer.js"
+import { standalone } from "../support/standalone.js"
 import { cliFor, cluster, expectEnd, live } from "./scene.js"
 
 const now = Date.UTC(2026, 0, 1)
@@ -161,6 +162,23 @@ describe.concurrent("top without a terminal", () => {
         readonly nodes: ReadonlyArray<{ readonly status: string; readonly entries: number }>
       }
       assert.strictEqual(taken.filter(({ entries, status }) => status !== "dead" && entries === 0).length, 49)
+    })
+  )
+
+  live("shows the memory of a full node's entries, its limit and its evictions, also on 80 columns", () =>
+    Effect.gen(function* () {
+      const { address } = yield* standalone({ entries: 2, entryBytes: 8 * 2 ** 20 })
+      const { ghostdb, json } = cliFor(address)
+      for (const key of "abcde") yield* ghostdb(["put", key, JSON.stringify("x".repeat(1_000_000))])
+      const { stdout } = yield* ghostdb(["top", "--once", "--timeout", "1m"])
+      assert.match(stdout, /ENTRIES +MEMORY +EVICTED/)
+      assert.match(stdout, / 2 +2\.3 MiB\/8\.0 MiB +3 /)
+      const { document } = yield* json(["top", "--once", "--timeout", "1m"])
+      const taken = document as Parameters<typeof view>[0]
+      assert.include(taken.nodes[0]?.memory, { maxBytes: 8 * 2 ** 20, evictions: 3 })
+      const draw = (model: Model) => view(taken, model, "", { columns: 80, rows: 24 }, plain).join("\n")
+      assert.match(draw(initial), /MEMORY +EVICTED/)
+      assert.match(draw({ ...initial, page: "detail" }), /entries +2 in 2\.3 MiB of 8\.0 MiB, 3 evicted/)
     })
   )
 

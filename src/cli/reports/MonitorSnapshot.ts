@@ -2,6 +2,7 @@
 
 import type { MonitorEvent } from "../../client/operator/Monitor.js"
 import type { Dialect } from "../../core/model/Dialect.js"
+import type { NodeMemory } from "../../core/model/NodeMemory.js"
 import type { Placement } from "../../core/model/Topology.js"
 
 /** A number, or null if it is not known. */
@@ -26,6 +27,8 @@ export interface NodeSnapshot {
   /** The last round trips, the oldest first. */
   readonly roundTrips: ReadonlyArray<Known>
   readonly entries: Known
+  /** How full the node is, if it tells. The page of `ui` asks for that separately. */
+  readonly memory?: NodeMemory | undefined
   /**
    * The figures from here to `systemBytes` come from the latest sample of metrics that the node has recorded, its last
    * "row". They are null while the node is dead. `rowAgeMillis` is the age of that sample.
@@ -47,6 +50,9 @@ export interface NodeSnapshot {
   readonly misses: ReadonlyArray<Known>
   readonly heap: ReadonlyArray<Known>
 }
+
+/** The memory usage of each node that reports it. */
+export type Memories = ReadonlyArray<readonly [node: string, memory: NodeMemory]>
 
 const ranks: { readonly [status in NodeSnapshot["status"]]: number } = { dead: 0, unknown: 1, slow: 2, live: 3 }
 

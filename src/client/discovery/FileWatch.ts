@@ -22,7 +22,7 @@ import { maxFileBytes, TooLarge, tooLarge } from "./SizeLimit.js"
 import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./Watched.js"
 
 const firstSteps =
-  "there is no such file: npx ghostdb serve starts nodes for development and writes it; for a list of nodes, use Client.layer({ nodes })"
+  "there is no such file: npx ghostdb serve starts nodes for development and writes it (with --data or GHOSTDB_TOKEN, add --file); for a list of nodes, use Client.layer({ nodes })"
 
 /** Says why the file cannot be read. It leaves out the system's message, whose path may hold a secret. */
 const reasonOf = (file: string, error: Error): string => {

@@ -11,6 +11,7 @@
 import { dual } from "effect/Function"
 import * as Option from "effect/Option"
 import * as Pipeable from "effect/Pipeable"
+import { allocating } from "./RingTooLarge.js"
 
 /**
  * Marks a {@link Ring}.
@@ -144,7 +145,7 @@ const locate = (points: Float64Array, key: string): number => {
 /**
  * A ring of these nodes, each with `replicas` points (default 1). A duplicate node is dropped.
  *
- * Throws a `RangeError` when `replicas` is not a whole number of at least 1.
+ * Throws a `RangeError` when `replicas` is not a whole number of at least 1, or the points do not fit in memory.
  *
  * @category constructors
  * @since 0.1.0
@@ -155,12 +156,18 @@ export const make = (nodes: Iterable<string>, options?: { readonly replicas?: nu
     throw new RangeError(`replicas is a whole number of at least 1, not ${replicas}`)
   }
   const addresses = Array.from(new Set(nodes))
-  const unsorted = new Float64Array(addresses.length * replicas)
-  addresses.forEach((node, i) => {
-    unsorted.set(pointsOf(node, replicas), i * replicas)
+  return allocating(addresses.length, replicas, () => {
+    const unsorted = new Float64Array(addresses.length * replicas)
+    addresses.forEach((node, i) => {
+      unsorted.set(pointsOf(node, replicas), i * replicas)
+    })
+    return new RingImpl(replicas, addresses, ...sorted(unsorted, replicas))
   })
-  return new RingImpl(replicas, addresses, ...sorted(unsorted, replicas))
 }
+
+/** The points of a ring of that many nodes, and their owners, still to be filled in. */
+const blank = (nodes: number, replicas: number): readonly [points: Float64Array, owners: Uint32Array] =>
+  allocating(nodes, replicas, () => [new Float64Array(nodes * replicas), new Uint32Array(nodes * replicas)])
 
 /**
  * Appends a node. Returns the same ring if it has the node. Takes linear time in the number of points.
@@ -173,10 +180,9 @@ export const add: {
   (self: Ring, node: string): Ring
 } = /* @__PURE__ */ dual(2, (self: Ring, node: string): Ring => {
   if (self.addresses.includes(node)) return self
-  const added = pointsOf(node, self.replicas).sort()
   const index = self.addresses.length
-  const points = new Float64Array(self.points.length + added.length)
-  const owners = new Uint32Array(points.length)
+  const [points, owners] = blank(index + 1, self.replicas)
+  const added = pointsOf(node, self.replicas).sort()
   for (let i = 0, before = 0; i < points.length; i++) {
     const next = i - before
     if (next === added.length || self.points[before]! <= added[next]!) {
@@ -211,8 +217,7 @@ export const remove: {
 const filter = (self: Ring, keeps: (node: string) => boolean): Ring => {
   const addresses: Array<string> = []
   const positions = self.addresses.map((node) => (keeps(node) ? addresses.push(node) - 1 : -1))
-  const points = new Float64Array(addresses.length * self.replicas)
-  const owners = new Uint32Array(points.length)
+  const [points, owners] = blank(addresses.length, self.replicas)
   for (let i = 0, kept = 0; i < self.points.length; i++) {
     const owner = positions[self.owners[i]!]!
     if (owner === -1) continue

@@ -72,12 +72,19 @@ const right = (title: string, priority: number, cell: NodeColumn["cell"]): NodeC
   cell
 })
 
-const nodeColumns: ReadonlyArray<NodeColumn> = [
+const memoryColumns: ReadonlyArray<NodeColumn> = [
+  right("MEMORY", 2, ({ memory }) => (memory === undefined ? "-" : `${bytes(memory.bytes)}/${bytes(memory.maxBytes)}`)),
+  right("EVICTED", 2, ({ memory }) => count(memory?.evictions ?? Number.NaN))
+]
+
+/** The columns for these nodes. Those of memory are left out if no node tells it, as GhostDB's Go servers do not. */
+const columnsFor = (nodes: ReadonlyArray<NodeSnapshot>): ReadonlyArray<NodeColumn> => [
   { title: "NODE", priority: 0, cell: ({ node }) => node },
   { title: "STATE", priority: 0, cell: (node, now) => ({ text: stateText(node, now), style: styles[node.status] }) },
   right("TIME", 1, ({ lastMillis }) => milliseconds(number(lastMillis))),
   right("P99", 5, ({ p99Millis }) => milliseconds(number(p99Millis))),
   right("ENTRIES", 2, ({ entries }) => count(number(entries))),
+  ...(nodes.some(({ memory }) => memory !== undefined) ? memoryColumns : []),
   right("REQ/S", 3, ({ requestsPerSecond }) => rate(number(requestsPerSecond))),
   right("HIT", 4, ({ hitRate }) => percent(number(hitRate))),
   right("HEAP", 6, ({ heapBytes }) => bytes(number(heapBytes))),
@@ -100,6 +107,7 @@ const nodeTable = (
   columns: number,
   paint: Paint
 ): ReadonlyArray<string> => {
+  const nodeColumns = columnsFor(nodes)
   const cells = nodes.map((node) => nodeColumns.map(({ cell }) => cell(node, now)))
   // The widths are computed from all nodes, and not only the visible ones, so that columns do not move while scrolling.
   const widths = nodeColumns.map((column, i) =>
@@ -187,6 +195,11 @@ const eventLines = ({ events }: Snapshot, paint: Paint): ReadonlyArray<string> =
 
 const detailLines = (snapshot: Snapshot, node: NodeSnapshot | undefined, paint: Paint, width: number) => {
   if (node === undefined) return [paint("dim", "no node is selected")]
+  const { memory } = node
+  const usage =
+    memory === undefined
+      ? ""
+      : ` in ${bytes(memory.bytes)} of ${bytes(memory.maxBytes)}, ${count(memory.evictions)} evicted`
   const pairs: ReadonlyArray<readonly [string, string]> = [
     ["state", paint(styles[node.status], `${stateText(node, snapshot.time)}`)],
     ["since", `${clock(node.since)}, ${span(snapshot.time - node.since)} ago`],
@@ -197,7 +210,7 @@ const detailLines = (snapshot: Snapshot, node: NodeSnapshot | undefined, paint: 
       `${milliseconds(number(node.lastMillis))}, median ${milliseconds(number(node.medianMillis))}, p99 ${milliseconds(number(node.p99Millis))}`
     ],
     ["", paint("cyan", sparkline(node.roundTrips.map(number), width - 14))],
-    ["entries", count(number(node.entries))],
+    ["entries", `${count(number(node.entries))}${usage}`],
     [
       "row",
       node.rowAgeMillis === null
@@ -206,7 +219,7 @@ const detailLines = (snapshot: Snapshot, node: NodeSnapshot | undefined, paint: 
     ],
     ["requests", `${rate(number(node.requestsPerSecond))} a second, ${percent(number(node.hitRate))} of gets hit`],
     ["", paint("cyan", sparkline(node.requests.map(number), width - 14))],
-    ["memory", `${bytes(number(node.heapBytes))} of heap, ${bytes(number(node.systemBytes))} from the system`],
+    ["process", `${bytes(number(node.heapBytes))} of heap, ${bytes(number(node.systemBytes))} from the system`],
     ["", paint("cyan", sparkline(node.heap.map(number), width - 14, { from: "least" }))]
   ]
   const own = { ...snapshot, events: snapshot.events.filter((event) => event.node === node.node) }
@@ -228,6 +241,7 @@ const helpLines: ReadonlyArray<string> = [
   "q         quit",
   "",
   "TIME is the last round trip, measured here; ROUND TRIP is its history, one scale for all.",
+  "MEMORY is what the entries use, and its limit; EVICTED counts since the node's start.",
   "REQ/S, HIT and HEAP come from rows that each node records itself,",
   "on real servers every 5 minutes: AGE is the age of the last one."
 ]

@@ -11,13 +11,14 @@ import type { NodeList } from "../../../core/model/NodeList.js"
 import * as Ring from "../../../core/ring/Ring.js"
 import { type ConnectionOptions, replicasOf } from "../../connect/nodeClient.js"
 import type { Noting } from "../../connect/ringNotes.js"
+import { readMemories } from "../../reports/memories.js"
 import { takeSnapshot } from "../../reports/takeSnapshot.js"
 import { UsageError } from "../../terminal/exit.js"
 import type { Find } from "./entries.js"
 import type { Source } from "./PageSource.js"
 import { planHandler } from "./plan.js"
 import * as Server from "./server.js"
-import type { AssumedReplicas, Memories } from "./wire.js"
+import type { AssumedReplicas } from "./wire.js"
 
 const assumedReplicas = (connection: ConnectionOptions, nodes: NodeList): AssumedReplicas => ({
   replicas: replicasOf(connection, nodes),
@@ -51,21 +52,6 @@ const finder = (monitor: Monitor.Monitor, probe: Probe.Probe, replicas: () => nu
     )
     const { keptFor } = yield* probe.locate(asked, key)
     return { stored, keptFor, where: `on ${asked}. ${place}` }
-  })
-
-const readMemories = (monitor: Monitor.Monitor, probe: Probe.Probe): Effect.Effect<Memories> =>
-  Effect.gen(function* () {
-    const live = [...(yield* monitor.state).nodes.values()].filter(({ status }) => status !== "dead")
-    const told = yield* Effect.forEach(
-      live,
-      ({ node }) =>
-        Effect.match(probe.memory(node), {
-          onFailure: (): Memories => [],
-          onSuccess: (memory): Memories => (Option.isSome(memory) ? [[node, memory.value]] : [])
-        }),
-      { concurrency: "unbounded" }
-    )
-    return told.flat()
   })
 
 const broadcastEvery = "250 millis"

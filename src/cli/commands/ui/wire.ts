@@ -1,7 +1,6 @@
 /** The messages between the page and the server of `ghostdb ui`, except for `Snapshot` in `MonitorSnapshot.ts`. */
 
 import type { Change, Evenness } from "../../../client/operator/RingPlan.js"
-import type { NodeMemory } from "../../../core/model/NodeMemory.js"
 import type { Placement } from "../../../core/model/Topology.js"
 import type { StoreSummary } from "../../reports/StoreSummary.js"
 import type { Starved } from "../../reports/starvedNodes.js"
@@ -44,9 +43,6 @@ export interface Stores {
   /** Whether reading the programs' statistics from the servers has failed. */
   readonly isUnread: boolean
 }
-
-/** The memory usage of each node that reports it. */
-export type Memories = ReadonlyArray<readonly [node: string, memory: NodeMemory]>
 
 /** An entry as its store sees it. */
 export interface ShownEntry {

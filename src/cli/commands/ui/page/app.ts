@@ -1,7 +1,7 @@
 /** The page of `ghostdb ui`: events from the server, forms, and the theme. */
 import type { NodeMemory } from "../../../../core/model/NodeMemory.js"
-import type { Snapshot } from "../../../reports/MonitorSnapshot.js"
-import type { Memories, Plan, Stores, StreamStart } from "../wire.js"
+import type { Memories, Snapshot } from "../../../reports/MonitorSnapshot.js"
+import type { Plan, Stores, StreamStart } from "../wire.js"
 import { showCharts } from "./charts.js"
 import { address, byId, element, setText } from "./dom.js"
 import { followForms } from "./entries.js"

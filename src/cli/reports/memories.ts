@@ -1,0 +1,22 @@
+/** How full the nodes are, for `top` and `ui`. */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import type * as Monitor from "../../client/operator/Monitor.js"
+import type * as Probe from "../../client/operator/Probe.js"
+import type { Memories } from "./MonitorSnapshot.js"
+
+/** Asks each node that is not dead. One that fails or does not tell, such as a Go server, is left out. */
+export const readMemories = (monitor: Monitor.Monitor, probe: Probe.Probe): Effect.Effect<Memories> =>
+  Effect.gen(function* () {
+    const live = [...(yield* monitor.state).nodes.values()].filter(({ status }) => status !== "dead")
+    const told = yield* Effect.forEach(
+      live,
+      ({ node }) =>
+        Effect.match(probe.memory(node), {
+          onFailure: (): Memories => [],
+          onSuccess: (memory): Memories => (Option.isSome(memory) ? [[node, memory.value]] : [])
+        }),
+      { concurrency: "unbounded" }
+    )
+    return told.flat()
+  })
