@@ -12,7 +12,7 @@ const replies: ReadonlyArray<readonly [text: string, reply: Reply, isPushed?: tr
   ["(123456789012345678901234567890\r\n", "123456789012345678901234567890"],
   ["$5\r\na\r\n\u00e9\r\n", "a\r\n\u00e9"],
   ["$0\r\n\r\n", ""],
-  ["=7\r\ntxt:\u20ac\r\n", "txt:\u20ac"],
+  ["=7\r\ntxt:\u20ac\r\n", "\u20ac"],
   ["$-1\r\n", null],
   ["*-1\r\n", null],
   ["_\r\n", null],

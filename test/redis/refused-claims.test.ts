@@ -6,7 +6,7 @@ import * as Redis from "effect-ghostdb/Redis"
 import { faultOf, isDemoted, lacksCommand } from "../../src/redis/connection/Faults.js"
 import { recorder } from "../support/recorder.js"
 import { isInstalled } from "./programs.js"
-import { freePort, start } from "./servers.js"
+import { call as callOn, freePort, masters, start } from "./servers.js"
 
 const store = GhostDB.forSchema(Schema.String, { prefix: "own:", ttl: 60 })
 
@@ -57,6 +57,19 @@ describe.skipIf(!isInstalled)("after a refused claim", () => {
       }
       expect(yield* afterRace("later")).toEqual(Option.some("new"))
       expect(JSON.stringify(lines)).not.toContain("scripts")
+    })
+  )
+
+  it.scoped("each master of a Cluster that refuses writes is named", () =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* masters([8000, 16_383])
+      const db = yield* Redis.make(options)
+      const { layer, lines } = recorder()
+      for (const server of servers) yield* callOn(server, "config", "set", "maxmemory", 1)
+      const loads = Effect.forEach("abcdefgh", (key) => store.getOrElse(key, Effect.succeed("x")))
+      yield* loads.pipe(Effect.provideService(GhostDB, db), Effect.provide(layer))
+      const refusals = lines.filter(({ text }) => text.includes("refuses writes"))
+      expect(servers.map(({ port }) => refusals.filter(({ text }) => text.includes(`:${port}`)).length)).toEqual([1, 1])
     })
   )
 

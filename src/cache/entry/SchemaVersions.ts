@@ -16,6 +16,7 @@ import type { Json } from "../../core/model/Json.js"
 import { ttlForServer } from "../../core/model/Ttl.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Fill } from "../flight/Fill.js"
+import type { Name } from "../stats/StoreStats.js"
 import * as Warnings from "../Warnings.js"
 import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothing, versionsIn } from "./EntryFormat.js"
 
@@ -103,7 +104,7 @@ const besideOthers = Effect.fnUntraced(function* (
 export const store = (
   backend: Backend,
   fill: Fill,
-  { version }: Format,
+  { format: { version }, name }: { readonly format: Format; readonly name: Name },
   writes: ReadonlyArray<Write>,
   staleFor: number
 ): ReturnType<Fill["store"]> => {
@@ -112,7 +113,7 @@ export const store = (
     const large = writes.find(({ key }) => isTooLarge(answers.get(key)))
     return large === undefined
       ? Fibers.succeed(answers)
-      : Effect.as(Warnings.tooLarge(backend.context, large.key), answers)
+      : Effect.as(Warnings.tooLarge(backend.context, name.text, large.key), answers)
   }
   const isAlone = version === undefined || writes.every(({ found }) => found === undefined)
   if (isAlone) return Effect.flatMap(put(writes), reported)

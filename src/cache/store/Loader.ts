@@ -17,6 +17,7 @@ import type { Loader } from "./StoreOf.js"
 /** Makes the source for a loader. `ids` has the keys in the user's form, by their texts in the cluster. */
 export const sourceOf = <K, A, E, R>(
   context: ClientContext,
+  store: string,
   ids: ReadonlyMap<string, K>,
   keyOf: (id: K) => string,
   loader: Loader<K, A, E, R>
@@ -38,7 +39,7 @@ export const sourceOf = <K, A, E, R>(
       const strays = [...values.keys()].filter((key) => !asked.has(key))
       if (strays.length === 0) return Effect.succeed(values)
       for (const key of missed) doubtful.add(key)
-      return Effect.as(Warnings.unmatchedRow(context, strays[0], missed[0]), values)
+      return Effect.as(Warnings.unmatchedRow(context, store, strays[0], missed[0]), values)
     })
   }
   // Keys that each have a load of their own, as under a lock or in the background, still share one run of the loader if

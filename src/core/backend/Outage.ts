@@ -1,4 +1,4 @@
-/** Commands that continued without the cache: each is counted, and a warning is logged at most once a minute. */
+/** Commands that continued without the cache: each is counted, and a warning is logged at most once a minute for a node. */
 
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
@@ -25,5 +25,7 @@ const isCongested =
 export const record = (context: ClientContext.ClientContext, error: NoMoreServers, count = 1): Effect.Effect<void> =>
   Effect.zipRight(
     Metric.incrementBy(ClientMetrics.outages, count),
-    warn(context, Congestion.isCauseOf(error) ? isCongested : isDown, error.message)
+    warn(context, Congestion.isCauseOf(error) ? isCongested : isDown, error.message, {
+      subject: ["node", error.failures[0]?.node]
+    })
   )

@@ -8,19 +8,24 @@ import * as ClientContext from "./ClientContext.js"
 
 const throttleOf = /* @__PURE__ */ ClientContext.slot(() => new LogThrottle())
 
+/** The store or node that a warning concerns, if its message does not say. It becomes an annotation of that name. */
+export type Subject = readonly [kind: "store" | "node", name: string | undefined]
+
 /**
- * Logs a warning, each message at most once a minute for a client, with the number of warnings suppressed since the
- * last.
+ * Logs a warning, each message at most once a minute for a client and a subject, with the number of warnings suppressed
+ * since the last.
  */
 export const warn = (
   context: ClientContext.ClientContext,
   message: string,
   reason: string,
-  log = Effect.logWarning
+  { log = Effect.logWarning, subject }: { readonly log?: typeof Effect.logWarning; readonly subject?: Subject } = {}
 ): Effect.Effect<void> =>
   Effect.flatMap(Effect.clock, (clock) => {
-    const admitted = throttleOf(context).admit(message, Fibers.now(clock))
-    return admitted ? Effect.annotateLogs(log(message), { reason: escaped(reason), ...admitted }) : Effect.void
+    const admitted = throttleOf(context).admit(message, Fibers.now(clock), subject?.[1])
+    if (admitted === undefined) return Effect.void
+    const named = subject?.[1] === undefined ? {} : { [subject[0]]: escaped(subject[1]) }
+    return Effect.annotateLogs(log(message), { ...named, reason: escaped(reason), ...admitted })
   })
 
 const logged = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, true>(keptMessages))

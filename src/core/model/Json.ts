@@ -92,17 +92,20 @@ export type NotJsonReason<A, Path extends string, Depth extends ReadonlyArray<0>
   ? never
   : A extends undefined
     ? `${Path} can be undefined, which JSON cannot hold`
-    : A extends bigint
-      ? `${Path} is a bigint, which JSON cannot hold`
-      : A extends symbol
-        ? `${Path} is a symbol, which JSON cannot hold`
-        : A extends AnyFunction
-          ? `${Path} is a function, which JSON cannot hold`
-          : unknown extends A
-            ? `${Path} is of an unknown type`
-            : A extends object
-              ? ReasonOfObject<A, Path, Depth>
-              : never
+    : // biome-ignore lint/suspicious/noConfusingVoidType: Schema.Void encodes to this type, which does not extend undefined.
+      A extends void
+      ? `${Path} is void, which JSON cannot hold${VoidAdvice<Path>}`
+      : A extends bigint
+        ? `${Path} is a bigint, which JSON cannot hold`
+        : A extends symbol
+          ? `${Path} is a symbol, which JSON cannot hold`
+          : A extends AnyFunction
+            ? `${Path} is a function, which JSON cannot hold`
+            : unknown extends A
+              ? `${Path} is of an unknown type`
+              : A extends object
+                ? ReasonOfObject<A, Path, Depth>
+                : never
 
 type ReasonOfObject<A extends object, Path extends string, Depth extends ReadonlyArray<0>> = A extends Date
   ? `${Path} is a Date, which JSON cannot hold: ${Advice<Path>}`
@@ -114,17 +117,23 @@ type ReasonOfObject<A extends object, Path extends string, Depth extends Readonl
         ? `${Path} has a toJSON method and would not be read back as it is: ${Advice<Path>}`
         : A extends Effect<unknown, unknown, unknown> | PromiseLike<unknown>
           ? `${Path} must be run first: it is not a value yet`
-          : Depth["length"] extends 4
-            ? `${Path} has a member that JSON cannot hold`
-            : A extends ReadonlyArray<infer Item>
-              ? NotJsonReason<Item, `${Path}[]`, [...Depth, 0]>
-              : {
-                  [K in keyof A & string]-?: NotJsonReason<
-                    IsOptional<A, K> extends true ? Exclude<A[K], undefined> : A[K],
-                    `${Path}.${K}`,
-                    [...Depth, 0]
-                  >
-                }[keyof A & string]
+          : [keyof A] extends [never]
+            ? `${Path} is an object of an unknown type`
+            : Depth["length"] extends 4
+              ? `${Path} has a member that JSON cannot hold`
+              : A extends ReadonlyArray<infer Item>
+                ? NotJsonReason<Item, `${Path}[]`, [...Depth, 0]>
+                : {
+                    [K in keyof A & string]-?: NotJsonReason<
+                      IsOptional<A, K> extends true ? Exclude<A[K], undefined> : A[K],
+                      `${Path}.${K}`,
+                      [...Depth, 0]
+                    >
+                  }[keyof A & string]
+
+type VoidAdvice<Path extends string> = Path extends `encoded${string}`
+  ? ": for an error such as HttpApiError.NotFound, use your own Schema.TaggedError, and for a value Schema.Undefined"
+  : ""
 
 type Advice<Path extends string> = Path extends `encoded${string}`
   ? "let the schema encode it, as Schema.Date does"
