@@ -92,8 +92,7 @@ export type NotJsonReason<A, Path extends string, Depth extends ReadonlyArray<0>
   ? never
   : A extends undefined
     ? `${Path} can be undefined, which JSON cannot hold`
-    : // biome-ignore lint/suspicious/noConfusingVoidType: Schema.Void encodes to this type, which does not extend undefined.
-      A extends void
+    : A extends void
       ? `${Path} is void, which JSON cannot hold${VoidAdvice<Path>}`
       : A extends bigint
         ? `${Path} is a bigint, which JSON cannot hold`
