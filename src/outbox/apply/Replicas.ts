@@ -27,7 +27,7 @@ const nothing: ReadonlySet<string> = new Set()
  * Makes the function that asks one replica. A replica whose last answer is overdue or has failed is suspect: it gets
  * one query at a time, and callers wait for it no longer than `timeLimits.replica`.
  */
-const checkerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => {
+const checkerOf = (replica: () => Notes, index: number, health: Health, scope: Scope.Scope) => {
   let isSuspect = false
   let running = 0
   return (keys: ReadonlyArray<PrimaryKey>, isUrgent: boolean): Effect.Effect<ReadonlySet<string>> =>
@@ -39,7 +39,9 @@ const checkerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => 
         .present(keys)
         .pipe(
           Effect.map((present) => new Set(present.map(nameOf))),
-          Effect.catchAllCause((cause) => Effect.as(health.failed("a replica cannot be read", cause), nothing)),
+          Effect.catchAllCause((cause) =>
+            Effect.as(health.failed("a replica cannot be read", cause, `${index}`), nothing)
+          ),
           Effect.tap((present) =>
             Effect.sync(() => {
               running--
@@ -57,7 +59,7 @@ const checkerOf = (replica: () => Notes, health: Health, scope: Scope.Scope) => 
 
 export const make = (replicas: ReadonlyArray<() => Notes>, health: Health, scope: Scope.Scope): CheckReplicas => {
   if (replicas.length === 0) return () => Effect.succeed(() => "")
-  const checkers = replicas.map((replica) => checkerOf(replica, health, scope))
+  const checkers = replicas.map((replica, index) => checkerOf(replica, index, health, scope))
   return (keys, isUrgent) =>
     Effect.map(
       Effect.forEach(checkers, (ask) => ask(keys, isUrgent), { concurrency: "unbounded" }),

@@ -30,8 +30,10 @@ export interface Health {
   readonly polled: (ages: ReadonlyMap<string, number>) => Effect.Effect<void>
   readonly checked: (installation: Installation) => Effect.Effect<void>
   readonly count: (rule: string, outcome: "applied" | "postponed" | "rejected", rows: number) => Effect.Effect<void>
-  readonly failed: (message: string, cause: Cause.Cause<unknown>) => Effect.Effect<void>
-  readonly warn: (message: string, detail: unknown) => Effect.Effect<void>
+  /** Like {@link warn}, and counts an error. */
+  readonly failed: (message: string, cause: Cause.Cause<unknown>, subject?: string) => Effect.Effect<void>
+  /** Logs a message at most once a minute for each `subject`, such as a table or a node that only the detail names. */
+  readonly warn: (message: string, detail: unknown, subject?: string) => Effect.Effect<void>
   /** Makes all rules unhealthy for as long as a condition holds, in place of an earlier condition. */
   readonly unhealthyWhile: (condition: () => boolean) => void
   /** Keeps the gauges up to date until it is interrupted. */
@@ -64,6 +66,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
       })
     )
     const errors = Instrument.counter("ghostdb.outbox.errors", "Failed attempts to read or write the outbox")
+    const startedAt = now()
     const alarmEnds = new Map<string, number>()
     let poll = { at: now(), ages: new Map() as ReadonlyMap<string, number> }
     let check = { at: now(), unserved: [] as ReadonlyArray<string> }
@@ -72,8 +75,10 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     let reportedLoss: number | undefined
 
     const throttle = new LogThrottle()
-    const throttled = (log: typeof Effect.logWarning) => (message: string, detail: unknown) =>
-      Effect.suspend(() => (throttle.admit(message, now()) ? log(`GhostDB outbox: ${message}:`, detail) : Effect.void))
+    const throttled = (log: typeof Effect.logWarning) => (message: string, detail: unknown, subject?: string) =>
+      Effect.suspend(() =>
+        throttle.admit(message, now(), subject) ? log(`GhostDB outbox: ${message}:`, detail) : Effect.void
+      )
     const [warn, alarm] = [throttled(Effect.logWarning), throttled(Effect.logError)]
     const raise = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
 
@@ -90,7 +95,9 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
         const isHealthy = mayBeHealthy && !isLate && isServed && at >= (alarmEnds.get(rule) ?? -Infinity)
         yield* Metric.update(lag, millis / 1000)
         yield* Metric.update(healthy, isHealthy ? 1 : 0)
-        if (isLate) yield* warn(`invalidation for ${subject} is late`, `${Math.round(millis / 1000)} seconds`)
+        // Notes from before the start, such as those of a migration, had nobody to apply them.
+        if (isLate && at - startedAt > timeLimits.lag)
+          yield* warn(`invalidation for ${subject} is late`, `${Math.round(millis / 1000)} seconds`)
       }
     })
 
@@ -141,8 +148,11 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
           return counter === undefined ? Effect.void : Metric.incrementBy(counter, rows)
         }),
       // PostgreSQL's reason is the cause of an `SqlError`, whose own message is always the same.
-      failed: (message, cause) =>
-        Effect.zipRight(Metric.increment(errors), warn(message, Cause.pretty(cause, { renderErrorCause: true }))),
+      failed: (message, cause, subject) =>
+        Effect.zipRight(
+          Metric.increment(errors),
+          warn(message, Cause.pretty(cause, { renderErrorCause: true }), subject)
+        ),
       watch: Effect.forever(
         Effect.zipRight(
           Effect.sleep(500),

@@ -79,7 +79,8 @@ export const register = Effect.fnUntraced(function* ({
       if (tables.length === 0 || findings < 2) return Effect.void
       return health.warn(
         "another database shares this cache",
-        `its entries of ${tables.join(", ")} are misses here. Give each database its own prefix on Redis, or other nodes`
+        `its entries of ${tables.join(", ")} are misses here. Give each database its own prefix on Redis, or other nodes`,
+        tables.toSorted().join()
       )
     })
 })

@@ -15,6 +15,7 @@ import type { Health } from "./Health.js"
 import type { Installation } from "./Installation.js"
 import { changeOf, isGuest, isReliable, tableStatesOf } from "./marks/DatabaseMarks.js"
 import * as Reconciler from "./marks/Reconciler.js"
+import * as SettledLoss from "./marks/SettledLoss.js"
 import * as OwnDatabase from "./OwnDatabase.js"
 import * as SharedQueues from "./SharedQueues.js"
 
@@ -128,11 +129,13 @@ export const make = ({
     const identify = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
     const { system, timeline } = serverInfo
     if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
-    let [latest, tables] = [installation, cachedOf(rules, installation)]
-    const tableStates = tableStatesOf(rules, installation, trustsRestarts)
+    const unlessSettled = yield* SettledLoss.make(backend, rules, installation, trustsRestarts)
+    let [latest, tables] = [unlessSettled(installation), cachedOf(rules, installation)]
+    const tableStates = tableStatesOf(rules, latest, trustsRestarts)
     const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
-    const onChecked = (checked: Installation) =>
+    const onChecked = (found: Installation) =>
       Effect.suspend(() => {
+        const checked = unlessSettled(found)
         const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
         latest = checked
         tables = cachedOf(rules, checked)

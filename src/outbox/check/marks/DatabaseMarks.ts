@@ -20,9 +20,9 @@ const hash = (parts: unknown) => Sha256.hex(JSON.stringify(parts)).slice(0, 32)
 
 /**
  * Computes each declared table's tags and three marks, which are texts whose change invalidates the table. The first
- * mark covers the database's history, the last lost note and the partitions, and all declarations of the table share
- * it. The second covers one declaration's triggers and columns, so a deploy with other columns does not change it. The
- * third is that of `ColumnMarks.ts`.
+ * mark covers the database's history, the last lost note with its open suspects, and the partitions, and all
+ * declarations of the table share it. The second covers one declaration's triggers and columns, so a deploy with other
+ * columns does not change it. The third is that of `ColumnMarks.ts`.
  *
  * If restarts are trusted, the last recovery is a fourth mark. The server forgets it at a clean restart, which must
  * change nothing, so the mark is then left out. A cache that has missed notes also has the mark of its claim.
@@ -32,10 +32,12 @@ export const tableStatesOf = (
   installation: Installation,
   trustsRestarts: boolean
 ): ReadonlyArray<Reconciler.TableState> => {
-  const { declared, file, lastLoss, serverInfo } = installation
+  const { declared, file, lastLoss, serverInfo, suspects } = installation
   const history = `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
   const recovery =
     trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
+  // While there are suspects, the cache never has the mark without them, so a process that starts invalidates too.
+  const unsettled = suspects === undefined ? [] : [suspects.below, suspects.open]
   const members = new Map<string, ReadonlyArray<string>>()
   const columns = new Map<string, ReadonlyArray<string>>()
   for (const { name } of rules) {
@@ -51,7 +53,7 @@ export const tableStatesOf = (
     return {
       tags: TableTags.keysOfAllReaders(rule),
       marks: [
-        { key: ReservedKeys.ofOutbox(queue), value: hash([history, lastLoss?.at, members.get(queue)]) },
+        { key: ReservedKeys.ofOutbox(queue), value: hash([history, lastLoss?.at, members.get(queue), ...unsettled]) },
         {
           key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
           value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
@@ -70,5 +72,7 @@ export const changeOf = (earlier: Installation, later: Installation, trustsResta
   // An old copy has the marks of a trusted restart, but has lower transaction ids until writes have caught up.
   if (trustsRestarts && earlier.serverInfo.startedAt !== later.serverInfo.startedAt && later.horizon < earlier.horizon)
     return "rewound"
+  // COMPAT(0.11.0, neighbour): That release stores the mark without suspects at once, so that mark proves nothing.
+  if (earlier.suspects !== undefined) return "moved"
   return LostCommits.isSuccessor(earlier, later) ? "in place" : "moved"
 }
