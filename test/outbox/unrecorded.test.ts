@@ -40,7 +40,7 @@ const unrelated = leaveOpen("select txid_current()")
 const started = Effect.map(guardedProcess([users]), (self) => ({
   ...self,
   /** Whether a value that is cached before the effect is gone after it and the next check. */
-  invalidates: (effect = Effect.void) =>
+  invalidates: <E = never, R = never>(effect: Effect.Effect<unknown, E, R> = Effect.void) =>
     Effect.map(self.run(missedAfter(readers, Effect.zipRight(effect, self.check))), (missed) => missed !== "")
 }))
 
