@@ -17,6 +17,12 @@ describe("the requests", () => {
   })
 })
 
+it.each([2, 4, 8])("the requests are spread evenly over %i processes", (processes) => {
+  const requests = sequence()(400, 5, 3)
+  for (let at = 0; at < processes; at++)
+    expect(requests.filter(({ process }) => process % processes === at)).toHaveLength(400 / processes)
+})
+
 describe("the callers", () => {
   /** Runs 16 callers in steps, of which a write takes five times as many as a read. */
   const simulate = async (requests: ReadonlyArray<Request>, order: Schedule.Order) => {
@@ -214,9 +220,14 @@ describe("the plan", () => {
     expect(plan("near", "5,0,400rps/1,2")).toMatchObject({ mixes: [{ rate: 400, processes: 2 }, { callers: 1 }] })
   })
 
+  it("has slower loads for the same processes, which need no further warm-up", () => {
+    const mixes = [2, 8].flatMap((processes) => [0, 20].map((slower) => ({ processes, slower })))
+    expect(plan("pgcache", "5,0,16,8/2,0/20")).toMatchObject({ mixes })
+  })
+
   it("refuses what it does not know", () => {
     for (const name of ["far", "near@c", "map@a"]) expect(plan(name)).toContain(`no contender ${name};`)
-    for (const mix of ["5,0", "5,2,1", "5,0,0", "5,0,1,3", "5,0,0rps", "5rps,0,1"])
+    for (const mix of ["5,0", "5,2,1", "5,0,0", "5,0,1,3", "5,0,1,2,101", "5,0,0rps", "5rps,0,1"])
       expect(plan("near", mix)).toContain(`no mix ${mix};`)
   })
 })
