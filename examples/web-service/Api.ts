@@ -1,9 +1,9 @@
-/** The endpoints and their handlers. All of them go on while the cache is down. */
+/** The endpoints and their handlers. */
 import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup, HttpLayerRouter } from "@effect/platform"
 import { Effect, Layer, Schema } from "effect"
-import { NearCache } from "effect-ghostdb"
-import { Id, NotFound, Product } from "./Database.js"
-import { Products } from "./Products.js"
+import * as PgCache from "effect-ghostdb/PgCache"
+import { Id, Product } from "./Database.js"
+import { NotFound, Products } from "./Products.js"
 
 const IdFromString = Schema.NumberFromString.pipe(Schema.compose(Id))
 
@@ -42,7 +42,7 @@ const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>
     const products = yield* Products
     return handlers
       .handle("byId", ({ path: { id } }) => products.byId(id))
-      .handle("byIds", ({ urlParams: { id } }) => Effect.map(products.byIds(id), (found) => [...found.values()]))
+      .handle("byIds", ({ urlParams: { id } }) => products.byIds(id))
       .handle("inCategory", ({ path: { name } }) => products.inCategory(name))
       .handle("totalOf", ({ urlParams: { id } }) => products.totalOf(id))
       .handle("save", ({ payload }) => products.save(payload))
@@ -52,9 +52,9 @@ const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>
 
 const Routes = HttpLayerRouter.addHttpApi(Api).pipe(Layer.provide(Handlers))
 
-/** The reads of one request share a confirmation of the near cache, and so take one round trip. */
+/** The reads of one request share a confirmation, so its hits take one round trip in all. */
 export const Server = HttpLayerRouter.serve(Routes, {
-  middleware: NearCache.together,
+  middleware: PgCache.together,
   disableLogger: true,
   disableListenLog: true
 })

@@ -1,7 +1,7 @@
-/** The table of products, and the queries on it. The loads of the store say which rows they read, and no write knows of the cache. */
+/** The table of products, and its migration. */
 import { SqlClient } from "@effect/sql"
-import { Effect, Schema } from "effect"
-import * as Outbox from "effect-ghostdb/Outbox"
+import { Effect, Layer, Schema } from "effect"
+import * as PgCache from "effect-ghostdb/PgCache"
 
 /** The column's type has 32 bits, so other numbers are refused before they reach a query. */
 export const Id = Schema.Int.pipe(Schema.between(1, 2 ** 31 - 1))
@@ -13,17 +13,13 @@ export class Product extends Schema.Class<Product>("Product")({
   price: Schema.Number
 }) {}
 
-export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
+export const productRows = PgCache.table("products", { id: "integer", category: "text" })
 
-export const productRows = Outbox.table("products", { id: "integer", category: "text" })
-
-/** Their triggers invalidate the readers of each changed row, also if another program writes, or a process dies. */
+/** Their triggers log each changed row, also if another program writes. */
 export const tables = [productRows]
 
-const decode = Schema.decodeUnknown(Schema.Array(Product))
-
-export class Database extends Effect.Service<Database>()("Database", {
-  effect: Effect.gen(function* () {
+export const Migrated = Layer.effectDiscard(
+  Effect.gen(function* () {
     const sql = yield* SqlClient.SqlClient
     yield* Effect.gen(function* () {
       // Processes that start together take turns.
@@ -33,33 +29,6 @@ export class Database extends Effect.Service<Database>()("Database", {
       yield* sql`insert into products values
         (1, 'Sencha', 'tea', 9), (2, 'Assam', 'tea', 7), (3, 'Yirgacheffe', 'coffee', 12) on conflict do nothing`
     }).pipe(sql.withTransaction)
-    yield* sql.unsafe(Outbox.migration(tables))
-
-    /** A query that fails is a defect, which the server answers with status 500. */
-    const all = <E>(query: Effect.Effect<unknown, E>) => Effect.orDie(Effect.flatMap(query, decode))
-    const one = <E>(id: number, query: Effect.Effect<unknown, E>) =>
-      Effect.gen(function* () {
-        const [product] = yield* all(query)
-        return product ?? (yield* new NotFound({ id }))
-      })
-
-    return {
-      findById: (id: number) =>
-        Effect.gen(function* () {
-          yield* Outbox.reads(productRows.where({ id }))
-          return yield* one(id, sql`select * from products where id = ${id}`)
-        }),
-      findByIds: (ids: ReadonlyArray<number>) =>
-        Effect.gen(function* () {
-          yield* Outbox.reads(productRows.where({ id: ids }))
-          return yield* all(sql`select * from products where id in ${sql.in(ids)}`)
-        }),
-      findByCategory: (category: string) => all(sql`select * from products where category = ${category} order by id`),
-      save: ({ category, id, name, price }: Product) =>
-        all(sql`insert into products values (${id}, ${name}, ${category}, ${price}) on conflict (id)
-          do update set name = excluded.name, category = excluded.category, price = excluded.price returning *`),
-      setPrice: (id: number, price: number) =>
-        one(id, sql`update products set price = ${price} where id = ${id} returning *`)
-    }
+    yield* sql.unsafe(PgCache.migration(tables))
   })
-}) {}
+)

@@ -1,53 +1,71 @@
-/** The repository: the database with a cache in front. */
+/** The repository. Each cached query says which rows it reads, and no write knows of the cache. */
 import { SqlClient } from "@effect/sql"
 import { Effect, Schema } from "effect"
-import { GhostDB } from "effect-ghostdb"
-import * as Outbox from "effect-ghostdb/Outbox"
-import { Database, Product, productRows } from "./Database.js"
+import * as PgCache from "effect-ghostdb/PgCache"
+import { Product, productRows } from "./Database.js"
 
-const ttl = "10 minutes"
+export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
 
-/** Single products are in a store, which can load many keys by one query. */
-const store = GhostDB.store("product", Product, { ttl, key: Schema.Number, absenceTtl: "1 minute" })
+const schema = Schema.Array(Product)
+
+/** A statement that fails is a defect, which the server answers with status 500. */
+const productsOf = <E>(statement: Effect.Effect<unknown, E>) =>
+  Effect.orDie(Effect.flatMap(statement, Schema.decodeUnknown(schema)))
+
+const only = (id: number, found: Effect.Effect<ReadonlyArray<Product>>) =>
+  Effect.gen(function* () {
+    const [product] = yield* found
+    return product ?? (yield* new NotFound({ id }))
+  })
 
 export class Products extends Effect.Service<Products>()("Products", {
   effect: Effect.gen(function* () {
     const sql = yield* SqlClient.SqlClient
-    const db = yield* Database
-    const products = yield* store.bound
 
-    /** The query is cheap, so each process keeps its own result. */
-    const inCategory = yield* Outbox.query("category", db.findByCategory, {
-      ttl,
-      args: Schema.String,
-      schema: Schema.Array(Product),
-      reads: (category) => [productRows.where({ category })],
-      local: true
+    const findByIds = (ids: ReadonlyArray<number>) =>
+      productsOf(sql`select * from products where ${sql.in("id", ids)} order by id`)
+
+    const findByCategory = (category: string) =>
+      productsOf(sql`select * from products where category = ${category} order by id`)
+
+    /** An empty result is cached too, until one of these products is added. */
+    const byIds = yield* PgCache.query("products", findByIds, {
+      args: Schema.Array(Schema.Number),
+      schema,
+      ttl: "10 minutes",
+      reads: (id) => [productRows.where({ id })]
     }).bound
 
-    const byId = (id: number) => products.getOrElse(id, db.findById(id))
+    const inCategory = yield* PgCache.query("category", findByCategory, {
+      args: Schema.String,
+      schema,
+      ttl: "10 minutes",
+      reads: (category) => [productRows.where({ category })]
+    }).bound
 
-    /** A total is made of cached products and so depends on the rows that those have read. */
-    const totalOf = yield* GhostDB.memoize(
-      "total",
-      (ids: ReadonlyArray<number>) =>
-        Effect.map(Effect.forEach(ids, byId), (all) => all.reduce((sum, { price }) => sum + price, 0)),
-      { ttl, args: Schema.Tuple(Schema.Array(Schema.Number)), schema: Schema.Number }
-    ).bound
+    const byId = (id: number) => only(id, byIds([id]))
+
+    const setPrice = ({ id, price }: Pick<Product, "id" | "price">) =>
+      only(id, productsOf(sql`update products set price = ${price} where id = ${id} returning *`))
 
     return {
-      inCategory,
-      totalOf,
       byId,
-      byIds: (ids: ReadonlyArray<number>) => products.getOrElseMany(ids, { rows: db.findByIds, key: ({ id }) => id }),
-      /** The write has invalidated its readers when it returns, and an outage of the cache does not fail it. */
-      save: (product: Product) => Effect.asVoid(db.save(product)),
+      byIds,
+      inCategory,
+      totalOf: (ids: ReadonlyArray<number>) =>
+        Effect.map(Effect.forEach(ids, byId), (all) => all.reduce((sum, { price }) => sum + price, 0)),
+      save: ({ category, id, name, price }: Product) =>
+        sql`insert into products values (${id}, ${name}, ${category}, ${price}) on conflict (id)
+          do update set name = excluded.name, category = excluded.category, price = excluded.price`.pipe(
+          Effect.orDie,
+          Effect.asVoid
+        ),
       /** Changes all of the prices or, if one product does not exist, none. */
-      setPrices: (prices: ReadonlyArray<{ readonly id: number; readonly price: number }>) =>
+      setPrices: (prices: ReadonlyArray<Pick<Product, "id" | "price">>) =>
         Effect.forEach(
           // Two requests that lock their rows in the same order cannot deadlock.
           [...prices].sort((one, other) => one.id - other.id),
-          ({ id, price }) => db.setPrice(id, price),
+          setPrice,
           { discard: true }
         ).pipe(sql.withTransaction, Effect.catchTag("SqlError", Effect.die))
     }

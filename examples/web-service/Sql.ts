@@ -1,13 +1,8 @@
 /** The connections to the database: PostgreSQL if `DATABASE_URL` is set, and otherwise PGlite in this process. */
-import { SqlClient } from "@effect/sql"
 import { PgClient } from "@effect/sql-pg"
 import { PGlite } from "@electric-sql/pglite"
 import { PGLiteSocketServer } from "@electric-sql/pglite-socket"
 import { Config, Effect, Layer, Option, Redacted } from "effect"
-import { Transactions } from "effect-ghostdb"
-
-/** With `track`, each transaction and each single write has invalidated its readers when it returns. */
-const tracked = Transactions.track(SqlClient.SqlClient, { singleWrites: true })
 
 /** PGlite is PostgreSQL as WebAssembly. It keeps its tables in memory, and has one session. */
 export const Embedded = Layer.unwrapScoped(
@@ -22,7 +17,7 @@ export const Embedded = Layer.unwrapScoped(
       () => Effect.promise(() => server.stop())
     )
     const url = Redacted.make(`postgres://postgres@${server.getServerConn()}/postgres`)
-    return tracked(PgClient.layer({ url, maxConnections: 1 }))
+    return PgClient.layer({ url, maxConnections: 1 })
   })
 )
 
@@ -35,12 +30,12 @@ const pool = (url: Redacted.Redacted, maxConnections: number) =>
 export const FromEnvironment = Layer.unwrapEffect(
   Effect.gen(function* () {
     const url = yield* databaseUrl
-    return Option.isNone(url) ? Embedded : tracked(pool(url.value, 10))
+    return Option.isNone(url) ? Embedded : pool(url.value, 10)
   })
 )
 
-/** The outbox's own pool, so that invalidations never queue behind the service's queries. PGlite must be shared. */
-export const ForOutbox = Layer.unwrapEffect(
+/** The cache's own pool, so that confirmations never queue behind the service's queries. PGlite must be shared. */
+export const ForCache = Layer.unwrapEffect(
   Effect.gen(function* () {
     const url = yield* databaseUrl
     return Option.isNone(url) ? Layer.empty : pool(url.value, 2)

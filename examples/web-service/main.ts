@@ -1,8 +1,8 @@
 /**
  * A shop's products over HTTP, from SQL with a cache in front. README.md of the examples says what to install.
  *
- * It serves until Ctrl-C, on `PORT` or 3000, and needs no other server. With `DATABASE_URL` it uses that PostgreSQL, and
- * with a `gdb.conf`, as `npx ghostdb serve --replicas 500` writes it, those nodes. Several processes need both.
+ * It serves until Ctrl-C, on `PORT` or 3000, and needs no other server. With `DATABASE_URL` it uses that PostgreSQL, as
+ * several processes must. With a `gdb.conf`, as `npx ghostdb serve` writes it, they share their loads through those nodes.
  */
 import { existsSync } from "node:fs"
 import { createServer } from "node:http"
@@ -10,21 +10,25 @@ import { HttpServer } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Effect, Layer } from "effect"
-import { GhostDBLive, GhostDBTest } from "effect-ghostdb"
-import * as Outbox from "effect-ghostdb/Outbox"
+import { GhostDBLive } from "effect-ghostdb"
+import * as PgCache from "effect-ghostdb/PgCache"
 import { Server } from "./Api.js"
-import { Database, tables } from "./Database.js"
-import { Near } from "./Near.js"
+import { Migrated, tables } from "./Database.js"
 import { Products } from "./Products.js"
 import * as Sql from "./Sql.js"
 
 const port = Number(process.env.PORT ?? 3000)
 
+const Cache = existsSync("gdb.conf")
+  ? Layer.provide(PgCache.layerShared(tables), GhostDBLive("gdb.conf"))
+  : PgCache.layer(tables)
+
 Server.pipe(
   Layer.tap(() => HttpServer.addressFormattedWith((url) => Effect.log(`try: curl ${url}/products/1`))),
-  Layer.provide([Products.Default, Layer.provide(Outbox.layer(tables), Sql.ForOutbox)]),
-  Layer.provide([Database.Default, Near]),
-  Layer.provide([Sql.FromEnvironment, existsSync("gdb.conf") ? GhostDBLive("gdb.conf") : GhostDBTest]),
+  Layer.provide(Products.Default),
+  Layer.provide(Layer.provide(Cache, Sql.ForCache)),
+  Layer.provide(Migrated),
+  Layer.provide(Sql.FromEnvironment),
   Layer.provide(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port })),
   Layer.launch,
   NodeRuntime.runMain

@@ -4,21 +4,24 @@ import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import { SqlClient } from "@effect/sql"
 import { expect, layer, vi } from "@effect/vitest"
 import { Effect, Layer } from "effect"
-import { GhostDB, TestCluster } from "effect-ghostdb"
-import * as Outbox from "effect-ghostdb/Outbox"
+import { TestCluster } from "effect-ghostdb"
+import * as PgCache from "effect-ghostdb/PgCache"
 import { Server } from "./Api.js"
-import { Database, tables } from "./Database.js"
-import { Near } from "./Near.js"
+import { Migrated, tables } from "./Database.js"
 import { Products } from "./Products.js"
 import { Embedded } from "./Sql.js"
 
 // On a busy machine, the embedded database needs more time than vitest gives by default.
 vi.setConfig({ hookTimeout: 120_000, testTimeout: 120_000 })
 
-/** Each test has a server and a cache of its own. */
+/**
+ * Each test has a server and a cache of its own. With `audit`, a load that reads rows without saying so fails the test,
+ * and so does a hit that differs from the database.
+ */
 const Shop = Server.pipe(
-  Layer.provide([Products.Default, Outbox.layer(tables)]),
-  Layer.provideMerge(Layer.merge(Database.Default, Near)),
+  Layer.provide(Products.Default),
+  Layer.provideMerge(PgCache.layerShared(tables, { audit: true })),
+  Layer.provide(Migrated),
   Layer.provideMerge(TestCluster.layer({ nodes: 2 })),
   Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 }))
 )
@@ -40,28 +43,19 @@ const matcha = { id: 4, name: "Matcha", category: "tea", price: 20 }
 // The embedded database takes seconds to start, so the tests share it. Each ends by dropping its tables.
 layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
   const dropTables = Effect.flatMap(SqlClient.SqlClient, (sql) =>
-    Effect.orDie(Effect.all([sql`drop table products`, sql`drop schema ghostdb cascade`]))
+    Effect.orDie(Effect.all([sql`drop table products`, sql`drop schema ghostdb_log cascade`]))
   )
-  const unaudited = <A, E, R>(test: Effect.Effect<A, E, R>) => Effect.ensuring(Effect.provide(test, Shop), dropTables)
-  /** A load that reads a table without saying so fails the test, and so does an entry that differs from the database. */
-  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) =>
-    Effect.ensuring(Effect.provide(GhostDB.auditAll(test), GhostDB.audited(Shop)), dropTables)
+  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) => Effect.ensuring(Effect.provide(test, Shop), dropTables)
 
   it.effect("answers from the cache, also for a product that it does not have", () =>
     Effect.gen(function* () {
-      const count = (kind: "hits" | "misses") =>
-        Effect.map(GhostDB.storeStats, (stores) => stores.reduce((sum, store) => sum + store[kind], 0))
-      // Nothing is cached until the outbox has started, which a busy machine can delay.
-      while ((yield* count("hits")) === 0) yield* request("/products/3")
-      const before = yield* count("misses")
-      const misses = Effect.map(count("misses"), (all) => all - before)
-      expect(yield* request("/products?id=1&id=2&id=4")).toMatchObject([{ id: 1 }, { id: 2 }])
-      expect(yield* misses).toBe(3)
-      expect(yield* request("/products?id=2&id=4")).toMatchObject([{ id: 2 }])
-      expect(yield* request("/products/1")).toMatchObject({ name: "Sencha" })
-      expect(yield* misses).toBe(3)
+      for (const hits of [0, 2]) {
+        expect(yield* request("/products/1")).toMatchObject({ name: "Sencha" })
+        expect(yield* request("/products/4")).toBe(404)
+        expect(yield* PgCache.stats).toMatchObject({ hits, misses: 2 })
+      }
       expect(yield* request("/products/1e10")).toBe(400)
-    }).pipe(unaudited)
+    }).pipe(inShop)
   )
 
   it.effect("shows a saved product at once, in lists too", () =>
@@ -99,7 +93,7 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
     }).pipe(inShop)
   )
 
-  it.effect("reads and writes while the cache is down", () =>
+  it.effect("reads and writes while the nodes are down", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       yield* Effect.forEach(cluster.nodes, cluster.stop)
@@ -108,15 +102,12 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
     }).pipe(inShop)
   )
 
-  it.effect("learns from the outbox what another program has written", () =>
+  it.effect("shows a write at once that has bypassed the repository", () =>
     Effect.gen(function* () {
       const sql = yield* SqlClient.SqlClient
       expect(yield* request("/products/3")).toMatchObject({ price: 12 })
       expect(yield* request("/categories/coffee")).toMatchObject([{ price: 12 }])
-      // No tracked client sees a statement on a reserved connection.
-      const write = "update products set price = 13 where id = 3"
-      yield* Effect.scoped(Effect.flatMap(sql.reserve, (other) => other.executeUnprepared(write, [], undefined)))
-      yield* Outbox.awaitApplied
+      yield* sql`update products set price = 13 where id = 3`
       expect(yield* request("/products/3")).toMatchObject({ price: 13 })
       expect(yield* request("/categories/coffee")).toMatchObject([{ price: 13 }])
     }).pipe(inShop)
