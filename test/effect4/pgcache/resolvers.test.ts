@@ -1,0 +1,53 @@
+/** Effect 4 runs a batch with the context of its first caller, so the rows that a resolver names reach no other load. */
+import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Layer, ManagedRuntime, Schema } from "effect"
+import { SqlClient, SqlResolver } from "effect/sql"
+import * as PgCache from "effect-ghostdb/PgCache"
+import { isInstalled } from "../support/postgres.js"
+import { inLayer, ofUser } from "./queries.js"
+import { findName, isolated, names, run, serverLayer, users } from "./support.js"
+
+const resolverOf = <E, R>(find: (id: number) => Effect.Effect<string | null, E, R>) =>
+  SqlResolver.ordered({
+    Request: Schema.Number,
+    Result: Schema.NullOr(Schema.String),
+    execute: (ids) => Effect.forEach(ids, find)
+  })
+
+describe.skipIf(!isInstalled)("with PostgreSQL", () => {
+  layer(serverLayer, { excludeTestServices: true })("PgCache on Effect 4", (it) => {
+    const ways = {
+      "by reads": (id: number) => Effect.andThen(PgCache.reads(users.where({ id })), findName(id)),
+      "by a query": names().nameOf
+    }
+    for (const [way, find] of Object.entries(ways)) {
+      it.effect(`stores no load that is a later caller of a batch which names its rows ${way}`, () =>
+        inLayer((logged) =>
+          Effect.gen(function* () {
+            const resolver = resolverOf((id) => find(id))
+            const reads = () => [users.where({ id: 0 })] as const
+            const query = PgCache.query("q", (id) => SqlResolver.request(id, resolver), { ...ofUser, reads })
+            const readBoth = Effect.all([query(1), query(2)], { concurrency: 2 })
+            yield* readBoth
+            yield* run("update users set name = 'Ben' where id = 2")
+            assert.deepStrictEqual(yield* readBoth, ["Ada", "Ben"])
+            assert.lengthOf(logged("Resolver.forCallers"), 1)
+          })
+        ).pipe(isolated)
+      )
+    }
+
+    it.effect("takes no request of a ManagedRuntime for a resolver", () =>
+      Effect.gen(function* () {
+        const database = Layer.succeed(SqlClient.SqlClient, yield* SqlClient.SqlClient)
+        const runtime = ManagedRuntime.make(Layer.provideMerge(PgCache.layer([users]), database))
+        yield* Effect.addFinalizer(() => runtime.disposeEffect)
+        const load = (id: number) => Effect.tap(findName(id), () => PgCache.reads(users.all))
+        const query = PgCache.query("q", load, ofUser)
+        const readAll = Effect.promise(() => Promise.all([1, 2, 3].map((id) => runtime.runPromise(query(id)))))
+        yield* Effect.andThen(readAll, readAll)
+        assert.include(yield* Effect.promise(() => runtime.runPromise(PgCache.stats)), { hits: 3, loads: 3 })
+      }).pipe(isolated)
+    )
+  })
+})

@@ -1,0 +1,98 @@
+/** A layer's memory stays within `maxBytes`, whatever is read and written. */
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
+import { assert, describe, it, layer } from "@effect/vitest"
+import { Effect, Schema } from "effect"
+import * as PgCache from "effect-ghostdb/PgCache"
+import { History } from "../../src/pgcache/memory/History.js"
+import * as Snapshot from "../../src/pgcache/memory/Snapshot.js"
+import { isInstalled } from "../support/postgres.js"
+import { inLayer, ofUser } from "./queries.js"
+import { isolated, run, serverLayer } from "./support.js"
+
+const heapUsed = () => {
+  setFlagsFromString("--expose-gc")
+  runInNewContext("gc")()
+  return process.memoryUsage().heapUsed
+}
+
+const Row = Schema.Struct({ id: Schema.Number, title: Schema.String })
+const rows = (count: number, letters: string) => (id: number) =>
+  Effect.succeed(Array.from({ length: count }, (_, at) => ({ id: at, title: JSON.parse(`"${letters} ${id} ${at}"`) })))
+
+const shapes = {
+  "small values": rows(1, "a"),
+  lists: rows(40, "a title"),
+  "texts of two bytes a letter": rows(2, "ы".repeat(1000))
+}
+
+describe.skipIf(!isInstalled)("with PostgreSQL", () => {
+  layer(serverLayer, { excludeTestServices: true })("a layer's memory", (it) => {
+    const maxBytes = 4_000_000
+    for (const [shape, load] of Object.entries(shapes)) {
+      it.effect(`stays near maxBytes with ten times as many ${shape}`, () =>
+        inLayer(
+          () =>
+            Effect.gen(function* () {
+              const query = PgCache.query("rows", load, { ...ofUser, schema: Schema.Array(Row) })
+              // Each group of reads shares one confirmation.
+              const readFrom = (first: number) =>
+                PgCache.together(
+                  Effect.forEach(
+                    Array.from({ length: 100 }, (_, at) => first + at),
+                    (id) => query(id),
+                    { discard: true }
+                  )
+                )
+              yield* readFrom(0)
+              const [before, count] = [heapUsed(), (10 * maxBytes * 100) / (yield* PgCache.stats).bytes]
+              for (let first = 100; first < count; first += 100) yield* readFrom(first)
+              assert.isBelow(heapUsed() - before, 1.3 * maxBytes)
+              assert.closeTo((yield* PgCache.stats).bytes, 0.9 * maxBytes, 0.1 * maxBytes)
+            }),
+          { maxBytes }
+        ).pipe(isolated)
+      )
+    }
+
+    it.effect("counts what it remembers of the log, and keeps its entries however much is written", () =>
+      inLayer(
+        () =>
+          Effect.gen(function* () {
+            const query = PgCache.query("rows", shapes.lists, { ...ofUser, schema: Schema.Array(Row) })
+            const { bytes } = yield* Effect.zipRight(query(1), PgCache.stats)
+            for (let first = 100; first < 2000; first += 100) {
+              yield* run(`insert into users (id) select generate_series(${first}, ${first + 99})`)
+              yield* query(1)
+            }
+            const stats = yield* PgCache.stats
+            assert.strictEqual(stats.loads, 1)
+            assert.isAbove(stats.bytes, bytes)
+            assert.isAtMost(stats.bytes, 100_000)
+          }),
+        { maxBytes: 100_000 }
+      ).pipe(isolated)
+    )
+  })
+})
+
+it("a history that has forgotten a change accepts nothing from before it", () => {
+  const at = (ticket: number) => ({ ticket, snapshot: Snapshot.parse(`${ticket}:${ticket}:`) })
+  const history = new History(2000)
+  history.restart(at(1))
+  history.add("first", [1], at(2))
+  const accepts = (ticket: number, tag: string) => [
+    history.isUnchangedSince(ticket, [tag]),
+    history.isSeenBy(at(ticket).snapshot, [tag])
+  ]
+  assert.deepStrictEqual([accepts(1, "first"), accepts(1, "other"), accepts(2, "first")].flat(), [
+    false,
+    false,
+    true,
+    true,
+    true,
+    true
+  ])
+  for (let ticket = 3; ticket < 20; ticket++) history.add(`tag ${ticket}`, [ticket - 1], at(ticket))
+  assert.deepStrictEqual([accepts(1, "first"), accepts(19, "first")].flat(), [false, false, true, true])
+})

@@ -1,0 +1,152 @@
+/** What `layerShared` puts on the servers, and which of their entries it takes. */
+import { SqlClient } from "@effect/sql"
+import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Schema } from "effect"
+import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import * as PgCache from "effect-ghostdb/PgCache"
+import * as Service from "../../src/core/backend/Service.js"
+import * as Clocks from "../support/Clocks.js"
+import { isInstalled } from "../support/postgres.js"
+import { ofUser } from "./queries.js"
+import { findName, isolated, run, serverLayer, start, users } from "./support.js"
+
+/** This key and the members of its entry are a stored format. */
+const key = "\u0001PgCache:name:1"
+
+const stored = Effect.gen(function* () {
+  yield* GhostDB.awaitIdle
+  const read = yield* Service.backendOf(yield* GhostDB).get(key)
+  return read._tag === "Hit" ? Object(read.value) : undefined
+})
+
+const replaceBy = (value: unknown) =>
+  Effect.flatMap(GhostDB, (db) => Service.backendOf(db).put([{ key, value, ttl: 60 }]))
+
+const nameOf = PgCache.query("name", findName, ofUser)
+
+/** Starts a process. Its function reads, waits for the put, and says whether the read has loaded. */
+const processOf = (tables: ReadonlyArray<PgCache.Table> = [users]) =>
+  Effect.map(
+    start(PgCache.layerShared(tables)),
+    (inProcess) =>
+      <E>(read: Effect.Effect<unknown, E, PgCache.PgCache | SqlClient.SqlClient> = nameOf(1) as never) =>
+        inProcess(
+          Effect.map(
+            Effect.all([PgCache.stats, read, GhostDB.awaitIdle, PgCache.stats]),
+            ([a, , , b]) => b.loads > a.loads
+          )
+        )
+  )
+
+/** A time at which the servers keep all entries. */
+const future = 4_000_000_000_000
+
+const at = (millis: number) =>
+  Clocks.make({ wall: () => future + millis, monotonic: () => process.hrtime.bigint(), sleep: () => Effect.never })
+
+describe.skipIf(!isInstalled)("with PostgreSQL", () => {
+  layer(serverLayer, { excludeTestServices: true })("an entry of layerShared", (it) => {
+    const test = <E>(title: string, body: Parameters<typeof isolated<void, E>>[0] | Effect.Effect<void, E, unknown>) =>
+      it.effect(title, () => isolated(Effect.provide(body as Effect.Effect<void, E, GhostDB>, GhostDBTest)))
+
+    test(
+      "has its value, its tags, its epoch, its snapshot, its expiry and its versions",
+      Effect.gen(function* () {
+        yield* (yield* processOf())(Effect.withClock(nameOf(1), at(1000)))
+        const { epoch, schema, snapshot, ...rest } = yield* stored
+        assert.match(`${epoch} ${snapshot} ${schema}`, /^[\da-f]{16} \d+:\d+:[\d,]* \w+$/)
+        const tags = ["outbox-table:users/", "outbox-table:users/id", "outbox-table:users/id=1"]
+        assert.deepStrictEqual(rest, { value: "Ada", tags, expiresAt: future + 3_601_000, version: "auto" })
+      })
+    )
+
+    test(
+      "keeps its time of expiry in the process that takes it",
+      Effect.gen(function* () {
+        const [one, other] = [yield* processOf(), yield* processOf()]
+        yield* one(Effect.withClock(nameOf(1), at(0)))
+        assert.isFalse(yield* other(Effect.withClock(nameOf(1), at(3_599_999))))
+        assert.isTrue(yield* other(Effect.withClock(nameOf(1), at(3_600_000))))
+      })
+    )
+
+    const others = {
+      "another version": PgCache.query("name", findName, { ...ofUser, version: 2 }),
+      "another schema": PgCache.query("name", (id) => Effect.map(findName(id), String), {
+        ...ofUser,
+        schema: Schema.String
+      }),
+      "more rows": PgCache.query("name", findName, { ...ofUser, reads: () => [users.all] }),
+      "the option local": PgCache.query("name", findName, { ...ofUser, local: true })
+    }
+    for (const [what, query] of Object.entries(others)) {
+      test(
+        `is a miss for a query with ${what}`,
+        Effect.gen(function* () {
+          const [one, other] = [yield* processOf(), yield* processOf()]
+          yield* one()
+          assert.isTrue(yield* other(query(1)))
+        })
+      )
+    }
+
+    test(
+      "is a miss if it is damaged, and is then replaced",
+      Effect.gen(function* () {
+        const damages = [
+          { tags: [] },
+          { tags: [1] },
+          { tags: ["other"] },
+          { snapshot: "x" },
+          { epoch: "" },
+          { value: 1 },
+          { expiresAt: "" }
+        ]
+        const [first, ...readers] = yield* Effect.forEach([0, 0, ...damages], () => processOf())
+        yield* first!()
+        const entry = yield* stored
+        for (const [at, value] of ["text", ...damages.map((damage) => ({ ...entry, ...damage }))].entries()) {
+          yield* replaceBy(value)
+          assert.isTrue(yield* readers[at]!(), JSON.stringify(value))
+          assert.strictEqual((yield* stored).value, "Ada")
+        }
+      })
+    )
+
+    test(
+      "from before a process began is replaced by its load, which the others can use",
+      Effect.gen(function* () {
+        const [first, second] = [yield* processOf(), yield* processOf()]
+        yield* first()
+        yield* run("update users set name = 'Ben' where id = 2")
+        const [young, younger] = [yield* processOf(), yield* processOf()]
+        assert.deepStrictEqual([yield* young(), yield* younger(), yield* second()], [true, false, false])
+      })
+    )
+
+    test(
+      "is shared by processes with different lists of tables, but not with different declarations of its own",
+      Effect.gen(function* () {
+        const [teams, byTeam] = [PgCache.table("teams"), PgCache.table("users", { team: "text" })]
+        yield* run("create table teams (id int)", PgCache.migration([teams, byTeam]))
+        const [one, longer, different] = [
+          yield* processOf(),
+          yield* processOf([teams, users]),
+          yield* processOf([byTeam])
+        ]
+        assert.deepStrictEqual([yield* one(), yield* longer(), yield* different()], [true, false, true])
+      })
+    )
+
+    test(
+      "is not made of a local value, nor of one that memory does not keep",
+      Effect.gen(function* () {
+        const [read, sql] = [yield* processOf(), yield* SqlClient.SqlClient]
+        yield* read(sql.withTransaction(nameOf(1)))
+        yield* read(PgCache.query("name", findName, { ...ofUser, ttl: () => 0 })(1))
+        yield* read(others["the option local"](1))
+        assert.isUndefined(yield* stored)
+      })
+    )
+  })
+})

@@ -1,0 +1,99 @@
+/** How the callers of one key share a load. */
+import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Exit, Fiber } from "effect"
+import * as PgCache from "effect-ghostdb/PgCache"
+import { isInstalled } from "../support/postgres.js"
+import { until } from "../support/until.js"
+import { forkConfirmed, gatedNames, inLayer, ofUser } from "./queries.js"
+import { findName, isolated, serverLayer } from "./support.js"
+
+const concurrently = <A, E, R>(count: number, read: Effect.Effect<A, E, R>) =>
+  Effect.all(
+    Array.from({ length: count }, () => read),
+    { concurrency: "unbounded" }
+  )
+
+describe.skipIf(!isInstalled)("with PostgreSQL", () => {
+  layer(serverLayer, { excludeTestServices: true })("the callers of one key", (it) => {
+    it.effect("share one load, also those who come during it", () =>
+      inLayer(() =>
+        Effect.gen(function* () {
+          const { gate, nameOf, state } = yield* gatedNames
+          const early = yield* Effect.fork(concurrently(10, nameOf(1)))
+          yield* until(() => state.loads === 1)
+          const late = yield* forkConfirmed(nameOf(1))
+          yield* gate.open
+          assert.deepStrictEqual(new Set([...(yield* Fiber.join(early)), yield* Fiber.join(late)]), new Set(["Ada"]))
+          assert.strictEqual(state.loads, 1)
+        })
+      ).pipe(isolated)
+    )
+
+    it.effect("share a failure only if they began before its confirmation", () =>
+      inLayer(() =>
+        Effect.gen(function* () {
+          const { gate, nameOf, state } = yield* gatedNames
+          state.fails = true
+          const first = yield* Effect.fork(Effect.exit(nameOf(1)))
+          yield* until(() => state.loads === 1)
+          const late = [yield* forkConfirmed(Effect.exit(nameOf(1))), yield* forkConfirmed(Effect.exit(nameOf(1)))]
+          yield* gate.open
+          for (const fiber of [first, ...late]) assert.deepStrictEqual(yield* Fiber.join(fiber), Exit.fail("refused"))
+          // The late callers have taken no failure from before they began, and have shared the next.
+          assert.strictEqual(state.loads, 2)
+        })
+      ).pipe(isolated)
+    )
+
+    it.effect("get their value although the first or another of them is interrupted", () =>
+      inLayer(() =>
+        Effect.gen(function* () {
+          const { gate, nameOf, state } = yield* gatedNames
+          const first = yield* Effect.fork(nameOf(1))
+          yield* until(() => state.loads === 1)
+          const leaving = yield* forkConfirmed(nameOf(1))
+          const staying = [yield* forkConfirmed(nameOf(1)), yield* forkConfirmed(nameOf(1))]
+          yield* Effect.zipRight(Fiber.interrupt(leaving), Fiber.interrupt(first))
+          yield* gate.open
+          assert.deepStrictEqual(yield* Effect.forEach(staying, Fiber.join), ["Ada", "Ada"])
+          assert.strictEqual(state.loads, 2)
+        })
+      ).pipe(isolated)
+    )
+
+    it.effect("wait for a load that hangs only until the layer's timeout", () =>
+      inLayer(
+        () =>
+          Effect.gen(function* () {
+            let loads = 0
+            const nameOf = PgCache.query("name", (id) => (loads++ === 0 ? Effect.never : findName(id)), ofUser)
+            yield* Effect.fork(nameOf(1))
+            yield* until(() => loads === 1)
+            assert.strictEqual(yield* nameOf(1), "Ada")
+          }),
+        { timeout: "200 millis" }
+      ).pipe(isolated)
+    )
+
+    it.effect("do not wait for each other in a circle", () =>
+      inLayer(
+        () =>
+          Effect.gen(function* () {
+            const begun = new Set<number>()
+            // The first load of each key reads the other key, once both are running.
+            const load = (id: number): Effect.Effect<string | null, never, PgCache.PgCache> =>
+              begun.has(id)
+                ? Effect.succeed(`inner ${id}`)
+                : Effect.zipRight(
+                    until(() => begun.add(id).size === 2),
+                    pair(3 - id)
+                  )
+            const pair = PgCache.query("pair", load, ofUser)
+            const [one, other] = yield* Effect.all([pair(1), pair(2)], { concurrency: 2 })
+            assert.match(`${one} ${other}`, /^inner \d inner \d$/)
+          }),
+        { timeout: "1 hour" }
+      ).pipe(isolated)
+    )
+  })
+})

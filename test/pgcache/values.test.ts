@@ -1,0 +1,197 @@
+/** What the callers of a query get, and under which keys. */
+import { SqlClient } from "@effect/sql"
+import { assert, describe, layer } from "@effect/vitest"
+import { Context, Effect, Exit, Schema } from "effect"
+import { GhostDB, Transactions } from "effect-ghostdb"
+import * as PgCache from "effect-ghostdb/PgCache"
+import * as Clocks from "../support/Clocks.js"
+import { isInstalled } from "../support/postgres.js"
+import { recording } from "../support/recordedSpans.js"
+import * as Series from "../support/Series.js"
+import { inLayer, ofUser } from "./queries.js"
+import { findName, isolated, names, run, serverLayer, users } from "./support.js"
+
+const missReasons = Effect.map(PgCache.stats, ({ missReasons }) => missReasons)
+
+describe.skipIf(!isInstalled)("with PostgreSQL", () => {
+  layer(serverLayer, { excludeTestServices: true })("a query of PgCache", (it) => {
+    const test = <E>(
+      title: string,
+      body: Parameters<typeof inLayer<void, E, PgCache.PgCache | SqlClient.SqlClient>>[0]
+    ) => it.effect(title, () => isolated(inLayer(body)))
+
+    test("gives all callers one frozen value, without what the schema lacks, also on a miss", () =>
+      Effect.gen(function* () {
+        const row = { tags: ["a"], password: "secret" }
+        const schema = Schema.Struct({ tags: Schema.Array(Schema.String) })
+        const query = PgCache.query("q", () => Effect.succeed(row), { ...ofUser, schema })
+        const [miss, hit] = [yield* query(1), yield* query(1)]
+        assert.deepStrictEqual(miss, { tags: ["a"] })
+        assert.strictEqual(hit, miss)
+        assert.isFrozen(miss.tags)
+        assert.isNotFrozen(row.tags)
+      }))
+
+    test("decodes for each caller if its schema runs effects", () =>
+      Effect.gen(function* () {
+        class Reader extends Context.Tag("test/Reader")<Reader, string>() {}
+        const schema = Schema.transformOrFail(Schema.String, Schema.String, {
+          decode: (text) => Effect.map(Reader, (reader) => `${text} for ${reader}`),
+          encode: Effect.succeed
+        })
+        const query = PgCache.query("q", () => Effect.succeed("text"), { ...ofUser, schema })
+        assert.strictEqual(yield* Effect.provideService(query(1), Reader, "Ada"), "text for Ada")
+        assert.strictEqual(yield* Effect.provideService(query(1), Reader, "Bob"), "text for Bob")
+        assert.include(yield* PgCache.stats, { hits: 1, loads: 1 })
+      }))
+
+    test("returns a value that its schema refuses, stores none, and says so", (logged) =>
+      Effect.gen(function* () {
+        const query = PgCache.query("q", () => Effect.succeed(1.5), { ...ofUser, schema: Schema.Int })
+        assert.deepStrictEqual([yield* query(1), yield* query(1)], [1.5, 1.5])
+        assert.include(yield* PgCache.stats, { hits: 0, loads: 2 })
+        assert.lengthOf(logged("not stored"), 1)
+      }))
+
+    test("caches no failure", () =>
+      Effect.gen(function* () {
+        const results = [Effect.fail("refused"), Effect.succeed("Ada")]
+        const query = PgCache.query("q", () => results.shift() ?? Effect.die("a third load"), ofUser)
+        assert.deepStrictEqual(yield* Effect.exit(query(1)), Exit.fail("refused"))
+        assert.deepStrictEqual([yield* query(1), yield* query(1)], ["Ada", "Ada"])
+      }))
+
+    test("keeps a value for as long as its ttl says, which may be a function", () =>
+      Effect.gen(function* () {
+        let now = 1_000_000
+        const clock = Clocks.make({ wall: () => now, monotonic: () => 0n, sleep: () => Effect.never })
+        const query = PgCache.query("q", findName, { ...ofUser, ttl: (name, id) => (name === "Ada" ? 10 * id : 0) })
+        const loadsAfter = (id: number) =>
+          Effect.map(Effect.zipRight(Effect.withClock(query(id), clock), PgCache.stats), ({ loads }) => loads)
+        assert.strictEqual(yield* loadsAfter(1), 1)
+        now += 9999
+        assert.strictEqual(yield* loadsAfter(1), 1)
+        now += 1
+        assert.strictEqual(yield* loadsAfter(1), 2)
+        assert.deepStrictEqual([yield* loadsAfter(2), yield* loadsAfter(2)], [3, 4])
+        assert.deepStrictEqual(yield* missReasons, { absent: 3, expired: 1 })
+      }))
+
+    test("has an entry for each namespace, and a write invalidates them all", () =>
+      Effect.gen(function* () {
+        const { loads, nameOf } = names()
+        const readAll = Effect.all([
+          nameOf(1),
+          GhostDB.withNamespace(nameOf(1), "a"),
+          GhostDB.withNamespace(nameOf(1), "b")
+        ])
+        yield* Effect.zipRight(readAll, readAll)
+        assert.lengthOf(loads, 3)
+        yield* run("update users set name = 'Ann' where id = 1")
+        assert.deepStrictEqual(yield* readAll, ["Ann", "Ann", "Ann"])
+      }))
+
+    test("runs its load for arguments that do not fit args", (logged) =>
+      Effect.gen(function* () {
+        const args = Schema.Struct({ id: Schema.Number })
+        const query = PgCache.query("q", ({ id }) => findName(id), { ...ofUser, args, reads: () => [users.all] })
+        const unfit = { id: 1, extra: true }
+        assert.deepStrictEqual([yield* query(unfit), yield* query(unfit)], ["Ada", "Ada"])
+        assert.deepStrictEqual(yield* missReasons, { key: 2 })
+        assert.lengthOf(logged("because of its key"), 1)
+      }))
+
+    test("warns once of an argument that args lacks, also when it is bound", (logged) =>
+      Effect.gen(function* () {
+        const query = PgCache.query("q", (id: number, _page?: number) => findName(id), ofUser)
+        const bound: (...args: Array<number>) => Effect.Effect<unknown, unknown, SqlClient.SqlClient> = Object(
+          yield* query.bound
+        )
+        yield* bound(1)
+        assert.isEmpty(logged("is dropped"))
+        yield* Effect.zipRight(bound(1, 2), bound(1, 3))
+        assert.lengthOf(logged("is dropped"), 1)
+      }))
+
+    test("uses the entries of another definition of its name only with the same schema and no fewer rows", () =>
+      Effect.gen(function* () {
+        yield* PgCache.query("q", findName, ofUser)(1)
+        assert.strictEqual(
+          yield* PgCache.query("q", findName, { ...ofUser, schema: Schema.NullOr(Schema.String) })(1),
+          "Ada"
+        )
+        assert.include(yield* PgCache.stats, { hits: 1 })
+        yield* PgCache.query("q", findName, { ...ofUser, reads: () => [users.all] })(1)
+        assert.strictEqual(
+          yield* PgCache.query("q", Effect.succeed<number>, { ...ofUser, schema: Schema.Number })(1),
+          1
+        )
+        assert.deepStrictEqual(yield* missReasons, { absent: 1, version: 2 })
+      }))
+
+    test("is not cached if the layer lacks one of its tables, and says so once", (logged) =>
+      Effect.gen(function* () {
+        const query = PgCache.query("q", findName, { ...ofUser, reads: () => [users.all, PgCache.table("teams").all] })
+        yield* Effect.zipRight(query(1), query(1))
+        assert.include(yield* PgCache.stats, { hits: 0, loads: 2 })
+        assert.lengthOf(logged("the layer lacks the table"), 1)
+      }))
+
+    test("is invalidated for a text that the driver has to make well-formed", () =>
+      Effect.gen(function* () {
+        const sql = yield* SqlClient.SqlClient
+        const count = (team: string) => Effect.map(sql`select from users where team = ${team}`, ({ length }) => length)
+        const options = { args: Schema.String, schema: Schema.Number, ttl: "1 hour" } as const
+        const sizeOf = PgCache.query("size", count, { ...options, reads: (team) => [users.where({ team })] })
+        assert.strictEqual(yield* sizeOf("\ud800"), 0)
+        yield* sql`insert into users (id, team) values (4, ${"\ud800"})`
+        assert.strictEqual(yield* sizeOf("\ud800"), 1)
+      }))
+
+    test("sees its transaction's own write, and stores nothing there", () =>
+      Effect.gen(function* () {
+        const [sql, { nameOf }] = [yield* SqlClient.SqlClient, names()]
+        yield* nameOf(1)
+        const inside = Effect.zipRight(run("update users set name = 'Ann'"), Effect.all([nameOf(1), nameOf(2)]))
+        assert.deepStrictEqual(yield* Effect.flip(sql.withTransaction(Effect.flatMap(inside, Effect.fail))), [
+          "Ann",
+          "Ann"
+        ])
+        assert.deepStrictEqual([yield* nameOf(1), yield* nameOf(2)], ["Ada", "Bob"])
+        yield* Transactions.around(nameOf(1))
+        assert.deepStrictEqual(yield* missReasons, { absent: 2, transaction: 3 })
+      }))
+
+    test("shares a confirmation with the other reads of together, until that writes", () =>
+      Effect.gen(function* () {
+        const { nameOf } = names()
+        const readAll = Effect.all([nameOf(1), nameOf(2), nameOf(3)])
+        const { confirmations } = yield* Effect.zipRight(readAll, PgCache.stats)
+        yield* PgCache.together(readAll)
+        assert.include(yield* PgCache.stats, { confirmations: confirmations + 1 })
+        const [, , after] = yield* PgCache.together(
+          Effect.all([readAll, run("update users set name = 'Ann'"), readAll])
+        )
+        assert.deepStrictEqual(after, ["Ann", "Ann", "Ann"])
+      }))
+
+    test("has the metrics and the spans of a store", () =>
+      Effect.gen(function* () {
+        const [query, { layer, spans }] = [PgCache.query("measured", findName, ofUser), recording()]
+        yield* Effect.provide(Effect.zipRight(query(1), query(1)), layer)
+        const own = spans
+          .filter(({ name }) => name === "ghostdb getOrElse")
+          .map(({ attributes }) => Object.fromEntries(attributes))
+        assert.deepStrictEqual(own, [
+          { "db.system.name": "ghostdb", "ghostdb.cache.outcome": "miss", "ghostdb.cache.miss_reason": "absent" },
+          { "db.system.name": "ghostdb", "ghostdb.cache.outcome": "hit" }
+        ])
+        const counted = (yield* Series.all).filter(({ count, labels }) => labels.store === "measured" && count === 1)
+        const expected = ["hits", "misses", "loads", "miss_reasons"].map((name) => `ghostdb.client.store.${name}`)
+        assert.includeMembers(
+          counted.map(({ name }) => name),
+          expected
+        )
+      }))
+  })
+})
