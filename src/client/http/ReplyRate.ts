@@ -14,7 +14,7 @@ const margin = 1.5
  * round trip, and by half for each `attemptTimeout` that the connection is idle. Times are milliseconds, not counting
  * the pauses of this process.
  */
-export class Pace {
+export class ReplyRate {
   /** The average time between replies; 0 if it is not known. */
   private interval = 0
   /** When the measurement of the next replies began. */

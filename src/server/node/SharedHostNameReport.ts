@@ -13,7 +13,7 @@ const keptFor = 15_000
 
 const member = nameOf("Namesake")
 
-export class NamesakeReport {
+export class SharedHostNameReport {
   #reportedAt = -Infinity
 
   /**

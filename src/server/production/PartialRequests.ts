@@ -3,7 +3,7 @@
 import { Buffer } from "node:buffer"
 
 /** Counts the memory that the partly received requests of all connections take together. */
-export class Unfinished {
+export class PartialRequests {
   /** The memory that they take, in bytes. */
   bytes = 0
   /** How many requests were refused for lack of memory. */
@@ -16,12 +16,12 @@ export class Unfinished {
 const leastCapacity = 1024
 
 /** Collects the bytes of one connection's partly received request, in one buffer that grows as they arrive. */
-export class Gathered {
+export class RequestBuffer {
   private memory = Buffer.alloc(0)
   /** How many bytes there are. */
   length = 0
 
-  constructor(readonly all: Unfinished) {}
+  constructor(readonly all: PartialRequests) {}
 
   /** Appends a copy of `bytes`. `expected` is the total length once all bytes have arrived, as far as it is known. */
   add(bytes: Uint8Array, expected: number): void {

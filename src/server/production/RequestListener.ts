@@ -9,9 +9,9 @@ import type { Socket } from "node:net"
 import { nodeLimit } from "../../core/model/RequestLimit.js"
 import { refusal } from "../node/Requests.js"
 import { jsonType, type NodeReply } from "../node/ServerDialect.js"
-import { Turns } from "./FairScheduling.js"
+import { FairScheduler } from "./FairScheduler.js"
 import { HttpConnection, type HttpContext } from "./HttpConnection.js"
-import { Gathered, Unfinished } from "./PartialRequests.js"
+import { PartialRequests, RequestBuffer } from "./PartialRequests.js"
 import { maxHeadLength } from "./RequestHead.js"
 import type { Access } from "./TokenAuth.js"
 import { Unread } from "./UnreadReplies.js"
@@ -45,7 +45,7 @@ const requestBytes = 4096
 const fewRequests = 4
 
 /** How requests are answered. */
-export interface RequestListenerOptions extends Omit<HttpContext, "turns" | "unread"> {
+export interface RequestListenerOptions extends Omit<HttpContext, "scheduler" | "unread"> {
   /** Told of each connection at its first request. */
   readonly onConnection?: ((socket: Socket, connection: HttpConnection) => void) | undefined
   /** Breaks a connection without an answer. */
@@ -59,11 +59,11 @@ export interface RequestListenerOptions extends Omit<HttpContext, "turns" | "unr
   /** Called for each request that passes the access check, except for pages that need no token. */
   readonly onAccess?: ((socket: Socket) => void) | undefined
   /** Counts and limits the memory of partly received requests. Default: without a limit. */
-  readonly unfinished?: Unfinished | undefined
+  readonly unfinished?: PartialRequests | undefined
   /** Counts and limits the memory of replies that clients have not read. Default: without a limit. */
   readonly unread?: Unread | undefined
   /** Schedules long requests. Default: a scheduler for this listener alone. */
-  readonly turns?: Turns | undefined
+  readonly scheduler?: FairScheduler | undefined
 }
 
 /** The pages for operators, such as `/health` and `/metrics`, by their path. A page with `isOpen` needs no token. */
@@ -117,9 +117,9 @@ const admission = (most: number): ((socket: Socket, response: ServerResponse) =>
 /** Answers each request. */
 export const requestListener = (options: RequestListenerOptions): RequestListener => {
   const { handle, reset, writes } = options
-  const unfinished = options.unfinished ?? new Unfinished(Infinity)
+  const unfinished = options.unfinished ?? new PartialRequests(Infinity)
   const unread = options.unread ?? new Unread(Infinity)
-  const turns = options.turns ?? new Turns(unfinished)
+  const scheduler = options.scheduler ?? new FairScheduler(unfinished)
   const connections = new WeakMap<Socket, HttpConnection>()
   // Requests without access are counted separately, so that they cannot use up the room of clients that have access.
   const admitsClient = admission(unfinished.limit / requestBytes)
@@ -130,7 +130,7 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
     if (headers.contentLength > maxBodyBytes) return reset(socket)
     let connection = connections.get(socket)
     if (connection === undefined) {
-      connection = new HttpConnection(socket, { handle, turns, unread, writes })
+      connection = new HttpConnection(socket, { handle, scheduler, unread, writes })
       options.onConnection?.(socket, connection)
       connections.set(socket, connection)
     }
@@ -141,7 +141,7 @@ export const requestListener = (options: RequestListenerOptions): RequestListene
     if (refusal === noAccess) options.onNoAccess?.()
     if (!(isClient ? admitsClient : admitsStranger)(socket, response)) return void socket.destroy()
     if (isClient) options.onAccess?.(socket)
-    const body = new Gathered(unfinished)
+    const body = new RequestBuffer(unfinished)
     receive(request, body, { expected: headers.contentLength, known: refusal ?? page?.reply(), reset }, (reply) => {
       // A refusal or an operator's page is sent at once, without waiting for clients to read earlier replies.
       if (reply !== undefined) connection.send(response, reply)
@@ -167,7 +167,7 @@ interface Receiving {
  */
 const receive = (
   request: IncomingMessage,
-  body: Gathered,
+  body: RequestBuffer,
   { expected, known, reset }: Receiving,
   done: (problem: NodeReply | undefined) => void
 ): void => {

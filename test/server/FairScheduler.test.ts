@@ -2,9 +2,9 @@ import { connect } from "node:net"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { ok } from "../../src/server/node/ServerDialect.js"
-import { Turns } from "../../src/server/production/FairScheduling.js"
+import { FairScheduler } from "../../src/server/production/FairScheduler.js"
 import { listen } from "../../src/server/production/Listener.js"
-import { Unfinished } from "../../src/server/production/PartialRequests.js"
+import { PartialRequests } from "../../src/server/production/PartialRequests.js"
 
 const long = 130 * 1024
 
@@ -49,11 +49,11 @@ describe("long requests", () => {
   }
 
   it("do not wait while the memory for requests is short", () => {
-    const unfinished = new Unfinished(4 * long)
-    const turns = new Turns(unfinished)
+    const unfinished = new PartialRequests(4 * long)
+    const scheduler = new FairScheduler(unfinished)
     unfinished.bytes = 2 * long
-    expect([turns.shouldWait(1000), turns.shouldWait(long)]).toEqual([false, true])
+    expect([scheduler.shouldWait(1000), scheduler.shouldWait(long)]).toEqual([false, true])
     unfinished.bytes = 3 * long
-    expect(turns.shouldWait(long)).toBe(false)
+    expect(scheduler.shouldWait(long)).toBe(false)
   })
 })
