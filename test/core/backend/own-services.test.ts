@@ -1,8 +1,10 @@
 /** Services that a user has decorated or written by hand, beside the client's own. */
 import { expect, it } from "@effect/vitest"
 import { Context, Deferred, Effect, Exit, Layer, Metric, Option, Schema, Scope, Stream, TestClock } from "effect"
-import { ClientMetrics, GhostDB, type GhostDBService, GhostDBTest, TestCluster } from "effect-ghostdb"
+import { ClientMetrics, GhostDB, type GhostDBService, GhostDBTest, NodeServer, TestCluster } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
+import { clientOf } from "../../support/clients.js"
+import { patient } from "../../support/patient.js"
 
 const numbers = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 10, expiry: "exact" })
 const stale = { staleFor: "1 minute" } as const
@@ -88,6 +90,23 @@ it.effect("every metric of the client is a member of ClientMetrics", () =>
     expect((yield* Metric.value(ClientMetrics.failedOperations("get", "NoMoreServers"))).count).toBe(failed.count + 1)
     expect((yield* Metric.value(ClientMetrics.failovers)).count).toBe(failovers.count + 1)
     expect((yield* Metric.value(ClientMetrics.nodes("live"))).count).toBe(live.count - 1)
-    expect((yield* Metric.value(ClientMetrics.networkIo("transmit"))).count).toBeGreaterThanOrEqual(0)
   }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
+)
+
+it.scopedLive("ClientMetrics.networkIo counts the bytes that a client sends and receives", () =>
+  Effect.gen(function* () {
+    const node = yield* NodeServer.make({ host: "127.0.0.1", port: 0 })
+    const value = "x".repeat(10_000)
+    const bytesOf = (direction: "transmit" | "receive", command: Effect.Effect<unknown, unknown, GhostDB>) =>
+      Effect.gen(function* () {
+        const before = yield* Metric.value(ClientMetrics.networkIo(direction))
+        yield* command
+        return (yield* Metric.value(ClientMetrics.networkIo(direction))).count - before.count
+      })
+    const both = Effect.all([bytesOf("transmit", GhostDB.put("a", value)), bytesOf("receive", GhostDB.get("a"))])
+    for (const bytes of yield* Effect.provide(both, clientOf([node], patient))) {
+      expect(bytes).toBeGreaterThan(value.length)
+      expect(bytes).toBeLessThan(2 * value.length)
+    }
+  })
 )
