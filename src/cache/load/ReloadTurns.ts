@@ -2,8 +2,14 @@
  * Lets a store's keys take turns under `maxReloads`. A page reads its keys in the same order each time, so its first ones
  * would get every permit if their reloads fail or their values expire soon, and the others would stay stale.
  *
- * There is no queue, and a refused key may never be read again. So a key only skips a read, whenever another has been
- * refused that was already waiting at its own last turn. If that did not let the other in, it skips more the next time.
+ * **Invariant: a key leaves a free permit unused only for the sake of a key that was already waiting at its own last
+ * turn, and only for a limited number of reads.** There is no queue, because a refused key may never be read again, and
+ * a permit that was kept for it would be lost.
+ *
+ * For example, a store has one permit, and a page reads A and then B, which are stale at each visit. Twice, A reloads
+ * and B is refused. B was already waiting at A's second turn, so on the third visit A skips its reload and B gets the
+ * permit. Had B not been read in time, A would skip four reads the next time, and while its own reloads fail, 16, 64 and
+ * so on. At most one read a second counts, and the skipping ends as soon as B is reloaded.
  */
 import { Lru } from "../../core/runtime/Lru.js"
 
