@@ -1,5 +1,4 @@
 import { Effect, Option, Schedule } from "effect"
-// With Effect 3, import "effect-ghostdb". With Effect 4, import "effect-ghostdb/v4".
 import { GhostDB, GhostDBLive } from "effect-ghostdb"
 
 const greeting = GhostDB.put("greeting", "hello", "1 minute").pipe(

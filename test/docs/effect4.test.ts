@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
+import { importingRoot } from "../../src/build/imports.js"
 import { programsOf, suitesOf } from "./programs.js"
 import { published, root } from "./snippets.js"
 
@@ -16,7 +17,8 @@ it.each([3, 4] as const)("a reader with Effect %i pastes only imports of that ed
 })
 
 it("the README's first program is the file that a clone runs", () => {
-  expect(/^```ts\n(.*?)^```$/ms.exec(text("README.md"))?.[1]).toBe(text("examples/greeting.ts"))
+  const [, first = ""] = /^```ts\n(.*?)^```$/ms.exec(text("README.md")) ?? []
+  expect(importingRoot(first)).toBe(text("examples/greeting.ts"))
 })
 
 it("no page has TypeScript in a block that the tests do not run", () => {

@@ -34,10 +34,10 @@ describe("the guide", () => {
 })
 
 describe("the README", () => {
-  it("has its programs for Effect 4, apart from the first", () => {
-    const [first, ...others] = [...text("README.md").matchAll(/^import .* from "(effect-ghostdb.*?)"/gm)]
-    assert.equal(first?.[1], "effect-ghostdb")
-    for (const [, name = ""] of others) assert.match(name, /^effect-ghostdb\/v4/)
+  it("has all its programs for Effect 4", () => {
+    const imports = [...text("README.md").matchAll(/^import .* from "(effect-ghostdb.*?)"/gm)]
+    assert.isNotEmpty(imports)
+    for (const [, name = ""] of imports) assert.match(name, /^effect-ghostdb\/v4/)
   })
 
   it("shows pictures that exist", () => {

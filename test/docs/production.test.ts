@@ -25,6 +25,11 @@ it("each near cache has a limit in bytes", () => {
 // `outbox/drivers/set-ups.test.ts` drops this pool's connections, and those of Effect SQL and postgres.js.
 it("the only pool of pg is the one that is tested against dropped connections", () => {
   // Drizzle and Prisma make a pool themselves unless they are given one.
-  const pools = occurrences(/new (?:pg\.Client|(?:pg\.)?Pool)\(|(?:= drizzle|new PrismaPg)\((?!\{ client|Outbox)/g)
-  expect(pools).toEqual([{ source: "examples/guide/with-postgresql.md", text: "new pg.Pool(" }])
+  const pools = occurrences(
+    /new (?:pg\.Client|(?:pg\.)?Pool)\(|(?:= drizzle|new PrismaPg)\((?!\{ client|Outbox|pool\))/g
+  )
+  const pages = ["examples/guide/outbox-setup.md", "examples/guide/with-postgresql.md"]
+  expect(pools).toEqual(pages.map((source) => ({ source, text: "new pg.Pool(" })))
+  const [tested, copy] = occurrences(/^function discard.*?pool\.end\(\)\)$/gms)
+  expect(copy?.text).toBe(tested!.text)
 })

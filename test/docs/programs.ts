@@ -1,15 +1,11 @@
 /** Finds the programs in a page of the manual, for the tests that run them. */
-import { importingRoot, importingV4 } from "../../src/build/imports.js"
+import { importingRoot } from "../../src/build/imports.js"
 
 /** The line of a position in a text, from 1. */
 export const lineOf = (text: string, index: number): number => text.slice(0, index).split("\n").length
 
 /** A TypeScript block. The first group is there if the block is folded, and the second is the code. */
 const block = /^(<summary>With Effect 3<\/summary>\n\n)?```ts\n(.*?)^```$/gms
-
-/** A block as a reader with Effect 4 pastes it. One that is written for Effect 3 says in a comment what to import. */
-const onEffect4 = (code: string) =>
-  code.includes('With Effect 4, import "effect-ghostdb/v4"') ? importingV4(code) : code
 
 /** A file that a reader pastes together. */
 interface Pasted {
@@ -25,7 +21,7 @@ const filesOf = (text: string, edition: 3 | 4): ReadonlyArray<Pasted> => {
   const files: Array<Pasted> = []
   for (const { 1: fold, 2: written = "", index } of text.matchAll(block)) {
     const last = files.at(-1)
-    const code = edition === 3 ? importingRoot(written) : onEffect4(written)
+    const code = edition === 3 ? importingRoot(written) : written
     if (fold !== undefined) {
       if (edition === 3) last?.blocks.splice(-1, 1, written)
     } else if (last !== undefined && !code.includes('from "effect-ghostdb')) last.blocks.push(code)
@@ -43,3 +39,10 @@ export const programsOf = (text: string, edition: 3 | 4 = 4): ReadonlyArray<Past
 /** The files of a page that vitest runs. */
 export const suitesOf = (text: string, edition: 3 | 4 = 4): ReadonlyArray<Pasted> =>
   filesOf(text, edition).filter(isSuite)
+
+/** Whether a program connects to PostgreSQL as soon as it starts. `postgresql.test.ts` runs those. */
+export const needsDatabase = (code: string): boolean => code.includes("DATABASE_URL") && /^await /m.test(code)
+
+/** What a program says that it prints: the comments after its calls of `console.log`. */
+export const promisedBy = (code: string): ReadonlyArray<string> =>
+  [...code.matchAll(/console\.log\(.*\) \/\/ (.*)/g)].map(([, line = ""]) => line)

@@ -7,15 +7,13 @@ import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { NodeServer } from "effect-ghostdb"
 import { program } from "../support/program.js"
+import { needsDatabase, promisedBy } from "./programs.js"
 import { snippets } from "./snippets.js"
 
 const temporaryFolder = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "ghostdb-readme-"))),
   (path) => Effect.sync(() => rmSync(path, { recursive: true }))
 )
-
-/** What a program says that it prints: the comments after its calls of `console.log`. */
-const promised = (code: string) => [...code.matchAll(/console\.log\(.*\) \/\/ (.*)/g)].map(([, line]) => line)
 
 /** The client writes one of these when it has given up on a node, as a read does after half a second. */
 const timedOut = /GhostDB does not answer|GhostDB node died|NoMoreServers/
@@ -52,14 +50,15 @@ const outcomeOf = (file: string) =>
 const programs = snippets.readme()
 
 it("the documents have programs that say what they print", () => {
-  expect(programs.flatMap(({ code }) => promised(code))).not.toEqual([])
+  expect(programs.flatMap(({ code }) => promisedBy(code))).not.toEqual([])
 })
 
 for (const [at, { code, source }] of programs.entries()) {
+  if (needsDatabase(code)) continue
   it.live(`${source} runs, prints what it says, and ends by itself`, () =>
     Effect.gen(function* () {
       const run = outcomeOf(program(`document-${at}`))
-      const said = promised(code)
+      const said = promisedBy(code)
       const isRight = ({ lines, problem }: Outcome) =>
         problem === "" && (said.length === 0 || isDeepStrictEqual(lines, said))
       let outcome = yield* run

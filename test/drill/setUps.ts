@@ -7,8 +7,8 @@ import { build } from "esbuild"
 import { root, snippets } from "../docs/snippets.js"
 import { bundling } from "../prebuilt.js"
 
-const ofReadme = {
-  page: "README.md",
+const onEffectSql = {
+  page: "examples/guide/outbox-effect-sql.md",
   read: "taught.countTodos",
   write: "taught.addTodo",
   query: "(text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"
@@ -16,10 +16,10 @@ const ofReadme = {
 
 /** Each set-up's page, and the expressions that count an organisation's todos, add one, and run a query on its pool. */
 const pages = {
-  "Effect SQL": ofReadme,
-  "local queries": ofReadme,
+  "Effect SQL": onEffectSql,
+  "local queries": onEffectSql,
   Drizzle: {
-    page: "examples/guide/with-postgresql.md",
+    page: "examples/guide/outbox-setup.md",
     read: "(org) => Effect.map(taught.listTodos(org), (list) => list.length)",
     write: '(org) => taught.addTodo(org, 1, "Tea")',
     query: "(text) => Effect.flatMap(taught.Db, (db) => Effect.tryPromise(() => db.execute(text)))"

@@ -39,9 +39,9 @@ const edited = (code: string, edits: ReadonlyArray<Edit>) =>
 
 const example = programWith(page, "export const Live").code
 
-/** The pool and `Db` of the page "With PostgreSQL". */
+/** The pool and `Db` of the outbox's set-up with a driver. */
 const wrappedPool = /^function discard.*?^const Database = .*?$/ms.exec(
-  programWith("examples/guide/with-postgresql.md", "export const Live").code
+  programWith("examples/guide/outbox-setup.md", "export const Live").code
 )![0]
 
 /** Each service has one connection, so that a setting which outlives its transaction meets the next statement. */

@@ -12,7 +12,7 @@ import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
 import * as Surface from "../../../src/build/effect4/codemod/Surface.js"
 import { root, target } from "../../../src/build/effect4/paths.js"
 import { importingRoot, importingV4 } from "../../../src/build/imports.js"
-import { programsOf, suitesOf } from "../../docs/programs.js"
+import { needsDatabase, programsOf, suitesOf } from "../../docs/programs.js"
 import { published } from "../../docs/snippets.js"
 import * as support from "../package/support.js"
 import * as tools from "../package/tools.js"
@@ -159,7 +159,8 @@ console.log(`${effect}: ${/(?<=Tests +)\d+/.exec(tested)} tests pass with @effec
 await support.serving(folder, ["--port", "0", "--file", "gdb.conf"], async () => {
   // For the programs that read no nodes file.
   const listed = readFileSync(join(folder, "gdb.conf"), "utf8").match(/^[^#\s]+/gm) ?? []
-  for (const name of programs.keys()) {
+  for (const [name, code] of programs) {
+    if (needsDatabase(code)) continue
     await support.succeed(process.execPath, [`${name}.js`], folder, { GHOSTDB_NODES: listed.join(",") })
   }
   console.log(

@@ -4,7 +4,7 @@ import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, symlinkSyn
 import { basename, delimiter, dirname, join } from "node:path"
 import process from "node:process"
 import { importingRoot } from "../../../src/build/imports.js"
-import { programsOf } from "../../docs/programs.js"
+import { needsDatabase, programsOf } from "../../docs/programs.js"
 import { type Edition, editions } from "./editions.js"
 import * as job from "./job.js"
 import * as support from "./support.js"
@@ -27,7 +27,7 @@ const session = [...readme.matchAll(/^\$ (.*)\n((?:[^$`].*\n)*)/gm)]
 
 /** The programs of README's first steps, each with the name of its file. Those for PostgreSQL need a server. */
 const files = programsOf(readme)
-  .filter(({ blocks }) => !blocks.join().includes("Outbox"))
+  .filter(({ blocks }) => !needsDatabase(blocks.join("\n")))
   .map(({ blocks }, at) => ({
     file: [...readme.matchAll(/write `(\S+\.mts)`/g)][at]?.[1] ?? "",
     code: blocks.join("\n")

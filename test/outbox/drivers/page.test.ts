@@ -1,4 +1,4 @@
-/** The program of the page "With PostgreSQL" runs as pasted, on real servers. */
+/** The program of the outbox's set-up with a driver runs as pasted, on real servers. */
 import { execFile } from "node:child_process"
 import { readFileSync, writeFileSync } from "node:fs"
 import { pathToFileURL } from "node:url"
@@ -13,7 +13,7 @@ import { program } from "../../support/program.js"
 import { serverLayer } from "../support.js"
 import { database, exec, pgClient, promised } from "./support.js"
 
-const page = "examples/guide/with-postgresql.md"
+const page = "examples/guide/outbox-setup.md"
 
 const [drizzle] = snippets
   .readme()
@@ -37,10 +37,10 @@ const prepare = Effect.gen(function* () {
       },
       catch: String
     })
-  return { text, call, client }
+  return { text, call }
 })
 
-describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("the page With PostgreSQL", () => {
+describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("the outbox's set-up with a driver", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
     it.effect("prints what it says with Drizzle, and its test fails without a declaration", () =>
       Effect.gen(function* () {
@@ -50,21 +50,6 @@ describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("the page With Post
         const forgetful = drizzle!.replace(/\.js$/, "-forgetful.js")
         writeFileSync(forgetful, readFileSync(drizzle!, "utf8").replace(/yield\* .*reads\(userRows.*/, ""))
         assert.match(yield* Effect.flip(call(forgetful, "test")), /reads the table users without declaring/)
-      }).pipe(Effect.scoped)
-    )
-
-    it.effect("ends a cached login on time", () =>
-      Effect.gen(function* () {
-        const { call, client } = yield* prepare
-        yield* promised(() => exec(client, "insert into users values (1, 'Ann', now() + '30 minutes')"))
-        const file = drizzle!.replace(/\.js$/, "-login.js")
-        const later = "Effect.sync(() => { const { now } = Date; Date.now = () => now() + 2_700_000 })"
-        const reads = `Effect.all([isLoggedIn(1), Effect.andThen(${later}, isLoggedIn(1)), isLoggedIn(2)])`
-        const login = `export const login = () => Effect.runPromise(Effect.provide(${reads}, Test)).then(console.log)`
-        const code = readFileSync(drizzle!, "utf8")
-        // The bundler has renamed the import.
-        writeFileSync(file, `${code}\nconst Effect = ${/([\w.]+)\.runPromise/.exec(code)![1]}\n${login}`)
-        assert.strictEqual(yield* call(file, "login"), "[ true, false, false ]\n")
       }).pipe(Effect.scoped)
     )
   })

@@ -1,5 +1,5 @@
 /**
- * The set-ups of the README and of the page "With PostgreSQL" invalidate, outlive dropped connections, and close their
+ * The outbox's set-ups in the guide invalidate, outlive dropped connections, and close their
  * pools. An `error` event without a listener fails the run, as it would end a service.
  */
 import { readFileSync } from "node:fs"
@@ -17,7 +17,7 @@ import * as Postgres from "../../support/postgres.js"
 import { serverLayer } from "../support.js"
 import { database, pgClient, promised } from "./support.js"
 
-const page = "examples/guide/with-postgresql.md"
+const [page, onEffectSql] = ["examples/guide/outbox-setup.md", "examples/guide/outbox-effect-sql.md"]
 
 interface SetUp<Services> {
   readonly Live: Layer.Layer<Services, unknown, GhostDB>
@@ -29,7 +29,6 @@ interface SetUp<Services> {
 interface OnDrizzle extends SetUp<GhostDB> {
   readonly Db: Effect.Effect<NodePgDatabase & { readonly $client: pg.Pool }>
   readonly listTodos: (org: number) => Effect.Effect<unknown, unknown>
-  readonly userWithTodos: (id: number) => Effect.Effect<unknown, unknown>
   readonly inTransaction: <A, E>(body: Effect.Effect<A, E>) => Effect.Effect<A, unknown>
   readonly addAndCount: (org: number, author: number, title: string) => Effect.Effect<number, unknown>
   readonly makeSql: Effect.Effect<postgres.Sql, never, Scope.Scope>
@@ -93,7 +92,7 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
     it.effect("with Effect SQL outlives the loss of idle connections and of a transaction's", () =>
       Effect.gen(function* () {
-        const { dropAll, readsOwnWrite, setUp, untilClosed } = yield* prepare<SetUp<SqlClient.SqlClient>>("README.md")
+        const { dropAll, readsOwnWrite, setUp, untilClosed } = yield* prepare<SetUp<SqlClient.SqlClient>>(onEffectSql)
         yield* Effect.gen(function* () {
           const sql = yield* SqlClient.SqlClient
           yield* readsOwnWrite
@@ -122,7 +121,7 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
 
     it.effect("with Effect SQL applies notes while the application's pool is full", () =>
       Effect.gen(function* () {
-        const { query, setUp } = yield* prepare<SetUp<SqlClient.SqlClient>>("README.md")
+        const { query, setUp } = yield* prepare<SetUp<SqlClient.SqlClient>>(onEffectSql)
         yield* Effect.gen(function* () {
           const sql = yield* SqlClient.SqlClient
           assert.strictEqual(yield* setUp.countTodos(1), 0)
@@ -139,7 +138,7 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
     for (const [name, { report, text }] of Object.entries(auditedQueries)) {
       it.effect(`with Effect SQL audits ${name}, among more loads than the layer has connections`, () =>
         Effect.gen(function* () {
-          const { query, readsOwnWrite, setUp } = yield* prepare<SetUp<SqlClient.SqlClient | GhostDB>>("README.md")
+          const { query, readsOwnWrite, setUp } = yield* prepare<SetUp<SqlClient.SqlClient | GhostDB>>(onEffectSql)
           yield* query("insert into todos select org, 1, 'Tea' from generate_series(1, 12) as org")
           const load = Effect.gen(function* () {
             const sql = yield* SqlClient.SqlClient
@@ -208,31 +207,24 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
     )
 
     for (const [name, client] of Object.entries({ cached: GhostDBTest, audited: GhostDB.audited(GhostDBTest) })) {
-      it.effect(`has joins that see a new child, a changed parent and a moved child, ${name}`, () =>
+      it.effect(`has a join that sees a new row, a changed parent and another parent, ${name}`, () =>
         Effect.gen(function* () {
           const { setUp } = yield* prepare<OnDrizzle>(page)
           const program = Effect.gen(function* () {
             const db = yield* setUp.Db
-            const both = Effect.all([setUp.listTodos(1), setUp.userWithTodos(1)])
             const after = (text: string) =>
               Effect.andThen(
                 promised(() => db.execute(text)),
-                both
+                setUp.listTodos(1)
               )
-            const row = (name: string, title: string | null) => ({ name, title })
-            assert.deepStrictEqual(yield* both, [[], [row("Ann", null)]])
-            assert.deepStrictEqual(yield* after("insert into todos values (1, 1, 'Tea')"), [
-              [row("Ann", "Tea")],
-              [row("Ann", "Tea")]
-            ])
-            assert.deepStrictEqual(yield* after("update users set name = 'Bea'"), [
-              [row("Bea", "Tea")],
-              [row("Bea", "Tea")]
-            ])
-            assert.deepStrictEqual(yield* after("insert into users values (2, 'Cy'); update todos set author = 2"), [
-              [row("Cy", "Tea")],
-              [row("Bea", null)]
-            ])
+            const by = (name: string) => [{ name, title: "Tea" }]
+            assert.deepStrictEqual(yield* setUp.listTodos(1), [])
+            assert.deepStrictEqual(yield* after("insert into todos values (1, 1, 'Tea')"), by("Ann"))
+            assert.deepStrictEqual(yield* after("update users set name = 'Bea'"), by("Bea"))
+            assert.deepStrictEqual(
+              yield* after("insert into users values (2, 'Cy'); update todos set author = 2"),
+              by("Cy")
+            )
           })
           yield* Effect.provide(
             name === "audited" ? GhostDB.auditAll(program) : program,
