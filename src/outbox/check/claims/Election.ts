@@ -1,6 +1,14 @@
 /**
  * Decides which cache takes a declared table's notes. Whoever applies a note deletes it, so a queue can serve only one
  * cache, its holder. A layer with another cache is a guest. A `Claim` is a stored format.
+ *
+ * **Invariant: only the last of a claim's holders takes notes, and before it deletes one, every earlier holder has got
+ * a new mark.** So a cache that gets the claim back can tell whether it has missed a change.
+ *
+ * For example, production checks first, and the holders are [production]. A laptop then starts, and is a guest.
+ * Production stops for a deploy, so the laptop stands in: [production, laptop]. Before the laptop deletes a note,
+ * {@link taking} gives production a new mark. Production returns, and the holders are [production] again at once. If its
+ * mark is new, it invalidates the table, and otherwise it keeps its entries.
  */
 import * as TagIds from "../../../cache/tags/TagIds.js"
 import { timeLimits } from "../../../tables/connection/TimeLimits.js"
