@@ -14,7 +14,7 @@ if (chosen !== undefined) {
   const list = [
     "npm run lab -- NAME [ARGUMENT...]",
     "",
-    ...laboratories.map(({ file, name, purpose }) => `${name.padEnd(17)}${file.padEnd(22)}${purpose}`),
+    ...laboratories.map(({ file, name, purpose }) => `${name.padEnd(17)}${file.padEnd(24)}${purpose}`),
     "",
     "The files are in test/lab, and the comment at the top of each explains its arguments."
   ].join("\n")

@@ -95,7 +95,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           const { batches, resolver } = yield* resolving
           const used = isMarked ? Resolver.forCallers(resolver) : resolver
           const query = PgCache.query("q", (id) => Effect.request(request({ id }), used), ofNobody)
-          const readAll = Effect.forEach([1, 2, 1], (id) => query(id), { batching: true, concurrency: "unbounded" })
+          const readAll = Effect.forEach([1, 2, 1], (id) => query(id), { batching: true })
           assert.deepStrictEqual(yield* readAll, ["Ada", "Bob", "Ada"])
           assert.deepStrictEqual(batches, [[1, 2]])
           yield* readAll
