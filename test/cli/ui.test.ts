@@ -1,7 +1,7 @@
 /** What the server of `ghostdb ui` answers; its page is tested in a browser, by `npm run test:ui`. */
 import { appendFileSync } from "node:fs"
 import { type RequestOptions, request } from "node:http"
-import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
+import { afterAll, assert, beforeAll, describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { axisTop, summed, timeLines, timeRange } from "../../src/cli/commands/ui/page/series.js"
 import { summary } from "../../src/cli/commands/ui/page/summary.js"
@@ -10,8 +10,11 @@ import { summarize } from "../../src/cli/reports/sumReports.js"
 import { takeSnapshot } from "../../src/cli/reports/takeSnapshot.js"
 import * as MonitorState from "../../src/client/operator/MonitorState.js"
 import { WatchdogMetrics } from "../../src/core/model/Metrics.js"
+import { clientOf } from "../support/clients.js"
+import { patient } from "../support/patient.js"
 import { until } from "../support/until.js"
 import { cluster, fileOf, live } from "./scene.js"
+import { database, userOf } from "./sharedQueries.js"
 import { build, start } from "./support.js"
 
 let main = ""
@@ -110,6 +113,21 @@ describe("a request of the page", () => {
         const answer: unknown = yield* post(path, { key: "", value: "1", ttl: "" })
         assert.deepStrictEqual(answer, { status: 422, document: { error: "a key is needed" } })
       }
+    })
+  )
+
+  live("shows the entry that a query of PgCache has shared", () =>
+    Effect.gen(function* () {
+      const { file, servers } = yield* cluster()
+      const { share } = yield* Effect.acquireRelease(Effect.promise(database), ({ close }) => Effect.promise(close))
+      yield* share(clientOf(servers, patient), userOf(7))
+      const { post } = yield* ui(file)
+      expect((yield* post("lookup", { key: "user:7" })).document).toMatchObject({
+        found: true,
+        isEnvelope: true,
+        entries: [{ state: "unconfirmed", lines: expect.arrayContaining([["rows", '"users/id=7", "teams"']]) }]
+      })
+      expect((yield* post("lookup", { key: "user:8" })).document).toMatchObject({ found: false })
     })
   )
 

@@ -10,6 +10,7 @@ import { type CacheOptions, redisUrlsOf, refuseRedisOptions, underPrefix, withRe
 import { replicasOf, topologyNow, withConnections } from "../connect/nodeClient.js"
 import * as View from "../entries/EntryView.js"
 import * as InspectEntry from "../entries/InspectEntry.js"
+import * as QueryEntry from "../entries/QueryEntry.js"
 import { keyOf } from "../line/tenant.js"
 import { NegativeAnswer, UsageError } from "../terminal/exit.js"
 import { escapeControls, print, toJson } from "../terminal/output.js"
@@ -57,37 +58,43 @@ export const explain = Effect.fnUntraced(function* (
     return yield* new UsageError({ message: `KEY is the whole key, which begins with ${toJson(clearable)}` })
   }
   const own = keyOf(owner, key)
-  const show = Effect.fnUntraced(function* (findPlace: Effect.Effect<Place, never, GhostDB>) {
+  const show = Effect.fnUntraced(function* (findPlace: (key: string) => Effect.Effect<Place, never, GhostDB>) {
     const db = yield* GhostDB
     const stored = yield* db.get(own)
-    const found = Option.isSome(stored)
-    const { keptFor, server = null, ...place } = yield* findPlace
-    const explained = found ? yield* InspectEntry.explain(db, owner, key, stored.value, clearable) : []
+    const ofQuery = yield* QueryEntry.get(db, own)
+    const found = Option.isSome(stored) || ofQuery !== undefined
+    const { keptFor, server = null, ...place } = yield* findPlace(Option.isSome(stored) ? own : (ofQuery?.key ?? own))
+    const explained = Option.isSome(stored) ? yield* InspectEntry.explain(db, owner, key, stored.value, clearable) : []
     const now = yield* Clock.currentTimeMillis
-    const entries = explained.map((one) => View.documentOf(one, keptFor, now))
+    const ofStores = explained.map((one) => View.documentOf(one, keptFor, now))
+    const ofQueries = ofQuery === undefined ? [] : [QueryEntry.documentOf(ofQuery.entry, now)]
+    const entries = [...ofStores, ...ofQueries]
     const head: ReadonlyArray<View.Line> = [
       ["key", `${toJson(key)}${found ? "" : yield* underPrefix(connection)}`],
       nodeLine(place),
       ["server", server ?? ""],
       ["state", entries.length > 0 ? "" : View.missing]
     ]
-    const blocks = entries.map((entry) =>
-      View.linesOf(entry, now, { hint: clearable === undefined ? "give --clearable PREFIX" : undefined })
-    )
+    const hint = clearable === undefined ? "give --clearable PREFIX" : undefined
+    const blocks = [
+      ...ofStores.map((entry) => View.linesOf(entry, now, { hint })),
+      ...ofQueries.map((entry) => QueryEntry.linesOf(entry))
+    ]
     yield* print(json ? toJson({ key, found, ...place, server, entries }) : [head, ...blocks].map(block).join("\n\n"))
     if (!found) return yield* new NegativeAnswer({ message: "" })
   })
   const store = redisUrlsOf(connection)
   if (store !== undefined) {
-    const located = Effect.flatMap(GhostDB, (db) => InspectEntry.locateOnRedis(db, own))
-    const onRedis = Effect.map(located, (found) => ({ ...found, node: null, replicated: false, standsInFor: null }))
+    const located = (key: string) => Effect.flatMap(GhostDB, (db) => InspectEntry.locateOnRedis(db, key))
+    const onRedis = (key: string) =>
+      Effect.map(located(key), (found) => ({ ...found, node: null, replicated: false, standsInFor: null }))
     return yield* withRedis(connection, store, show(onRedis))
   }
   yield* refuseRedisOptions(connection)
   yield* withConnections(connection, (connections, nodes) =>
-    show(
-      Effect.flatMap(placeOf(own, replicasOf(connection, nodes)), (place) =>
-        Effect.map(locate(connections, place.node, own), (located) => ({ ...place, ...located }))
+    show((key) =>
+      Effect.flatMap(placeOf(key, replicasOf(connection, nodes)), (place) =>
+        Effect.map(locate(connections, place.node, key), (located) => ({ ...place, ...located }))
       )
     )
   )

@@ -42,7 +42,10 @@ const causeOf = (cause: InspectEntry.EndedBy, now: number, hint: string | undefi
   return [cause.keepsStale ? "stale by" : "ended by", `${who}, ${when}${doubt}`]
 }
 
-const timeLeft = ({ endedBy, leftMillis: left }: ReturnType<typeof documentOf>): string => {
+export const timeLeft = ({
+  endedBy,
+  leftMillis: left
+}: Pick<ReturnType<typeof documentOf>, "endedBy" | "leftMillis">): string => {
   if (left === null) return "unknown: neither the entry nor this server tells"
   if (left !== "forever" && left <= 0) return `none: its TTL ended ${span(-left)} ago`
   if (left === "forever") return endedBy.length > 0 ? "none" : "forever"

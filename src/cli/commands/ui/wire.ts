@@ -44,9 +44,9 @@ export interface Stores {
   readonly isUnread: boolean
 }
 
-/** An entry as its store sees it. */
+/** An entry as its store sees it. That of a query of `PgCache` is `unconfirmed` until its TTL ends. */
 export interface ShownEntry {
-  readonly state: "fresh" | "stale" | "ended"
+  readonly state: "fresh" | "stale" | "ended" | "unconfirmed"
   readonly lines: ReadonlyArray<readonly [name: string, text: string]>
 }
 
@@ -58,7 +58,7 @@ export interface KeyLookup {
   /** What is stored, as indented JSON. It is empty where nothing was found. */
   readonly value: string
   /**
-   * Whether the stored JSON is a store's envelope, which wraps the cached value together with data such as its expiry.
+   * Whether the stored JSON is an envelope, which wraps the cached value together with data such as its expiry.
    */
   readonly isEnvelope?: boolean
   /** A key has an entry for each version of its store's schema. */

@@ -13,7 +13,7 @@ const answer = async <A>(path: string, body: object, show: (reply: A) => Readonl
   byId("answer").replaceChildren(...shown)
 }
 
-const colours = { fresh: "live", stale: "slow", ended: "dead" }
+const colours = { fresh: "live", stale: "slow", ended: "dead", unconfirmed: "" }
 
 const entryList = ({ lines, state }: ShownEntry): HTMLElement =>
   element(

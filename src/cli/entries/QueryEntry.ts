@@ -1,0 +1,84 @@
+/**
+ * Describes an entry that the processes of `PgCache.layerShared` share. Its readers judge it by PostgreSQL's log, which
+ * the command does not have, so it can tell only whether the TTL is over.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.js"
+import type { Json } from "../../core/model/Json.js"
+import type { SharedEntry } from "../../pgcache/read/SharedTier.js"
+import { toJson } from "../terminal/output.js"
+import { type Line, timeLeft } from "./EntryView.js"
+
+const hasFields = Schema.is(
+  Schema.Struct({
+    tags: Schema.Array(Schema.String),
+    epoch: Schema.String,
+    snapshot: Schema.String,
+    expiresAt: Schema.NullOr(Schema.Number),
+    schema: Schema.String,
+    version: Schema.String
+  })
+)
+
+const isEntry = (json: Json): json is Json & SharedEntry => hasFields(json) && "value" in json
+
+/**
+ * Reads the entry of the query whose key is spelled like a store's `key`, which has its namespace in it. It may be on
+ * another server than the store's, whose failure must not fail the lookup of a store's entry.
+ */
+export const find = <Read extends { readonly stored: Option.Option<Json> }, E>(
+  key: string,
+  read: (key: string) => Effect.Effect<Read, E>
+) =>
+  Effect.match(read(ReservedKeys.ofQuery(key)), {
+    onFailure: () => undefined,
+    onSuccess: (found) => {
+      const entry = Option.getOrNull(found.stored)
+      return isEntry(entry) ? { ...found, entry } : undefined
+    }
+  })
+
+/** {@link find} by a client. The result has the key under which the servers have the entry. */
+export const get = (db: GhostDBService, key: string) =>
+  find(key, (key) => Effect.map(db.get(key), (stored) => ({ key, stored })))
+
+/** An entry as `--json` prints it. It has the members of a store's entry, and the snapshot from before its load. */
+export const documentOf = ({ expiresAt, snapshot, tags, value, version }: SharedEntry, now: number) => ({
+  version,
+  kind: "query",
+  state: (expiresAt ?? Infinity) > now ? ("unconfirmed" as const) : ("ended" as const),
+  ageMillis: null,
+  leftMillis: expiresAt === null ? ("forever" as const) : expiresAt - now,
+  tags,
+  endedBy: [],
+  value,
+  snapshot
+})
+
+const states = {
+  unconfirmed: "unconfirmed: each process judges it by PostgreSQL's log, which this command does not read",
+  ended: "ended: a miss for its query"
+}
+
+/** The whole tables and the values that some tags name. The other tags follow from those. */
+const rowsOf = (tags: ReadonlyArray<string>) =>
+  tags.filter((tag) => tag.includes("=") || !tag.includes("/")).map((tag) => tag.slice(TableTagPrefix.prefix.length))
+
+/** The lines that describe an entry. `indent` is the indentation of the value's JSON. */
+export const linesOf = (entry: ReturnType<typeof documentOf>, indent?: number): ReadonlyArray<Line> => [
+  ["query", `shared by PgCache${entry.version === "auto" ? "" : `, in the version ${toJson(entry.version)}`}`],
+  ["value", toJson(entry.value, indent)],
+  ["state", states[entry.state]],
+  ["time left", timeLeft(entry)],
+  [
+    "rows",
+    rowsOf(entry.tags)
+      .map((rows) => toJson(rows))
+      .join(", ") || "none"
+  ],
+  ["snapshot", entry.snapshot]
+]
