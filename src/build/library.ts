@@ -2,11 +2,11 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, relative } from "node:path"
-import { transform } from "esbuild"
+import { build, transform } from "esbuild"
 import { declarationsIn } from "./declarations.js"
-import type { Edition } from "./editions.js"
+import { type Edition, entryPoints } from "./editions.js"
 import { writeEntries } from "./entries.js"
-import { filesIn, write } from "./files.js"
+import { write } from "./files.js"
 import { compile } from "./run.js"
 
 /**
@@ -14,6 +14,26 @@ import { compile } from "./run.js"
  * `removeComments` is not used, because it would also remove the annotations by which bundlers drop unused calls.
  */
 const withoutComments = async (code: string): Promise<string> => (await transform(code)).code
+
+/**
+ * The compiled modules in `folder` that an entry point loads. The others have only types, or serve only the command,
+ * whose bundle has its own copy.
+ */
+const modulesIn = async (folder: string): Promise<ReadonlyArray<string>> => {
+  const { metafile } = await build({
+    absWorkingDir: folder,
+    entryPoints: entryPoints.map(({ module }) => `./${module}.js`),
+    outdir: "unused",
+    bundle: true,
+    splitting: true,
+    packages: "external",
+    format: "esm",
+    metafile: true,
+    write: false,
+    logLevel: "error"
+  })
+  return Object.keys(metafile.inputs).map((file) => join(folder, file))
+}
 
 /**
  * Compiles an edition, and writes its modules, declarations and entry points. `project` is the path of its tsconfig.
@@ -24,7 +44,7 @@ export const buildLibrary = async (project: string, edition: Edition): Promise<v
   try {
     await compile(project, compiled)
     await Promise.all(
-      filesIn(compiled, ".js").map(async (file) => publish(file, await withoutComments(readFileSync(file, "utf8"))))
+      (await modulesIn(compiled)).map(async (file) => publish(file, await withoutComments(readFileSync(file, "utf8"))))
     )
     for (const { file, text } of declarationsIn(compiled, edition)) publish(file, text)
   } finally {
