@@ -73,10 +73,10 @@ const main = Effect.gen(function* () {
       ...lines.map(({ counts, label, other, own }) => [
         label,
         grouped(own),
-        grouped(other),
-        (own / other).toFixed(3),
-        String(limitOf(label, recorded, previous)),
-        counts === undefined ? "" : `${listed(counts[0])} (${listed(counts[1])})`
+        ...(other === undefined
+          ? ["", "", ""]
+          : [grouped(other), (own / other).toFixed(3), String(limitOf(label, recorded, previous))]),
+        counts === undefined ? "" : listed(counts[0]) + (counts[1] === undefined ? "" : ` (${listed(counts[1])})`)
       ])
     ])
   )

@@ -1,20 +1,22 @@
 /** The budgets of a writer's wait, a miss and a confirmed hit. */
+import { existsSync } from "node:fs"
+import { join } from "node:path"
 import { Effect } from "effect"
 import { scriptIn } from "../compile.js"
 import type { Database } from "../guide/places.js"
 import { script } from "../processes.js"
 import { median } from "../report.js"
 import { seed } from "../service/data.js"
-import type { Message } from "../service/paths.js"
+import type { Message } from "../service/paths/rounds.js"
 import { steady } from "./steady.js"
 import type { Line } from "./verdict.js"
 
 const rounds = { warmUp: 4, measured: 3 }
 
-const budgetsOf = Effect.fnUntraced(function* (from: string, places: Database["places"]) {
+const budgetsOf = Effect.fnUntraced(function* (from: string, part: string, places: Database["places"]) {
   const { place } = yield* places
-  const { ask, receive } = yield* script(scriptIn(from, "service/paths"), [JSON.stringify(place)], steady(from))
-  // The casts state what `service/paths.ts` sends.
+  const { ask, receive } = yield* script(scriptIn(from, `service/paths/${part}`), [JSON.stringify(place)], steady(from))
+  // The casts state what `service/paths/rounds.ts` sends.
   const labels = (yield* receive) as ReadonlyArray<string>
   const bytes = yield* Effect.forEach(labels, (label) => {
     const round = Effect.map(ask({ label, measure: "bytes" } satisfies Message), Number)
@@ -29,13 +31,22 @@ const budgetsOf = Effect.fnUntraced(function* (from: string, places: Database["p
 /** A line for each path. `own` and `other` are compiled checkouts. */
 export const measure = Effect.fnUntraced(function* ({ placesWith }: Database, own: string, other: string) {
   const places = yield* placesWith("paths", seed)
-  const [ofOwn, ofOther] = yield* Effect.all([budgetsOf(own, places), budgetsOf(other, places)], { concurrency: 2 })
-  return ofOwn.map(
-    ({ bytes, counts, label }, at): Line => ({
-      label,
-      own: bytes,
-      other: ofOther[at]!.bytes,
-      counts: [counts, ofOther[at]!.counts]
-    })
-  )
+  const lines = yield* Effect.forEach(["outbox", "pgcache"], (part) => {
+    const ofOther = existsSync(join(other, "src", part)) ? budgetsOf(other, part, places) : Effect.succeed([])
+    return Effect.zipWith(
+      budgetsOf(own, part, places),
+      ofOther,
+      (ofOwn, ofOther) =>
+        ofOwn.map(
+          ({ bytes, counts, label }, at): Line => ({
+            label,
+            own: bytes,
+            other: ofOther[at]?.bytes,
+            counts: [counts, ofOther[at]?.counts]
+          })
+        ),
+      { concurrent: true }
+    )
+  })
+  return lines.flat()
 })

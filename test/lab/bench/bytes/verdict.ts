@@ -4,9 +4,10 @@
 export interface Line {
   readonly label: string
   readonly own: number
-  readonly other: number
+  /** It is undefined if the other checkout lacks the feature, and the line then has no limit. */
+  readonly other: number | undefined
   /** The fibers, scopes and timers of a call, in this checkout and in the other. They decide nothing. */
-  readonly counts?: readonly [own: ReadonlyArray<number>, other: ReadonlyArray<number>]
+  readonly counts?: readonly [own: ReadonlyArray<number>, other: ReadonlyArray<number> | undefined]
 }
 
 /** A rise above the {@link tolerance} that is accepted. */
@@ -31,7 +32,7 @@ export const limitOf = (label: string, rises: ReadonlyArray<Rise>, release: stri
 /** A sentence for each line that is above its limit, and for each record that does not apply. */
 export const faultsOf = (lines: ReadonlyArray<Line>, rises: ReadonlyArray<Rise>, release: string): Array<string> => [
   ...lines.flatMap(({ label, other, own }) => {
-    const [ratio, limit] = [own / other, limitOf(label, rises, release)]
+    const [ratio, limit] = [own / (other ?? own), limitOf(label, rises, release)]
     return ratio <= limit ? [] : [`"${label}" allocates ${ratio.toFixed(3)} times as much, and its limit is ${limit}.`]
   }),
   ...rises.flatMap(({ against, line }) => {
