@@ -91,6 +91,28 @@ const bundledBy = async (program: string) => {
   )
 }
 
+describe("the module PgCache", () => {
+  it("needs no package but Effect, and no module of Node.js", async () => {
+    const { packages } = await loadedBy([sourceOf("PgCache")])
+    assert.include(packages, "effect/Effect")
+    assert.deepStrictEqual(
+      packages.filter((name) => !name.startsWith("effect/")),
+      []
+    )
+  })
+
+  it("adds neither the outbox nor a client to a bundle", async () => {
+    const bundled = await bundledBy(`import * as PgCache from "./src/pgcache/PgCache.ts"
+      const todos = PgCache.table("todos")
+      console.log(PgCache.layer([todos]), PgCache.migration([todos]), PgCache.query)`)
+    assert.include(bundled, "src/pgcache/log/Log.ts")
+    assert.deepStrictEqual(
+      bundled.filter((name) => /^src\/(outbox|client|redis|server)\//.test(name)),
+      []
+    )
+  })
+})
+
 describe("the module of the service", () => {
   it("has a function for each static of the tag", () => {
     const ofEveryClass = Object.getOwnPropertyNames(class {})
@@ -109,7 +131,7 @@ describe("the module of the service", () => {
       import * as Effect from "effect/Effect"
       Effect.runFork(Effect.provide(${effect}, GhostDBLive("gdb.conf")))`
     const policiesIn = (modules: ReadonlyArray<string>) =>
-      modules.filter((name) => /^src\/(cache|near|outbox)\//.test(name))
+      modules.filter((name) => /^src\/(cache|near|outbox|pgcache|tables)\//.test(name))
     const bundled = await bundledBy(programWith(`GhostDB.get("key")`))
     assert.include(bundled, "src/GhostDB.ts")
     assert.deepStrictEqual(policiesIn(bundled), [])

@@ -17,6 +17,9 @@ const typeTests = readdirSync(join(root, "test"), { recursive: true, encoding: "
 /** A module of an app that exports its stores, and values derived from them. */
 const stores = "test/fixtures/exported-stores"
 
+/** The same for tables, queries and layers of `PgCache`. */
+const queries = "test/fixtures/exported-queries"
+
 const prelude = `
 import { GhostDB } from "effect-ghostdb"
 interface Loose { readonly a: string; readonly b: number | undefined }
@@ -49,6 +52,11 @@ const withoutTtl = [
   `import { Schema } from "effect"; GhostDB.store("name", Schema.String, { staleFor: "1 hour" })`
 ]
 
+const withStoreOption = `import { Effect, Schema } from "effect"; import * as PgCache from "effect-ghostdb/PgCache"
+PgCache.query("name", (id: number) => Effect.succeed(id), {
+  args: Schema.Number, schema: Schema.Number, ttl: "1 hour", reads: () => [PgCache.table("todos").all], staleFor: "1 hour"
+})`
+
 const accepted = [
   `GhostDB.put("k", {} as Person)`,
   `GhostDB.put("k", [{} as Person])`,
@@ -59,14 +67,19 @@ const accepted = [
 const modulesOf = (statements: ReadonlyArray<string>): ReadonlyMap<string, string> =>
   new Map(statements.map((statement, at) => [`statement-${at}.ts`, prelude + statement]))
 
-const statements = [...refused.map(([statement]) => statement), unknown, ...accepted, ...withoutTtl]
+const statements = [...refused.map(([statement]) => statement), unknown, ...accepted, ...withoutTtl, withStoreOption]
 
 /** Everything that is compiled with the project's own options. */
 let compiled: Compiled
 
 beforeAll(async () => {
   compiled = await compile(modulesOf(statements), {
-    files: [`${stores}.ts`, ...typeTests.map((file) => `test/${file}`), ...entries.map(({ source }) => source)],
+    files: [
+      `${stores}.ts`,
+      `${queries}.ts`,
+      ...typeTests.map((file) => `test/${file}`),
+      ...entries.map(({ source }) => source)
+    ],
     options: { noEmit: false, declaration: true, emitDeclarationOnly: true }
   })
 })
@@ -110,6 +123,13 @@ describe("declarations", () => {
     const written = compiled.declarations.get(`${stores}.d.ts`) ?? ""
     assert.match(written, /export declare const users: import\("effect-ghostdb"\)\.Store<User, /)
     assert.notMatch(written, /import\("(?!effect-ghostdb"|effect\/|effect")/)
+  })
+
+  it("of a module that exports queries name only public types", () => {
+    deepStrictEqual((compiled.problems.get(`${queries}.ts`) ?? []).map(show), [])
+    const written = compiled.declarations.get(`${queries}.d.ts`) ?? ""
+    assert.match(written, /export declare const titlesOf: PgCache\.Query</)
+    assert.notMatch(written, /import\("(?!effect-ghostdb["/]|@?effect\/|effect")/)
   })
 
   /** The declarations that an importer of `source` reads. */
@@ -210,6 +230,10 @@ describe("compiler errors", () => {
       assert.include(said, "Property 'ttl' is missing")
       assert.isBelow(said.length, 450)
     }
+  })
+
+  it("a query of PgCache with an option of stores is refused with the reason", () => {
+    assert.include(verdicts(compiled, statements).get(withStoreOption), "only stores and Outbox.query have this option")
   })
 
   it("an unknown value is refused as not being Json", () => {

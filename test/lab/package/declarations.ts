@@ -22,8 +22,14 @@ const errorsOf = async (folder: string, files: Readonly<Record<string, string>>,
 
 /** A library that exports values of the package compiles, and its own declarations name nothing private. */
 const rightEdition = async (folder: string, edition: Edition) => {
-  const library = `import { Schema } from "effect"
+  const library = `import { Effect, Schema } from "effect"
 import { GhostDB, GhostDBLive, KeyError, Ring } from "${support.nameOf(edition)}"
+import * as PgCache from "${support.nameOf(edition)}/PgCache"
+export const todos = PgCache.table("todos", { id: "integer" })
+export const titleOf = PgCache.query("title", (id: number) => Effect.succeed(String(id)), {
+  args: Schema.Number, schema: Schema.String, ttl: "1 hour", reads: (id) => [todos.where({ id })]
+})
+export const layerOn = (driver: PgCache.Driver) => PgCache.layer([todos], { driver })
 export const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
 export const parts = { ...Ring, live: GhostDBLive, get: GhostDB.get, flush: GhostDB.flush, KeyError }`
   const errors = await errorsOf(folder, { "library.mts": library }, "--declaration", "--skipLibCheck", "false")

@@ -11,7 +11,7 @@ import { join } from "node:path"
 import process from "node:process"
 import { parseArgs, stripVTControlCharacters } from "node:util"
 import { Effect } from "effect"
-import { build } from "esbuild"
+import { build, transform } from "esbuild"
 import { root } from "../../docs/snippets.js"
 import { freePort } from "../../support/ports.js"
 import { type Edition, editions, translated, translating } from "./editions.js"
@@ -134,8 +134,8 @@ const denoCommand = async (version?: string) => [await tools.deno(version), "run
 
 /** The oldest versions that `examples/guide/runtimes.md` names, and the newest. */
 const ends = [
-  { end: "oldest", bun: "1.2.16", deno: "2.8.0" },
-  { end: "newest", bun: "1", deno: "2" }
+  { end: "oldest", node: "20.15", bun: "1.2.16", deno: "2.8.0" },
+  { end: "newest", node: "latest", bun: "1", deno: "2" }
 ]
 
 // Package managers
@@ -144,7 +144,7 @@ const managers = async (tarball: string, { edition, served }: Project) => {
   // package.json names these only in `peerDependenciesMeta`. The strict package managers must link them all the same.
   const optional = edition === 3 ? { "@effect/platform": "0", "@effect/experimental": "0", "@effect/sql": "0" } : {}
   const dependencies = { "effect-ghostdb": `file:${tarball}`, effect: String(edition), ...optional }
-  const adapters = ["KeyValueStore", "Persistence", "Outbox"].map(
+  const adapters = ["KeyValueStore", "Persistence", "PgCache", "Outbox"].map(
     (name) => `import "${support.nameOf(edition)}/${name}"\n`
   )
   const program = async (
@@ -311,6 +311,34 @@ const audits = async (tarball: string, edition: Edition) => {
   }
 }
 
+/** Runs `PgCache` on PGlite, on the oldest and the newest Node.js, Bun and Deno. */
+const pgcache = async (tarball: string, edition: Edition) => {
+  const path = makeFolder(`pgcache-${edition}`, {})
+  await install(path, tarball, `effect@${edition}`, "@electric-sql/pglite")
+  const source = translated(
+    edition,
+    "pgcache.ts",
+    readFileSync(join(root, "test/lab/package/entries/pgcache.ts"), "utf8")
+  )
+  writeFileSync(join(path, "pgcache.mjs"), (await transform(source, { loader: "ts" })).code)
+  for (const { bun, deno, end, node } of ends) {
+    const commands = {
+      "Node.js": async () => [await tools.node(node)],
+      Bun: async () => [await tools.bun(bun)],
+      Deno: () => denoCommand(deno)
+    }
+    for (const [name, commandOf] of Object.entries(commands)) {
+      await cell(`runtimes, Effect ${edition}`, `${end} ${name}, PgCache on PGlite`, async () => {
+        const [command = "", ...args] = await commandOf()
+        const printed = await support.succeed(command, [...args, "pgcache.mjs"], path)
+        // On Node.js 20.15, the audit first warns that it cannot follow promises.
+        ok(printed.endsWith("passed\n"), printed)
+        return "passes"
+      })
+    }
+  }
+}
+
 const runtimes = async (project: Project) => {
   const { edition, served } = project
   const contract = (name: string, entry: "live" | "fetch", command: () => Promise<ReadonlyArray<string>>) =>
@@ -431,6 +459,7 @@ const tryEdition = async (tarball: string, edition: Edition) => {
     const groups = {
       runtimes: () => runtimes(project),
       audits: () => audits(tarball, edition),
+      pgcache: () => pgcache(tarball, edition),
       peers: () => peers(tarball, project),
       managers: () => managers(tarball, project),
       typescript: () => typescript(tarball, edition),
