@@ -61,6 +61,12 @@ const searches = {
   "composite key multiple arguments": "guide/keys-and-values.html#composite-keys",
   "connection pool exhausted": "guide/outbox.html#if-the-connection-pool-is-exhausted",
   "soft delete": "guide/declarations.html#soft-deletes",
+  "cache per user": "guide/recipes.html#a-cache-per-user",
+  "429 too many requests": "guide/stale-values.html#limit-the-reloads",
+  "neon serverless postgres": "guide/pgcache.html#neon",
+  "without redis": "guide/client.html#without-a-server",
+  uninstall: "guide/pgcache.html#uninstall",
+  "uninstall outbox": "guide/outbox-administration.html#remove-the-outbox-and-its-triggers",
   NoMoreServers: "guide/errors.html",
   'Error: Dynamic require of "events" is not supported': "guide/errors.html#dynamic-require-of-events",
   "GhostDB has another ring than other clients": "guide/errors.html#another-program-misses-my-entries"

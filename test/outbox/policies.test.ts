@@ -1,4 +1,4 @@
-/** The guide's example of row-level security runs as pasted, for a role that is no superuser. */
+/** The guide's example of row-level security runs as pasted, and with the outbox, for a role that is no superuser. */
 import { readFileSync } from "node:fs"
 import { inspect } from "node:util"
 import { SqlClient } from "@effect/sql"
@@ -37,7 +37,19 @@ const edited = (code: string, edits: ReadonlyArray<Edit>) =>
     return text.replace(part, () => replacement)
   }, code)
 
-const example = programWith(page, "export const Live").code
+const asPasted = programWith(page, "export const Live").code
+
+/** The example with the outbox in place of `PgCache`, as the page describes it. */
+const example = edited(asPasted.replaceAll("PgCache", "Outbox"), [
+  [/^/, 'import { Transactions } from "effect-ghostdb"\n'],
+  [/pool\(10\)/, "pool(10).pipe(Transactions.track(PgClient.PgClient, { singleWrites: true }))"]
+])
+
+const withExecute: Edit = [
+  /$/,
+  "export const execute = (text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"
+]
+const patient: Edit = [/connectTimeout: ".*?"/, 'connectTimeout: "1 minute"']
 
 /** The pool and `Db` of the outbox's set-up with a driver. */
 const wrappedPool = /^function discard.*?^const Database = .*?$/ms.exec(
@@ -46,12 +58,7 @@ const wrappedPool = /^function discard.*?^const Database = .*?$/ms.exec(
 
 /** Each service has one connection, so that a setting which outlives its transaction meets the next statement. */
 const services = {
-  "Effect SQL": edited(example, [
-    [/connectTimeout: ".*?"/, 'connectTimeout: "1 minute"'],
-    [/pool\(10\)/, "pool(1)"],
-    [/GhostDBLive\(.*?\)/, "Layer.empty"],
-    [/$/, "export const execute = (text) => Effect.flatMap(PgClient.PgClient, (sql) => sql.unsafe(text))"]
-  ]),
+  "Effect SQL": edited(example, [patient, [/pool\(10\)/, "pool(1)"], withExecute]),
   Drizzle: edited(example, [
     [/const sql = yield.*/, "const db = yield* Db"],
     [/const query = .*/, 'const query = async (tx) => (await tx.execute("select title from drafts order by 1")).rows'],
@@ -137,17 +144,43 @@ const serving = (
     const [written] = write(`policies-${copies++}`, [{ source: page, code: edited(code, [[/process\.env/, env]]) }])
     const service: Service = yield* promised(() => import(written!.file))
     yield* service.migrate
+    const hasOutbox = code.includes("Outbox")
     // A poll that applied the migration's notes late would cost a test its hits.
-    yield* outside("delete from ghostdb.ghostdb_outbox")
+    if (hasOutbox) yield* outside("delete from ghostdb.ghostdb_outbox")
     const readAll = Effect.forEach(users, service.listDrafts, { concurrency: "unbounded" })
     yield* Effect.provide(
-      Effect.zipRight(isStarted, test({ ...service, outside, readAll })),
+      Effect.zipRight(hasOutbox ? isStarted : Effect.void, test({ ...service, outside, readAll })),
       Layer.provideMerge(service.Live, cache)
     )
   }).pipe(Effect.scoped)
 
 describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
+    it.effect("follows memberships at once with PgCache, and a changed policy once all entries are dropped", () =>
+      serving(edited(asPasted, [patient, withExecute]), ({ execute, outside, readAll }) =>
+        Effect.gen(function* () {
+          expect(yield* readAll).toEqual(ownDrafts)
+          yield* outside(revoke)
+          expect(yield* readAll).toEqual(withoutAnn)
+          yield* outside(grant)
+          expect(yield* readAll).toEqual(ownDrafts)
+          yield* execute("alter policy own_drafts on drafts using (false)")
+          expect(yield* readAll).toEqual(ownDrafts)
+          yield* execute(/^select nextval.*$/m.exec(readFileSync("examples/guide/pgcache.md", "utf8"))![0])
+          expect(yield* readAll).toEqual([[], [], [], []])
+        })
+      )
+    )
+
+    it.effect("passes the audit of PgCache only if it names the membership", () =>
+      Effect.gen(function* () {
+        const code = edited(asPasted, [patient, [/layer\(tables\)/, "layer(tables, { audit: true })"]])
+        yield* serving(code, ({ listDrafts }) => listDrafts(ann))
+        const forgetful = serving(edited(code, [withoutMembership]), ({ listDrafts }) => listDrafts(ann))
+        expect(yield* failureOf(forgetful)).toContain("reads the table memberships without declaring")
+      })
+    )
+
     for (const [name, code] of Object.entries(services)) {
       it.effect(`caches each user's own rows, and follows memberships and writes, with ${name}`, () =>
         serving(code, ({ addDraft, execute, listDrafts, outside, readAll }) =>
