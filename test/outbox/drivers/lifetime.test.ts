@@ -40,7 +40,7 @@ it("Outbox.driver and the layer's option refuse what is no driver, and say what 
     ["postgres://localhost", /Pool or Client of pg/],
     [Promise.resolve(), /await it/],
     [{ query() {}, connect() {} }, /Pool or Client of pg/],
-    [{ transaction() {}, select() {} }, /Give the library what Outbox.driver returns/],
+    [{ transaction() {}, select() {} }, /not a library's object. Pass the library's driver/],
     [Object.assign(() => {}, { unsafe() {}, withTransaction() {} }), /Transactions.track/]
   ]
   for (const [driver, message] of refused) {
