@@ -1,0 +1,143 @@
+/** With `audit: true`, each mistake is a defect of its read, and again of the layer's end. */
+import { assert, describe, layer } from "@effect/vitest"
+import { Context, Effect, Schema } from "effect"
+import * as PgCache from "effect-ghostdb/PgCache"
+import { isInstalled } from "../support/postgres.js"
+import { listBy, ofUser, on, onEffectSql, posts, select, type Verdict } from "./audited.js"
+import { type Library, libraries } from "./libraries.js"
+import { serverLayer, users } from "./support.js"
+
+class CurrentUser extends Context.Tag("test/pgcache/CurrentUser")<CurrentUser, number>() {}
+
+const dateOf = (db: Library) =>
+  PgCache.query("date", (id: number) => Effect.as(select(db, ofUser)(id), { at: new Date(0) }), {
+    args: Schema.Number,
+    schema: Schema.Struct({ at: Schema.Date }),
+    ttl: "1 hour",
+    reads: (id) => [users.where({ id })]
+  })
+
+type Mistake = readonly [RegExp, (db: Library) => Effect.Effect<unknown, unknown, PgCache.PgCache>]
+
+const wrongWhere: Mistake = [
+  /"list" reads rows of the table posts that its where on author does not name/,
+  (db) => listBy(select(db, "select name from posts where id = ?"), (author) => [posts.where({ author })])(2)
+]
+
+/** The audit finds these by the statements of a load. */
+const inStatements: Record<string, Mistake> = {
+  "an undeclared table": [
+    /"list" reads the table teams without declaring that.*PgCache\.reads/,
+    (db) => listBy(select(db, "select users.name from users join teams on teams.name = team where id = ?"))(1)
+  ],
+  "a wrong where": wrongWhere,
+  "an ignored column": [
+    /"list" reads the ignored column views of the table posts/,
+    (db) => listBy(select(db, "select views as name from posts where author = ?"), () => [posts.all])(1)
+  ],
+  "a wrong where in a query inside another": [
+    wrongWhere[0],
+    (db) => listBy(() => Effect.as(wrongWhere[1](db), []), undefined, { name: "outer" })(1)
+  ]
+}
+
+const others: Record<string, Mistake> = {
+  "a table that the layer lacks": [
+    /"list" names the table "teams", which the layer lacks/,
+    (db) => listBy(select(db, "select name from teams"), () => [PgCache.table("teams").all])(1)
+  ],
+  "a user from the context": [
+    /"list" has served a value that differs from a fresh load.*user from the context/,
+    (db) => {
+      const own = listBy(
+        () => Effect.flatMap(CurrentUser, select(db, ofUser)),
+        () => [users.all]
+      )
+      return Effect.forEach([1, 2], (user) => Effect.provideService(own(0), CurrentUser, user))
+    }
+  ],
+  "two queries of one name": [
+    /"list" has served a value that differs from a fresh load.*two queries have this name/,
+    (db) =>
+      Effect.forEach([ofUser, "select team as name from users where id = ?"], (text) => listBy(select(db, text))(1))
+  ],
+  "a changed Date": [
+    /"date" has a value that a caller has changed, for .*, at \S*at\. /,
+    (db) => {
+      const read = dateOf(db)(1)
+      return Effect.zipRight(
+        Effect.map(read, ({ at }) => at.setTime(1)),
+        read
+      )
+    }
+  ],
+  "a missing migration": [
+    /"list" cannot be cached, because the schema "ghostdb_log" has no log.*PgCache\.migration/,
+    (db) => Effect.zipRight(db.run(PgCache.removal([users, posts])), listBy(select(db, ofUser))(1))
+  ],
+  "a trigger that was disabled just after a read": [
+    /"list" cannot be cached, because the triggers of .*users.* are missing, disabled or out of date/,
+    (db) => {
+      const read = listBy(select(db, ofUser))(1)
+      return Effect.all([read, db.run("alter table users disable trigger user"), read])
+    }
+  ]
+}
+
+const isFound = (report: RegExp) => (verdict: Verdict) => {
+  assert.match(verdict.ofReads, /GhostDB audit: the PgCache query/)
+  assert.match(verdict.ofReads, report)
+  assert.match(verdict.ofEnd, report)
+}
+
+describe.skipIf(!isInstalled)("with PostgreSQL", () => {
+  layer(serverLayer, { excludeTestServices: true })("an audit of PgCache", (it) => {
+    // Whether this is a finding depends on the drivers that the process has wrapped, so it comes first.
+    it.effect("says that it cannot see the statements of an unwrapped pool", () =>
+      Effect.map(
+        on("Drizzle on pg", (pool) => pool)((db) => listBy(select(db, ofUser))(1)),
+        ({ log, ofReads }) =>
+          assert.match(ofReads + log, /has sent no statement that the audit can see.*PgCache\.driver/)
+      )
+    )
+
+    for (const [name, audited] of Object.entries({ "Effect SQL": onEffectSql, "Drizzle on pg": on("Drizzle on pg") })) {
+      for (const [mistake, [report, program]] of Object.entries({ ...inStatements, ...others }))
+        it.effect(`on ${name} finds ${mistake}`, () => Effect.map(audited(program), isFound(report)))
+    }
+
+    for (const name of Object.keys(libraries).filter((name) => name !== "Drizzle on pg"))
+      it.effect(`on ${name} finds a wrong where`, () => Effect.map(on(name)(wrongWhere[1]), isFound(wrongWhere[0])))
+
+    const untracked = /"list" runs inside a transaction that is not tracked.*Transactions\.drizzle/
+    for (const name of Object.keys(libraries)) {
+      it.effect.each(["a load", "a hit"])(`on ${name} finds %s in an untracked transaction`, (kind) =>
+        on(name)((db) => {
+          const read = listBy(select(db, ofUser))(1)
+          return Effect.zipRight(kind === "a hit" ? read : Effect.void, db.untracked(read))
+        }).pipe(Effect.map(isFound(untracked)))
+      )
+    }
+
+    it.effect("raises a finding that a server has caught when the layer closes", () =>
+      Effect.map(
+        onEffectSql((db) => Effect.exit(wrongWhere[1](db))),
+        ({ ofEnd, ofReads }) => assert.deepStrictEqual([ofReads, wrongWhere[0].test(ofEnd)], ["", true])
+      )
+    )
+
+    it.effect("finds a value that was changed after its last read when the layer closes", () =>
+      Effect.map(
+        onEffectSql((db) => Effect.map(dateOf(db)(1), ({ at }) => at.setTime(1))),
+        ({ ofEnd }) => assert.match(ofEnd, /"date" has a value that a caller has changed/)
+      )
+    )
+
+    it.effect("warns of a query that reads the clock", () =>
+      Effect.map(
+        onEffectSql((db) => listBy(select(db, `${ofUser} and now() > '2000-01-01'`))(1)),
+        ({ log, ofEnd }) => assert.deepStrictEqual([ofEnd, /reads the clock/.test(log.join())], ["", true])
+      )
+    )
+  })
+})
