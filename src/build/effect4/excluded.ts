@@ -40,6 +40,7 @@ export const files: Readonly<Record<string, string>> = {
   "test/lab/package/": "packs the main line",
   "test/lab/mutants/": "mutates the main line",
   "test/released/": "the main line's releases",
+  "test/pgcache/move.test.ts": "runs a release of the main line",
   "test/redis/adapters.test.ts":
     "KeyValueStore and Persistence are written anew for Effect 4, with suites of their own",
   "test/docs/deploy.test.ts": "the files name the main line's version",

@@ -54,7 +54,7 @@ export const modules: Names = {
   ...moved("@effect/platform", "effect/persistence", ["KeyValueStore"]),
   ...moved("@effect/experimental", "effect/persistence", ["Persistence", "PersistedCache", "RateLimiter"]),
   ...moved("@effect/experimental", "effect/reactivity", ["Reactivity"]),
-  ...moved("@effect/sql", "effect/sql", ["SqlClient", "SqlError", "SqlSchema", "Statement"])
+  ...moved("@effect/sql", "effect/sql", ["Migrator", "SqlClient", "SqlError", "SqlSchema", "Statement"])
 }
 
 /** Modules that are replaced by a helper from `test/support`, only in the files under `test/`. */

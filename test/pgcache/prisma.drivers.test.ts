@@ -1,0 +1,68 @@
+/** Prisma 8 beside `PgCache`. It is no development dependency, so only the nightly stage `drivers` has it. */
+// @ts-nocheck: The package is not installed where the types are checked.
+import { existsSync } from "node:fs"
+import { assert, describe, layer, vi } from "@effect/vitest"
+import { Cause, Effect } from "effect"
+import { Transactions } from "effect-ghostdb"
+import * as PgCache from "effect-ghostdb/PgCache"
+import * as Postgres from "../support/postgres.js"
+import { listBy } from "./audited.js"
+import { drivers, promised, secondPool } from "./libraries.js"
+import { serverLayer, start, users } from "./support.js"
+
+const name = "@prisma/orm-postgres"
+const isInstalled = existsSync(`node_modules/${name}`) || existsSync(`../node_modules/${name}`)
+
+const prismaOn = (pg) =>
+  Effect.gen(function* () {
+    const { default: postgres } = yield* promised(() => import(`${name}/runtime`))
+    const { defineContract, postgres15, postgresDriver } = yield* promised(() => import(`${name}/contract-builder`))
+    const contract = defineContract(
+      { requiredCapabilities: [...postgres15, ...postgresDriver] },
+      ({ field, model, type }) => {
+        const fields = { id: field.column(type.Int()).id(), name: field.column(type.String()) }
+        return { models: { User: model("User", { fields }).sql({ table: "users" }) } }
+      }
+    )
+    // Prisma warns that its own migrations have not made this database.
+    const warnings = vi.spyOn(console, "warn").mockImplementation(() => {})
+    yield* Effect.addFinalizer(() => Effect.sync(() => warnings.mockRestore()))
+    return postgres({ contract, pg })
+  })
+
+const find = ({ orm }, id) => promised(async () => (await orm.public.User.where({ id }).all()).map(({ name }) => name))
+const rename = ({ orm }, name) => promised(() => orm.public.User.where({ id: 1 }).updateAll({ name }))
+
+describe.skipIf(!Postgres.isInstalled || !isInstalled)("PgCache beside Prisma 8", () => {
+  layer(serverLayer, { excludeTestServices: true })((it) => {
+    it.effect("on an unwrapped pool sees each commit, and nothing of a transaction that rolls back", () =>
+      Effect.gen(function* () {
+        const pool = yield* drivers.pg
+        const db = yield* prismaOn(pool)
+        const inProcess = yield* start(PgCache.layer([users], { driver: yield* secondPool(pool) }))
+        const readBy = (client) => inProcess(listBy((id) => find(client, id))(1))
+        const transaction = Transactions.fromCallback((body) => db.transaction(body))
+        yield* readBy(db)
+        const undone = transaction((tx) =>
+          Effect.flatMap(Effect.zipRight(rename(tx, "Nobody"), readBy(tx)), Effect.fail)
+        )
+        assert.deepStrictEqual([yield* Effect.flip(undone), yield* readBy(db)], [["Nobody"], ["Ada"]])
+        yield* transaction((tx) => rename(tx, "Ann"))
+        assert.deepStrictEqual(yield* readBy(db), ["Ann"])
+        assert.include(yield* inProcess(PgCache.stats), { hits: 1, loads: 3 })
+      }).pipe(Effect.scoped)
+    )
+
+    it.effect("on a wrapped pool shows its queries to an audit", () =>
+      Effect.gen(function* () {
+        const pool = yield* drivers.pg
+        const db = yield* prismaOn(PgCache.driver(pool))
+        const audited = Effect.provide(PgCache.layer([users], { driver: yield* secondPool(pool), audit: true }))
+        yield* find(db, 1)
+        assert.deepStrictEqual(yield* audited(listBy((id) => find(db, id))(1)), ["Ada"])
+        const failure = yield* Effect.flip(Effect.sandbox(audited(listBy((id) => find(db, id + 1))(1))))
+        assert.match(Cause.pretty(failure), /reads rows of the table users that its where on id does not name/)
+      }).pipe(Effect.scoped)
+    )
+  })
+})
