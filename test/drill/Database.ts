@@ -2,27 +2,12 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
-import pg from "pg"
+import { connect, queryAt } from "../support/plainSql.js"
 import { freePort } from "../support/ports.js"
 import * as Postgres from "../support/postgres.js"
 import { poll, until } from "../support/until.js"
 import { schema } from "./setUps.js"
 import { killAll } from "./system.js"
-
-/** A failure has PostgreSQL's message. */
-const attempt = <A>(run: () => Promise<A>) => Effect.tryPromise({ try: run, catch: String })
-
-/** Opens a connection until the scope closes, and gives the function that runs its queries. */
-export const connect = (url: string) =>
-  Effect.gen(function* () {
-    const client = new pg.Client(url).on("error", () => {})
-    yield* Effect.addFinalizer(() => Effect.sync(() => void client.end()))
-    yield* attempt(() => client.connect())
-    return (text: string) => attempt(async () => (await client.query(text)).rows)
-  })
-
-/** Runs a query on a new connection. */
-export const queryAt = (url: string, text: string) => Effect.scoped(Effect.flatMap(connect(url), (run) => run(text)))
 
 /** `onWarning` gets the warnings of the outbox's triggers. */
 export const start = (limits: Readonly<Record<string, string>>, onWarning: (line: string) => void) =>

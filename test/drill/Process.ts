@@ -1,4 +1,4 @@
-/** Starts a process of `service.ts`, and sends it requests. */
+/** Starts a process of a service, and sends it requests. */
 import { fork } from "node:child_process"
 import { Effect, type Scope } from "effect"
 import { expect } from "vitest"
@@ -8,11 +8,11 @@ import type { Answer, Request, Route } from "./service.js"
 /** The cap on each process's heap, in MiB. */
 export const heap = 128
 
-export interface Process {
+export interface Process<R extends string = Route> {
   readonly name: string
-  readonly ask: (route: Route, key?: number) => Effect.Effect<Answer>
+  readonly ask: (route: R, key?: number) => Effect.Effect<Answer>
   /** As `ask`, for a request that must succeed. */
-  readonly get: (route: Route, key?: number) => Effect.Effect<number>
+  readonly get: (route: R, key?: number) => Effect.Effect<number>
   /** Waits for the open requests, sends SIGTERM, and expects the process to end by itself. */
   readonly stop: Effect.Effect<void>
 }
@@ -30,7 +30,14 @@ interface Options {
 /** The limit on a request only catches hangs. */
 const limitSeconds = 90
 
-export const start = ({ cwd, env, fail, file, name, print }: Options): Effect.Effect<Process, never, Scope.Scope> =>
+export const start = <R extends string = Route>({
+  cwd,
+  env,
+  fail,
+  file,
+  name,
+  print
+}: Options): Effect.Effect<Process<R>, never, Scope.Scope> =>
   Effect.gen(function* () {
     const child = yield* Effect.acquireRelease(
       Effect.sync(() => fork(file, { cwd, env, execArgv: [`--max-old-space-size=${heap}`], silent: true })),
@@ -52,9 +59,9 @@ export const start = ({ cwd, env, fail, file, name, print }: Options): Effect.Ef
     yield* waitFor("starts", () => isReady)
 
     let sent = 0
-    const ask = (route: Route, key = 0) =>
+    const ask = (route: R, key = 0) =>
       Effect.async<Answer>((resume) => {
-        const request: Request = { id: sent++, route, key }
+        const request: Request<R> = { id: sent++, route, key }
         const timer = setTimeout(fail, 1000 * limitSeconds, `${name} does not answer a request to ${route} ${key}`)
         open.set(request.id, (answer) => {
           clearTimeout(timer)
@@ -63,7 +70,7 @@ export const start = ({ cwd, env, fail, file, name, print }: Options): Effect.Ef
         child.send(request)
         return Effect.sync(() => clearTimeout(timer))
       })
-    const get = (route: Route, key?: number) =>
+    const get = (route: R, key?: number) =>
       Effect.map(ask(route, key), (answer) => ("value" in answer ? answer.value : expect.fail(answer.error)))
     const stop = Effect.gen(function* () {
       yield* waitFor("answers its open requests", () => open.size === 0)

@@ -1,4 +1,4 @@
-/** A proxy on loopback that can make PostgreSQL's answers late. */
+/** A proxy on loopback that can make PostgreSQL's answers late, or take its clients to another server. */
 import * as Net from "node:net"
 import { setTimeout as sleep } from "node:timers/promises"
 import { Effect } from "effect"
@@ -8,9 +8,15 @@ export const before = (directUrl: string) =>
   Effect.gen(function* () {
     const directPort = Number(new URL(directUrl).port)
     const sockets = new Set<Net.Socket>()
+    const reset = () => {
+      for (const socket of sockets) socket.destroy()
+      sockets.clear()
+    }
     let delay = 0
+    let target: number | undefined = directPort
     const proxy = Net.createServer({ noDelay: true }, (near) => {
-      const far = Net.connect({ host: "127.0.0.1", port: directPort, noDelay: true })
+      if (target === undefined) return void near.destroy()
+      const far = Net.connect({ host: "127.0.0.1", port: target, noDelay: true })
       // Each answer also waits for the one before it, so that a shorter delay keeps their order.
       let sent: Promise<unknown> = Promise.resolve()
       near.pipe(far).on("data", (data) => {
@@ -20,13 +26,16 @@ export const before = (directUrl: string) =>
       far.on("close", () => void sent.then(() => near.end()))
       for (const socket of [near, far]) sockets.add(socket.on("error", () => {}))
     })
-    const port = yield* listening(proxy, "127.0.0.1", () => {
-      for (const socket of sockets) socket.destroy()
-    })
+    const port = yield* listening(proxy, "127.0.0.1", reset)
     return {
       url: directUrl.replace(`:${directPort}/`, `:${port}/`),
       delayBy: (millis: number) => {
         delay = millis
+      },
+      /** Ends all connections. New ones go to the server on this port, or end at once if there is none. */
+      moveTo: (port: number | undefined) => {
+        target = port
+        reset()
       }
     }
   })

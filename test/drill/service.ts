@@ -17,9 +17,9 @@ interface Taught {
 
 export type Route = keyof ReturnType<typeof routesOf>
 
-export interface Request {
+export interface Request<R extends string = Route> {
   readonly id: number
-  readonly route: Route
+  readonly route: R
   readonly key: number
 }
 

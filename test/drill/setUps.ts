@@ -1,11 +1,10 @@
 /** Takes the taught set-ups from the text of the manual, and builds a service of each. */
-import { execFile } from "node:child_process"
-import { existsSync, writeFileSync } from "node:fs"
-import { dirname, join } from "node:path"
-import { promisify } from "node:util"
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
 import { build } from "esbuild"
 import { root, snippets } from "../docs/snippets.js"
 import { bundling } from "../prebuilt.js"
+import { buildCommand } from "./command.js"
 
 const onEffectSql = {
   page: "examples/guide/outbox-effect-sql.md",
@@ -73,8 +72,6 @@ const textOf = (setUp: SetUp, backEnd: BackEnd) => {
 export const serviceIn = (folder: string, setUp: SetUp, backEnd: BackEnd): string =>
   join(folder, `${setUp} on ${backEnd}.js`)
 
-export const commandIn = (folder: string): string => join(folder, "cli", "main.js")
-
 const writeService = (folder: string, setUp: SetUp, backEnd: BackEnd) => {
   const { query, read, write } = pages[setUp]
   const main = serviceIn(folder, setUp, backEnd).replace(/js$/, "ts")
@@ -91,12 +88,9 @@ const writeService = (folder: string, setUp: SetUp, backEnd: BackEnd) => {
   return main
 }
 
-/** The edition for Effect 4 has no sources of the command, and lies in a folder of the project that has them. */
-const mainLine = existsSync(join(root, "src/cli/main.ts")) ? root : dirname(root)
-
 /** Builds the services and the `ghostdb` command into a folder within the project. */
 export const buildInto = async (folder: string): Promise<void> => {
   const entryPoints = setUps.flatMap((setUp) => backEnds.map((backEnd) => writeService(folder, setUp, backEnd)))
   await build({ ...bundling, entryPoints, outdir: folder })
-  await promisify(execFile)(process.execPath, [join(mainLine, "src/build/command.mjs"), dirname(commandIn(folder))])
+  await buildCommand(folder)
 }

@@ -1,10 +1,10 @@
 /** The incidents of PostgreSQL. */
 import { Effect, Fiber } from "effect"
 import { expect } from "vitest"
+import { connect, queryAt } from "../../support/plainSql.js"
 import { user } from "../../support/postgres.js"
 import { poll } from "../../support/until.js"
 import { type Cache, nodes, redis } from "../caches.js"
-import { connect, queryAt } from "../Database.js"
 import type { Incident, Scene } from "../Incident.js"
 import { childrenOf, frozen, limit } from "../system.js"
 
