@@ -1,0 +1,93 @@
+/** What the judges know of a run. Times are milliseconds of the monotonic clock, and Infinity if they never came. */
+import { Schema } from "effect"
+import { Pace } from "./Pace.js"
+import type { ProcessPlan } from "./Program.js"
+
+/** What a load gives, as its result or in its failure. */
+export const Value = Schema.Struct({
+  /** The index of its load in the history. */
+  load: Schema.Number,
+  /** For some organisations and each writer, how many of that writer's commits the load has seen. */
+  cells: Schema.Array(Schema.Struct({ org: Schema.Number, writer: Schema.Number, version: Schema.Number })),
+  /** The organisations whose rows it has declared, also through other queries and through its batch. */
+  declared: Schema.Array(Schema.Number)
+})
+export type Value = typeof Value.Type
+
+/** Stands for all rows in `declared`. */
+export const allRows = -1
+
+/** A write that is rolled back adds this to its version. */
+export const poison = 1_000_000
+
+export interface Span {
+  readonly began: number
+  ended: number
+}
+
+export interface Process {
+  readonly name: string
+  readonly plan: ProcessPlan
+  /** The building of its layer. */
+  readonly start: Span
+  /** When it could not reach the log. */
+  readonly cuts: Array<Span>
+  /** The entries that the servers have given it. */
+  readonly fetched: Array<Span & { readonly load: Load | undefined; readonly key: string }>
+}
+
+export interface Read extends Span {
+  readonly by: Process
+  /** The namespace, the query and its argument. */
+  readonly key: string
+  /** It must see the commits from before this time: the start of the outermost read, group or transaction. */
+  readonly from: number
+  readonly isInTransaction: boolean
+  /** It has none if it was interrupted. */
+  value?: Value
+  hasFailed?: boolean
+}
+
+export interface Load extends Span {
+  readonly read: Read
+}
+
+/** The span is that of the statement that commits. */
+export interface Commit extends Span {
+  readonly org: number
+  readonly writer: number
+  readonly version: number
+  /** At most so many notes are its own. */
+  readonly notes: number
+  /** Whether it has changed so many rows that it stands for all. */
+  readonly isBulk: boolean
+}
+
+/** A transaction that only takes an id, and finds the lowest id that is still open. */
+export interface Probe extends Span {
+  readonly id: number
+  readonly oldest: number
+}
+
+export class History {
+  readonly reads: Array<Read> = []
+  readonly loads: Array<Load> = []
+  readonly commits: Array<Commit> = []
+  /** The transactions whose triggers could not write a note. */
+  readonly losses: Array<Span> = []
+  readonly probes: Array<Probe> = []
+  /** What a caller has noticed by itself, such as a defect. */
+  readonly surprises: Array<string> = []
+  readonly pace = new Pace()
+  readonly #origin = performance.now()
+
+  readonly now = (): number => performance.now() - this.#origin
+
+  /** A span that begins at this moment. */
+  open(): Span {
+    return { began: this.now(), ended: Infinity }
+  }
+}
+
+export const describe = ({ began, by, ended, from, key }: Read): string =>
+  `${by.name}'s read of ${key} (${began.toFixed(1)} to ${ended.toFixed(1)}, as of ${from.toFixed(1)})`

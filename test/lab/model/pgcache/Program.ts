@@ -1,0 +1,46 @@
+/** The setting of a run, which comes from a seed. The steps of its readers and writers are drawn as they go. */
+import * as Random from "../../simulation/Random.js"
+
+export const orgs = [1, 2, 3, 4]
+export const writers = [0, 1, 2]
+
+/** The number of each writer's transactions. The run ends after the last. */
+export const turns = 16
+
+/** The limits of the log. A run exceeds each of them. */
+export const lowLimits = { notes: 40, bytes: 3000, period: 60 }
+
+export interface ProcessPlan {
+  readonly isShared: boolean
+  /** Whether the layer has the option `driver`, in place of an SQL client. */
+  readonly hasDriver: boolean
+  /** By how many milliseconds its confirmations come late. Plain loopback hides some faults. */
+  readonly delay: number
+  /** It starts after so many reads of the others. */
+  readonly startsAt: number
+  /** A sleepy process falls behind the pruning, a flaky one loses its connections, and a small one evicts. */
+  readonly kind: "plain" | "sleepy" | "flaky" | "small"
+}
+
+export interface Program {
+  readonly seed: number
+  readonly server: { readonly kind: "nodes" }
+  readonly processes: ReadonlyArray<ProcessPlan>
+  readonly losesNotes: boolean
+}
+
+export const generate = (seed: number): Program => {
+  const { chance, int, pick } = Random.make(seed, "pgcache")
+  const isShared = seed % 2 === 0
+  const processes = Array.from(
+    { length: int(3, 4) },
+    (_, at): ProcessPlan => ({
+      isShared: isShared && (at < 2 || chance(0.8)),
+      hasDriver: chance(0.5),
+      delay: at === 0 ? 5 : pick([0, 0, 2, 10]),
+      startsAt: at < 2 ? 0 : pick([0, 300, 900]),
+      kind: at === 0 ? "plain" : at === 1 ? pick(["plain", "flaky"]) : pick(["sleepy", "sleepy", "flaky", "small"])
+    })
+  )
+  return { seed, server: { kind: "nodes" }, processes, losesNotes: seed % 3 === 0 }
+}

@@ -1,0 +1,106 @@
+/**
+ * Judges loads. A load is needless if its process has had the value, or the servers have just given it one, and nothing
+ * since then excuses its loss. Each excuse goes by the order of events, so a slow machine only widens it.
+ */
+import type { Finding } from "../judges/Finding.js"
+import { allRows, describe, type History, type Load, type Process, type Read, type Span } from "./History.js"
+import { lowLimits } from "./Program.js"
+
+const overlap = (one: Span, other: Span) => one.began <= other.ended && other.began <= one.ended
+
+const earliest = (times: ReadonlyArray<number>) => times.reduce((one, other) => Math.min(one, other), Infinity)
+
+const latestOf = (reads: ReadonlyArray<Read>) =>
+  reads.reduce<Read | undefined>((one, other) => (one !== undefined && one.from > other.from ? one : other), undefined)
+
+/** A read gives up on the servers after 500 ms, so a slower one may not have used their reply. */
+const patience = 450
+
+/** What a process's loads are judged by. */
+const judgeOf = (by: Process, { commits, loads, losses, probes, reads }: History) => {
+  const own = reads.filter((read) => read.by === by && !read.isInTransaction)
+  const isHit = ({ began, hasFailed, value }: Read) => value && !hasFailed && loads[value.load]!.read.ended < began
+
+  /** An outage lasts until the next hit, and until the reads that began before that hit have ended. */
+  const outages = by.cuts.map(({ began, ended }): Span => {
+    const hit = earliest(own.filter((read) => read.from > ended && isHit(read)).map((read) => read.ended))
+    return { began, ended: own.reduce((last, read) => (read.from < hit ? Math.max(last, read.ended) : last), hit) }
+  })
+  const isConfirmed = ({ ended, from }: Read) => !outages.some((outage) => overlap(outage, { began: from, ended }))
+  const witnesses = own.filter((read) => read.value !== undefined && !read.hasFailed && isConfirmed(read))
+
+  const idAfter = (time: number) => probes.find(({ began }) => began > time)?.id ?? Infinity
+  const idBefore = (time: number) => probes.findLast(({ ended }) => ended < time)?.id ?? 0
+
+  /** A new epoch drops all, until the transactions have ended that were open when the process noticed it. */
+  const epochs = [by.start, ...losses].map(({ began, ended }): Span => {
+    const id = idAfter(earliest(witnesses.filter(({ from }) => from > ended).map((read) => read.ended)))
+    return { began, ended: probes.find(({ oldest }) => oldest > id)?.ended ?? Infinity }
+  })
+
+  const whyDropped = (span: Span) => {
+    if (epochs.some((epoch) => overlap(epoch, span))) return "a new epoch"
+    if (idAfter(span.ended) - idBefore(span.began) >= lowLimits.period) return "a pruning"
+    const notes = commits.reduce((sum, commit) => sum + (overlap(commit, span) ? commit.notes : 0), 0)
+    return notes > lowLimits.notes ? "too many notes" : undefined
+  }
+
+  const whyChanged = ({ value }: Read, span: Span) =>
+    commits.some(
+      (commit) =>
+        overlap(commit, span) && (commit.isBulk || value?.declared.some((org) => org === commit.org || org === allRows))
+    )
+      ? "a write"
+      : undefined
+
+  /** Why a read may find nothing in memory at a time. */
+  const excuseOf = (read: Read, time: number) => {
+    if (read.isInTransaction) return "a transaction"
+    if (by.plan.kind === "small") return "an eviction"
+    if (!isConfirmed(read)) return "an outage"
+    const witness = latestOf(witnesses.filter(({ ended, key }) => key === read.key && ended < time))
+    if (witness === undefined) return "a first read"
+    const span = { began: witness.from, ended: time }
+    return whyChanged(witness, span) ?? whyDropped(span)
+  }
+
+  /** The read that had loaded a valid entry which the servers have just given. */
+  const ignoredBy = ({ began, read }: Load) => {
+    if (read.isInTransaction || by.plan.kind === "small" || !isConfirmed(read) || began - read.began > patience) return
+    const name = by.fetched.find(({ load }) => load?.read.key === read.key)?.key
+    const reply = by.fetched.findLast((reply) => reply.key === name && reply.began < began)
+    if (reply?.load === undefined || reply.began < read.began || reply.ended > began) return
+    const source = reply.load.read
+    // The process must have followed the log since before that load.
+    const follower = latestOf(witnesses.filter(({ ended }) => ended < source.from))
+    if (follower === undefined || source.value === undefined) return
+    const excuse =
+      whyChanged(source, { began: source.from, ended: began }) ?? whyDropped({ began: follower.from, ended: began })
+    return excuse === undefined ? source : undefined
+  }
+
+  const joinable = loads.filter(({ read }) => read.by === by && !read.isInTransaction)
+  const findingsOf = (load: Load): ReadonlyArray<Finding> => {
+    const { began, read } = load
+    const found = (rule: string, why: string) => [
+      { rule, detail: `${describe(read)} loaded at ${began.toFixed(1)}, ${why}` }
+    ]
+    const running = joinable.find((other) => other.read.key === read.key && other.began < began && began < other.ended)
+    if (running !== undefined && !read.isInTransaction)
+      return found("a load that is not shared", `beside ${describe(running.read)}`)
+    if (excuseOf(read, began) === undefined) return found("a needless load", "but nothing had ended its value")
+    const source = ignoredBy(load)
+    return source === undefined
+      ? []
+      : found("an unused shared entry", `but the servers had that of ${describe(source)}`)
+  }
+  return { findingsOf, excusesOfHits: () => own.filter(isHit).map((read) => excuseOf(read, read.began)) }
+}
+
+export const needlessLoads = (history: History) => {
+  const judges = new Map([...new Set(history.reads.map(({ by }) => by))].map((by) => [by, judgeOf(by, history)]))
+  return {
+    findings: history.loads.flatMap((load) => judges.get(load.read.by)!.findingsOf(load)),
+    excusesOfHits: () => [...judges.values()].flatMap(({ excusesOfHits }) => excusesOfHits())
+  }
+}

@@ -1,0 +1,84 @@
+/**
+ * The table and its writers. A writer has rows of its own in each organisation, so none waits for another. Each commit
+ * adds one to the sum of those rows, which is their version.
+ */
+import { Effect } from "effect"
+import * as PgCache from "effect-ghostdb/PgCache"
+import * as Names from "../../../../src/pgcache/sql/Names.js"
+import { connect } from "../../../support/plainSql.js"
+import * as Random from "../../simulation/Random.js"
+import { type History, poison } from "./History.js"
+import { lowLimits, orgs, type Program, turns, writers } from "./Program.js"
+
+export const items = PgCache.table("items", { org: "integer" })
+
+/** The rows of -1 are there to be removed, and those of the organisations from 100 on fill a bulk write. */
+export const table = `
+  create table items (id serial primary key, org int, writer int, n int);
+  create index on items (org);
+  insert into items (org, writer, n)
+    select org, writer, case when at = 0 then ${turns} else -1 end
+    from unnest(array[${orgs}]) as org, unnest(array[${writers}]) as writer, generate_series(0, ${turns}) as at;
+  insert into items (org) select generate_series(100, 1200);
+  analyze items`
+
+/** Makes the log refuse the notes of a transaction that has the setting `model.lose`. */
+export const refusal = `alter table ${Names.of().log} add check (current_setting('model.lose', true) is distinct from 'on')`
+
+export const write = (url: string, writer: number, { losesNotes, seed }: Program, history: History) =>
+  Effect.gen(function* () {
+    const { chance, int, pick, weighted } = Random.make(seed, `writer ${writer}`)
+    const run = yield* connect(url)
+    const versions = new Map<number, number>()
+    const rowOf = (org: number, condition: string) =>
+      `id = (select min(id) from items where org = ${org} and writer = ${writer} and ${condition})`
+    const add = (org: number, n: number) => `update items set n = n + ${n} where ${rowOf(org, "n > 1")}`
+    for (let turn = 0; turn < turns; turn++) {
+      yield* history.pace.after(int(0, 200))
+      const org = pick(orgs)
+      const change = pick([
+        add(org, 1),
+        `insert into items (org, writer, n) values (${org}, ${writer}, 1)`,
+        `delete from items where ${rowOf(org, "n = -1")}`,
+        `update items set org = null where ${rowOf(org, "n = -1")}`
+      ])
+      const kind = weighted([
+        [10, "single"],
+        [6, "long"],
+        [3, "savepoint"],
+        [3, "rollback"],
+        [1, "replica"],
+        [0.5, "flood"],
+        [writer === 0 ? 1.5 : 0, "bulk"],
+        [losesNotes ? 1 : 0, "lost"]
+      ] as const)
+      const statements = {
+        single: [],
+        long: [change],
+        savepoint: ["savepoint a", add(pick(orgs), poison), "rollback to a", "savepoint b", change],
+        rollback: [add(org, poison)],
+        replica: ["set local session_replication_role = replica", change],
+        flood: [...Array.from({ length: lowLimits.notes }, () => "insert into items (org) values (99)"), change],
+        bulk: [`update items set n = n + 1 where org between 100 and ${pick([290, 1200])} or ${rowOf(org, "n > 1")}`],
+        lost: ["set local model.lose = 'on'", change]
+      }[kind]
+      const whole = history.open()
+      if (kind === "lost") history.losses.push(whole)
+      if (kind !== "single") {
+        yield* run([`begin isolation level ${pick(["read committed", "repeatable read"])}`, ...statements].join(";"))
+        // Meanwhile later transactions commit, so the ids end out of order.
+        yield* history.pace.after(chance(kind === "lost" ? 0.7 : 0.1) ? int(150, 400) : int(0, 60))
+      }
+      if (kind === "rollback") {
+        yield* run("rollback")
+        continue
+      }
+      const version = (versions.get(org) ?? 0) + 1
+      versions.set(org, version)
+      const notes = statements.length + 1
+      const commit = { ...history.open(), org, writer, version, notes, isBulk: kind === "bulk" }
+      history.commits.push(commit)
+      yield* run(kind === "single" ? change : "commit")
+      commit.ended = whole.ended = history.now()
+    }
+  }).pipe(Effect.scoped)
