@@ -1,0 +1,4 @@
+/** The row of the drill of `PgCache` that runs for each change. */
+import { suite } from "./suite.js"
+
+suite("for each change")
