@@ -128,3 +128,27 @@ describe.each([1, 2, 3])("with the seed %i", (seed) => {
     )
   })
 })
+
+describe("the guide's figures for an overload of four seconds, on a link that carries 100 reads a second", () => {
+  const [start, end] = [2000, 6000]
+
+  it.each([
+    { factor: 3, opening: 0, shedBy: 1.3, hitsBy: 0.2 },
+    { factor: 10, opening: 0, shedBy: 1, hitsBy: 6 },
+    { factor: 30, opening: 0, shedBy: 1.4, hitsBy: 36 },
+    { factor: 3, opening: 300, shedBy: 3.5, hitsBy: 10 }
+  ])("hold for the factor $factor and an opening burst of $opening", async ({ factor, hitsBy, opening, shedBy }) => {
+    // The delay depends on where in a tick of the breaker the overload begins.
+    for (const offset of [0, 8, 16, 24]) {
+      const outcomes = await simulate({ seed: 1 + offset }, (traffic) => {
+        traffic.offer(50, [0, 8 + hitsBy], () => burst(traffic, 1, 10))
+        traffic.after(start + offset, () => burst(traffic, opening, 10))
+        traffic.offer(100 * factor - 50, [(start + offset) / 1000, end / 1000], () => burst(traffic, 1, 10))
+      })
+      const misses = missesOf(outcomes)
+      const [firstMiss, lastMiss] = [misses[0]!.ended, Math.max(...misses.map(({ began }) => began))]
+      expect(firstMiss - start - offset).toBeLessThan(1000 * shedBy)
+      expect(lastMiss - end).toBeLessThan(1000 * hitsBy)
+    }
+  })
+})
