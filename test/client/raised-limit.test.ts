@@ -4,7 +4,7 @@ import * as Http from "node:http"
 import type { AddressInfo } from "node:net"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import { describe, expect, it } from "@effect/vitest"
-import { Array as Arr, Effect, Either, Layer, Option, Schedule, Schema } from "effect"
+import { Array as Arr, Effect, Either, Fiber, Layer, Option, Schedule, Schema } from "effect"
 import {
   Client,
   FetchTransport,
@@ -17,6 +17,7 @@ import * as NodeServer from "effect-ghostdb/NodeServer"
 import { topologyNow } from "../support/clients.js"
 import { patient } from "../support/patient.js"
 import { recorder } from "../support/recorder.js"
+import { poll, until } from "../support/until.js"
 
 const large = "x".repeat(4_300_000)
 const texts = GhostDB.store("text", Schema.String, { ttl: "1 hour", readTimeout: "1 minute" })
@@ -28,12 +29,13 @@ const clientOf = (nodes: ReadonlyArray<string>, transport = SocketTransport.laye
   Layer.provide(Client.layer({ ...strict, ...options, nodes }), transport)
 
 /** A server that takes any size. `onLarge` may end a large request in its own way, and then returns true. */
-const lenient = (onLarge: (response: Http.ServerResponse, server: Http.Server) => boolean) =>
+const lenient = (onLarge: (response: Http.ServerResponse, server: Http.Server) => boolean, onGet = () => {}) =>
   Effect.acquireRelease(
     Effect.promise(async () => {
       const server = Http.createServer((request, response) => {
         if (Number(request.headers["content-length"]) > large.length && onLarge(response, server)) return
-        const Message = request.url === "/ping" ? "Pong!" : "STORED"
+        if (request.url === "/get") onGet()
+        const Message = { "/ping": "Pong!", "/get": "CACHE_MISS" }[request.url ?? ""] ?? "STORED"
         const reply = JSON.stringify({ Gobj: { Key: "", Value: null, TTL: -1 }, Status: 1, Message, Error: "" })
         request.resume().on("end", () => response.end(reply))
       })
@@ -107,6 +109,25 @@ describe("a request over 4 MiB to another server", () => {
       let count = 0
       const node = yield* lenient((response) => ++count === 1 && !!response.destroy())
       expect((yield* put(node))[0]).toEqual(Either.right("STORED"))
+    })
+  )
+
+  it.scopedLive("counts against no node if it is cut off after its caller has left", () =>
+    Effect.gen(function* () {
+      const held: Array<Http.ServerResponse> = []
+      let probes = 0
+      const node = yield* lenient(
+        (response) => held.push(response) > 0,
+        () => void probes++
+      )
+      yield* Effect.gen(function* () {
+        const caller = yield* Effect.fork(GhostDB.put("key", large))
+        yield* until("the request has arrived", () => held.length > 0)
+        yield* Fiber.interrupt(caller)
+        held[0]?.destroy()
+        const { dead } = yield* poll(topologyNow, ({ dead }) => probes > 0 || dead.length > 0)
+        expect(dead).toEqual([])
+      }).pipe(Effect.provide(Layer.provideMerge(clientOf([node]), recorder().layer)))
     })
   )
 

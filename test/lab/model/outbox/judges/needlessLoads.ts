@@ -80,11 +80,18 @@ const reachOf = (timeline: Timeline, commit: Commit, dependency: Dependency): nu
   const table = nameOf(source)
   const applied = changes(timeline, commit, dependency) ? timeline.lastApplied(commit, source) : -Infinity
   // V17: a lost note does not tell its table.
-  const isAmiss = !timeline.isNoted(commit, table) || commit.touches.some(({ note }) => note === "lost")
+  const isLost = commit.touches.some(({ note }) => note === "lost")
+  const isAmiss = !timeline.isNoted(commit, table) || isLost
   if (source.rule !== undefined || !isAmiss) return applied
   // L23: nothing is stored while the triggers are disabled.
   const mended = timeline.history.commits.find(({ at, disabled }) => at >= commit.at && !disabled.includes(table))
-  return Math.max(applied, mended === undefined ? Infinity : timeline.lastChecked(source, mended.at))
+  if (mended === undefined) return Infinity
+  const checked = timeline.lastChecked(source, mended.at)
+  // L23: nor does it tell its transaction, so each that is open at the check invalidates again when it ends.
+  const suspects = timeline.history.commits.filter(
+    ({ at, write }) => isLost && typeof write !== "string" && write.began < checked && at > mended.at
+  )
+  return Math.max(applied, checked, ...suspects.map(({ at }) => timeline.lastChecked(source, at)))
 }
 
 /**
