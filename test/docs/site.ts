@@ -28,7 +28,7 @@ const searches = {
   "rate limit per tenant": "guide/rate-limits.html",
   "redis setup": "guide/redis.html",
   "gdb.conf": "guide/running-nodes.html#connect-your-program",
-  "postgres triggers migration": "guide/outbox.html",
+  "postgres triggers migration": "guide/pgcache.html",
   "invalidate multiple keys": "guide/invalidation.html",
   "mock cache in tests": "guide/testing.html",
   "hit rate metrics": "guide/monitoring.html",
