@@ -1,10 +1,12 @@
 /** Each test here fails without the rule of `src/pgcache/README.md` that it names. Pruning has a file of its own. */
+import { SqlClient } from "@effect/sql"
 import { assert } from "@effect/vitest"
 import { Effect, Fiber, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { until } from "../../support/until.js"
-import { items, log, lower, pool, sessionOn, suite, world } from "./world.js"
+import { connect, run, Server, start } from "../support.js"
+import { items, log, lower, suite, world } from "./world.js"
 
 /** A world with one process, whose entry for the group 1 is a hit. */
 const warmed = Effect.gen(function* () {
@@ -137,11 +139,14 @@ suite("the rules", (test) => {
   })
 
   test("7: a transaction that has written does not confirm", function* () {
-    const { database, port, process, sql } = yield* world
-    const driver = yield* pool(port, database, { max: 1 })
-    const [one, same] = [yield* process({ driver }), sessionOn(driver)]
-    yield* Effect.all([one.warm(1), same("begin"), same.bump(3), sql.bump(2), one.read(1)])
-    yield* Effect.all([same.bump(1), same("commit"), one.check(1)])
+    const { database, one, sql } = yield* warmed
+    // The layer keeps out of an open transaction of a driver, but cannot see a plain `BEGIN` on an SQL client.
+    const client = yield* connect(yield* Server, database, { maxConnections: 1 })
+    const on = Effect.provideService(SqlClient.SqlClient, client)
+    const read = (yield* on(start(PgCache.layer([items]))))(one.sumOf(1))
+    const bump = (grp: number) => on(run(`update items set n = n + 1 where grp = ${grp}`))
+    yield* Effect.all([read, on(run("begin")), bump(3), sql.bump(2), read, bump(1), on(run("commit"))])
+    assert.strictEqual(yield* read, 1)
   })
 
   test("7: a confirmation is never serializable, which would cost a writer its note", function* () {
