@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe } from "vitest"
 import { awayAndBack } from "../../drill/pgcache/incidents.js"
 import { buildInto, run } from "../../drill/pgcache/run.js"
 import { isInstalled } from "../../support/postgres.js"
+import { poll } from "../../support/until.js"
 import * as RealCluster from "./RealCluster.js"
 import { scenario } from "./support.js"
 
@@ -24,7 +25,10 @@ describe.skipIf(!isInstalled)("two processes share their loads", { timeout: 600_
         const [nodes, NODES_FILE] = [yield* RealCluster.make(version, 3), join(built, `${version}.conf`)]
         writeFileSync(NODES_FILE, nodes.map(({ address }) => `${address}\n`).join(""))
         const { kill, start } = nodes[0]!
-        yield* run(awayAndBack({ NODES_FILE }, Effect.void, kill, start), built)
+        // A raft member joins through the leader, which it has been itself.
+        const elected = poll(RealCluster.ruling(nodes), ({ length }) => length > 0, "the others have a leader")
+        const back = version === "raft" ? Effect.zipRight(elected, start) : start
+        yield* run(awayAndBack({ NODES_FILE }, Effect.void, kill, back), built)
       })
     )
   }
