@@ -1,9 +1,24 @@
 /** The judges of the model of `PgCache` notice each planted fault. */
-import { describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
 import { faults } from "../lab/model/pgcache/faults.js"
-import { type Fault, findsFaults } from "../lab/model/pgcache/suite.js"
+import { make } from "../lab/model/pgcache/model.js"
 import { isInstalled } from "../support/postgres.js"
 
+/** A run does not replay, so a fault gets many. Their seeds are even, and so have a shared tier. */
+const seeds = Array.from({ length: 20 }, (_, at) => 2 * at + 2)
+
 describe.skipIf(!isInstalled)("the model of PgCache", () => {
-  findsFaults(Object.keys(faults) as Array<Fault>)
+  for (const [name, { planted, rule }] of Object.entries(faults)) {
+    it.scopedLive(`finds ${rule} if ${name}`, () =>
+      Effect.gen(function* () {
+        const { generate, run } = yield* Effect.zipRight(planted, make)
+        for (const seed of seeds) {
+          const { findings } = yield* Effect.promise(() => run(generate(seed)))
+          if (findings.some((found) => found.rule === rule)) return
+        }
+        assert.fail("no run has shown the fault")
+      })
+    )
+  }
 })
