@@ -65,6 +65,16 @@ suite("the catalog's stamps", (test) => {
     assert.deepStrictEqual(yield* missed(createItems("@"), ofTables), [])
   })
 
+  test("show a changed policy, which may hide rows", function* () {
+    const { process, sql } = yield* world
+    yield* sql("alter table items enable row level security; create policy own on items using (true)")
+    const one = yield* process()
+    yield* one.warm(1)
+    yield* sql("alter policy own on items using (grp = 2)")
+    yield* passSecond
+    assert.isFalse(yield* one.isHit(1))
+  })
+
   test("show each change of its partitions", function* () {
     assert.deepStrictEqual(yield* missed(partitioned, ofPartitions), [])
   })
