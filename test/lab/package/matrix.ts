@@ -331,8 +331,7 @@ const pgcache = async (tarball: string, edition: Edition) => {
       await cell(`runtimes, Effect ${edition}`, `${end} ${name}, PgCache on PGlite`, async () => {
         const [command = "", ...args] = await commandOf()
         const printed = await support.succeed(command, [...args, "pgcache.mjs"], path)
-        // On Node.js 20.15, the audit first warns that it cannot follow promises.
-        ok(printed.endsWith("passed\n"), printed)
+        ok(printed.trim() === "passed", printed)
         return "passes"
       })
     }
