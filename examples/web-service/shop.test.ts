@@ -45,7 +45,9 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
   const dropTables = Effect.flatMap(SqlClient.SqlClient, (sql) =>
     Effect.orDie(Effect.all([sql`drop table products`, sql`drop schema ghostdb_log cascade`]))
   )
-  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) => Effect.ensuring(Effect.provide(test, Shop), dropTables)
+  /** The layer closes before the test's own failure counts, so that the report has the audit's finding, and not a 500. */
+  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) =>
+    Effect.ensuring(Effect.flatten(Effect.provide(Effect.exit(test), Shop)), dropTables)
 
   it.effect("answers from the cache, also for a product that it does not have", () =>
     Effect.gen(function* () {
