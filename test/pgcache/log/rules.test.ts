@@ -6,7 +6,7 @@ import { GhostDB } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { until } from "../../support/until.js"
 import { connect, run, Server, start } from "../support.js"
-import { items, log, lower, suite, world } from "./world.js"
+import { items, log, lower, pool, suite, world } from "./world.js"
 
 /** A world with one process, whose entry for the group 1 is a hit. */
 const warmed = Effect.gen(function* () {
@@ -136,6 +136,39 @@ suite("the rules", (test) => {
     one.line.release()
     yield* Effect.zipRight(one.hasConfirmed(confirmations + 2), finished.open)
     assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], [0, 1])
+  })
+
+  test("6: a confirmed load takes nothing from an unconfirmed one, which may have missed its snapshot", function* () {
+    const { database, port, process, sql } = yield* world
+    const driver = yield* pool(port, database)
+    const [plain, gate] = [driver.connect.bind(driver), { asked: 0, opened: () => Promise.resolve() }]
+    // The pool first refuses connections, and is then slow to give one, as while a server recovers.
+    const connect = (use: (error: Error | undefined) => void) => {
+      gate.asked++
+      gate.opened().then(() => plain(use), use)
+    }
+    const one = yield* process({ driver: Object.assign(driver, { connect }) })
+    yield* one.warm(2)
+    const outerOf = (name: string, before: Effect.Effect<unknown>) =>
+      PgCache.query(name, (grp: number) => Effect.zipRight(before, one.sumOf(grp)), {
+        args: Schema.Number,
+        schema: Schema.Number,
+        ttl: "1 hour",
+        reads: () => [items.where({ grp: 9 })]
+      })
+    const [began, goOn, connects] = [yield* Effect.makeLatch(), yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+    gate.opened = () => Promise.reject(new Error("refused"))
+    const unconfirmed = yield* Effect.fork(one.inside(outerOf("a", Effect.zipRight(began.open, goOn.await))(1)))
+    yield* began.await
+
+    gate.opened = () => Effect.runPromise(connects.await)
+    const [{ asked }, { confirmations }, readOuter] = [gate, yield* one.stats, one.inside(outerOf("b", Effect.void)(1))]
+    const confirmed = yield* Effect.fork(readOuter)
+    yield* until("the confirmation has its ticket", () => gate.asked > asked)
+    const slow = yield* one.slowLoad()
+    yield* Effect.all([goOn.open, slow.loaded, sql.bump(1), connects.open, one.hasConfirmed(confirmations + 1)])
+    yield* Effect.all([sql("select"), slow.finish, Fiber.join(unconfirmed), Fiber.join(confirmed)])
+    assert.strictEqual(yield* readOuter, 1)
   })
 
   test("7: a transaction that has written does not confirm", function* () {
