@@ -156,7 +156,7 @@ const serving = (
 
 describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
-    it.effect("follows memberships at once with PgCache, and a changed policy once all entries are dropped", () =>
+    it.effect("follows memberships and policies with PgCache, and a changed role once all entries are dropped", () =>
       serving(edited(asPasted, [patient, withExecute]), ({ execute, outside, readAll }) =>
         Effect.gen(function* () {
           expect(yield* readAll).toEqual(ownDrafts)
@@ -165,9 +165,10 @@ describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () =
           yield* outside(grant)
           expect(yield* readAll).toEqual(ownDrafts)
           yield* execute("alter policy own_drafts on drafts using (false)")
-          expect(yield* readAll).toEqual(ownDrafts)
+          expect(yield* poll(readAll, (all) => all.flat().length === 0)).toEqual([[], [], [], []])
+          yield* outside("alter role app_user bypassrls")
           yield* execute(/^select nextval.*$/m.exec(readFileSync("examples/guide/pgcache.md", "utf8"))![0])
-          expect(yield* readAll).toEqual([[], [], [], []])
+          expect(yield* readAll).toEqual(users.map(() => ownDrafts.flat()))
         })
       )
     )
