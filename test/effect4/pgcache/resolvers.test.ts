@@ -18,6 +18,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("PgCache on Effect 4", (it) => {
     const ways = {
       "by reads": (id: number) => Effect.andThen(PgCache.reads(users.where({ id })), findName(id)),
+      "in a transaction of its own": (id: number) =>
+        Effect.flatMap(SqlClient.SqlClient, (sql) =>
+          sql.withTransaction(Effect.andThen(PgCache.reads(users.where({ id })), findName(id)))
+        ),
       "by a query": names().nameOf
     }
     for (const [way, find] of Object.entries(ways)) {
