@@ -2,7 +2,7 @@
  * Estimates how fast a node answers on a connection, to limit the depth of the pipeline.
  *
  * **Invariant: while the pipeline has room and replies come in time, only the growth of their latency counts as the
- * node's time.** The rest of the gap between two such replies is the gap between their requests, a pause in the traffic.
+ * node's time.** The rest of the gap between two such replies is a pause between their requests.
  *
  * For example, a node is 300 ms away and gets a request every 100 ms. Its replies are 100 ms apart too, which sets no
  * limit. If they come 20 ms apart while a request is written every 2 ms, the node takes at least 18 ms for each. Once

@@ -52,7 +52,9 @@ describe.each([1, 2, 3])("with the seed %i", (seed) => {
     "values of mixed sizes that are never shed wait in the client, at the factor %d",
     async (factor) => {
       const traffic = new Traffic({ seed, areNodes: true, readTimeout: 60_000 })
-      traffic.offer(50 * factor, [0, 26 / factor], () => read(traffic, -20 * Math.log(traffic.random())))
+      const mixed = () => read(traffic, -20 * Math.log(traffic.random()))
+      traffic.offer(15, [0, 5], mixed)
+      traffic.offer(50 * factor, [5, 5 + 26 / factor], mixed)
       const outcomes = await traffic.run()
       expect(Math.max(...outcomes.map(({ began, ended }) => ended - began))).toBeGreaterThan(4000)
       expect(traffic.longestRoundTrip).toBeLessThan(2500)
