@@ -1,6 +1,6 @@
 /** Effect 4 runs a batch with the context of its first caller, so the rows that a resolver names reach no other load. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Layer, ManagedRuntime, Schema } from "effect"
+import { Context, Effect, Layer, ManagedRuntime, Schema } from "effect"
 import { SqlClient, SqlResolver } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.js"
@@ -40,6 +40,23 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         ).pipe(isolated)
       )
     }
+
+    it.effect("takes no fork for a resolver because it has the context of a ManagedRuntime's layer", () =>
+      Effect.gen(function* () {
+        class Captured extends Context.Service<Captured, Context.Context<never>>()("Captured") {}
+        const database = Layer.succeed(SqlClient.SqlClient, yield* SqlClient.SqlClient)
+        const services = Layer.merge(PgCache.layer([users]), Layer.effect(Captured, Effect.context<never>()))
+        const runtime = ManagedRuntime.make(Layer.provideMerge(services, database))
+        yield* Effect.addFinalizer(() => runtime.disposeEffect)
+        const method = (id: number) => Effect.tap(findName(id), () => PgCache.reads(users.all))
+        const load = (id: number) =>
+          Effect.flatMap(Captured, (context) => Effect.timeout(Effect.provideContext(method(id), context), "1 hour"))
+        const query = PgCache.query("q", load, ofUser)
+        const readAll = Effect.promise(() => Promise.all([1, 2, 3].map((id) => runtime.runPromise(query(id)))))
+        yield* Effect.andThen(readAll, readAll)
+        assert.include(yield* Effect.promise(() => runtime.runPromise(PgCache.stats)), { hits: 3, loads: 3 })
+      }).pipe(isolated)
+    )
 
     it.effect("takes no request of a ManagedRuntime for a resolver", () =>
       Effect.gen(function* () {
