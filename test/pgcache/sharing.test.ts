@@ -75,6 +75,19 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       ).pipe(isolated)
     )
 
+    it.effect("do not leave a row of hanging loads one by one", () =>
+      inLayer(
+        () =>
+          Effect.gen(function* () {
+            let loads = 0
+            const load = () => Effect.suspend(() => (++loads < 1000 ? Effect.never : Effect.succeed("last")))
+            const nameOf = PgCache.query("name", (_: number) => load(), ofUser)
+            assert.strictEqual(yield* Effect.raceAll(Array.from({ length: 1000 }, () => nameOf(1))), "last")
+          }),
+        { timeout: "1 second" }
+      ).pipe(isolated)
+    )
+
     it.effect("do not wait for each other in a circle", () =>
       inLayer(
         () =>

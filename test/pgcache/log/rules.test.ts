@@ -171,6 +171,21 @@ suite("the rules", (test) => {
     assert.strictEqual(yield* readOuter, 1)
   })
 
+  test("6: a confirmed read does not wait for an unconfirmed load, whose result it could not take", function* () {
+    const { database, port, process } = yield* world
+    const driver = yield* pool(port, database)
+    const [plain, gate] = [driver.connect.bind(driver), { isOpen: true }]
+    const connect = (use: (error: Error | undefined) => void) => (gate.isOpen ? plain(use) : use(new Error("refused")))
+    const one = yield* process({ driver: Object.assign(driver, { connect }), timeout: "1 hour" })
+    yield* one.warm(2)
+    gate.isOpen = false
+    const slow = yield* one.slowLoad()
+    yield* Effect.zipRight(Effect.fork(one.inside(one.sumOf(1))), slow.loaded)
+    gate.isOpen = true
+    assert.strictEqual(yield* one.inside(one.sumOf(1)), 0)
+    yield* slow.finish
+  })
+
   test("7: a transaction that has written does not confirm", function* () {
     const { database, one, sql } = yield* warmed
     // The layer keeps out of an open transaction of a driver, but cannot see a plain `BEGIN` on an SQL client.
