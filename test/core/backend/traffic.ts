@@ -1,8 +1,6 @@
 /** Simulates reads of servers behind a real circuit breaker. Time is virtual, so a minute of traffic takes a moment. */
 import { Duration, Effect } from "effect"
-import { ReplyRate } from "../../../src/client/http/ReplyRate.js"
 import * as CircuitBreaker from "../../../src/core/backend/CircuitBreaker.js"
-import { defaults } from "../../../src/core/model/GhostDBConfig.js"
 import * as Clocks from "../../support/Clocks.js"
 
 /** A read of a server, whose reply takes the server's link for `cost` milliseconds. */
@@ -26,66 +24,15 @@ export interface Options {
   readonly linkOf?: (server: string) => string
   /** Reads of this server fail at once. */
   readonly dead?: string
-  /** The servers are nodes, whose connections limit the requests in flight by the default `attemptTimeout`. */
-  readonly areNodes?: boolean
-}
-
-/** A request to a node. It is not written if its read was given up. */
-interface Request {
-  readonly cost: number
-  readonly isWanted: () => boolean
-  readonly onReply: () => void
-}
-
-/** Pipelines the requests to a node as `Connection.ts` does. `send` gives the time at which a reply arrives. */
-class Pipeline {
-  readonly #rate = new ReplyRate(defaults.attemptTimeout)
-  readonly #queue: Array<Request> = []
-  readonly #inFlight: Array<Request & { readonly writtenAt: number; readonly repliedAt: number }> = []
-
-  constructor(
-    private readonly traffic: Traffic,
-    private readonly send: (cost: number) => number
-  ) {}
-
-  post(request: Request): void {
-    this.#queue.push(request)
-    this.#write()
-  }
-
-  #write(): void {
-    const { now } = this.traffic
-    while (this.#queue.length > 0 && this.#inFlight.length < Math.min(this.#rate.window, defaults.pipelining)) {
-      const request = this.#queue.shift()!
-      if (!request.isWanted()) continue
-      if (this.#inFlight.length === 0) this.#rate.resume(now)
-      const repliedAt = this.send(request.cost)
-      this.#inFlight.push({ ...request, writtenAt: now, repliedAt })
-      this.traffic.after(repliedAt - now, () => this.#read(repliedAt))
-    }
-  }
-
-  /** Replies that arrive together are read together. */
-  #read(now: number): void {
-    const { length } = this.#inFlight
-    const answered = this.#inFlight.splice(0, this.#inFlight.findLastIndex(({ repliedAt }) => repliedAt <= now) + 1)
-    if (answered.length === 0) return
-    this.#rate.measure(answered.length, now, answered[0]!.writtenAt, length)
-    for (const { onReply } of answered) onReply()
-    this.#write()
-  }
 }
 
 export class Traffic {
   readonly outcomes: Array<Outcome> = []
   now = 0
-  /** The longest time that a reply has taken since its request was sent, which leaves out a wait in the client. */
-  longestRoundTrip = 0
   #seed: number
   /** What is still to happen, the latest first. */
   readonly #events: Array<{ readonly at: number; readonly run: () => unknown }> = []
   readonly #links = new Map<string, { freeAt: number; lastReply: number }>()
-  readonly #pipelines = new Map<string, Pipeline>()
   #onSleep = () => {}
   readonly #breaker: CircuitBreaker.Breaker<string>
 
@@ -141,13 +88,10 @@ export class Traffic {
     }
     const waiting = this.#breaker.enqueue(server, () => end(false), true)
     const isAnswered = server !== this.options.dead
-    const onReply = () => {
+    this.after(isAnswered ? this.#send(server, cost) : 1, () => {
       waiting.end(isAnswered)
       end(isAnswered)
-    }
-    if (!isAnswered) this.after(1, onReply)
-    else if (this.options.areNodes) this.#pipelineOf(server).post({ cost, isWanted: () => isOpen, onReply })
-    else this.after(this.#send(server, cost) - this.now, onReply)
+    })
   }
 
   /** Calls `start` at random moments between two seconds, so many times a second on average. */
@@ -185,18 +129,11 @@ export class Traffic {
     return link
   }
 
-  #pipelineOf(server: string): Pipeline {
-    const pipeline = this.#pipelines.get(server) ?? new Pipeline(this, (cost) => this.#send(server, cost))
-    this.#pipelines.set(server, pipeline)
-    return pipeline
-  }
-
-  /** Queues a reply on the server's link, and gives the time at which it arrives. */
+  /** Queues a reply on the server's link, and gives the time until it has arrived. */
   #send(server: string, cost: number): number {
     const link = this.#linkOf(server)
     link.freeAt = Math.max(link.freeAt, this.now) + cost
     link.lastReply = Math.max(link.lastReply, link.freeAt + (this.options.latency?.(this.random(), this.now) ?? 1))
-    this.longestRoundTrip = Math.max(this.longestRoundTrip, link.lastReply - this.now)
-    return link.lastReply
+    return link.lastReply - this.now
   }
 }
