@@ -176,7 +176,7 @@ describe("a later rule's note is applied again", () => {
     Effect.gen(function* () {
       const kept = []
       const batches = taken.map((note) => {
-        const result = note.rule === "down" ? Either.left({ _tag: "NoMoreServers" }) : Either.right()
+        const result = note.rule === "down" ? Either.left({ _tag: "NoMoreServers", failures: [] }) : Either.right()
         const rule = { name: note.rule, entriesOf: (row) => Either.right({ keys: [row], tags: [] }) }
         return { taken: [note], target: { rule, backend: { delete: () => Effect.succeed([result]) } } }
       })
