@@ -701,6 +701,8 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
     it.effect("a cursor of postgres.js can be left while a read is pending", () =>
       Effect.gen(function* () {
         const sql = Outbox.driver(yield* drivers["postgres.js"])
+        // If postgres.js is ended while a new connection asks for its types, it leaves a rejection unhandled.
+        yield* promised(() => sql`select 1`)
         const iterator = sql`select pg_sleep(3600)`.cursor()[Symbol.asyncIterator]()
         iterator.next().catch(ignore)
         assert.deepStrictEqual([yield* promised(() => iterator.return()), "throw" in iterator], [{ done: true }, false])
