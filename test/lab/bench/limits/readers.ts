@@ -26,7 +26,7 @@ export interface Reader {
   readonly invalidate: (list: number) => Promise<unknown>
 }
 
-/** With a `capacity`, it has a near cache with the README's other settings. */
+/** With a `capacity`, it has a near cache with the guide's other settings. */
 export const ofPackage = (port: number, capacity: number | undefined): Reader => {
   const client = Redis.layer(optionsOfRedis(port))
   const runtime = ManagedRuntime.make<GhostDB, unknown>(

@@ -42,7 +42,7 @@ export const ofLists = Effect.fnUntraced(function* (options: Options) {
   const contenders = yield* startAll(options, {
     "no near cache": "plain",
     [`\`capacity\` of ${shown(small)}`]: small,
-    "the README's near cache": taught.capacity
+    "the guide's near cache": taught.capacity
   })
   const below = seeded()
   const draw = (length: number) => Arr.makeBy(length, () => below(count))
@@ -82,7 +82,7 @@ export const ofLists = Effect.fnUntraced(function* (options: Options) {
 export const ofLarge = Effect.fnUntraced(function* (options: Options) {
   const contenders = [
     yield* start(options, ownBuild, "ioredis by hand", "ioredis"),
-    ...(yield* startAll(options, { "no near cache": "plain", "the README's near cache": taught.capacity }))
+    ...(yield* startAll(options, { "no near cache": "plain", "the guide's near cache": taught.capacity }))
   ]
   const reads = ["the miss", "next read", "second", "third"]
   const unmeasured = options.isQuick ? 0 : 8
