@@ -79,7 +79,8 @@ const judgeOf = (by: Process, { commits, loads, losses, probes, reads }: History
     return excuse === undefined ? source : undefined
   }
 
-  const joinable = loads.filter(({ read }) => read.by === by && !read.isInTransaction)
+  /** A confirmed read cannot take the result of an unconfirmed load, and so does not wait for it. */
+  const joinable = loads.filter(({ read }) => read.by === by && !read.isInTransaction && isConfirmed(read))
   const findingsOf = (load: Load): ReadonlyArray<Finding> => {
     const { began, read } = load
     const found = (rule: string, why: string) => [
