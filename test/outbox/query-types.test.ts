@@ -58,15 +58,15 @@ const refused = {
       `GhostDB.store("s", Schema.Struct({ ...Model.fields, at: Schema.SetFromSelf(${date}) }), { ttl: "1 hour" })`,
       `NotJsonEncoded<"encoded.at is a Map or Set, which JSON cannot hold: let the schema encode it, as Schema.Date does">`
     ],
-    "a failure encodes to void, as the errors of HttpApiError do": [
+    "a void failure, as those of HttpApiError, has to encode to JSON by itself": [
       `GhostDB.store("s", Schema.String, { ttl: "1 hour", failure: { schema: Schema.Void, ttl: "1 hour" } })`,
       "encoded is void, which JSON cannot hold: for an error such as HttpApiError.NotFound, use your own Schema.TaggedError"
     ],
-    "a member encodes to void": [
+    "a void member has to encode to JSON by itself": [
       `GhostDB.store("s", Schema.Struct({ done: Schema.Void }), { ttl: "1 hour" })`,
       "encoded.done is void"
     ],
-    "a member is any object": [
+    "a member that is any object has to encode to JSON by itself": [
       `GhostDB.store("s", Schema.Struct({ data: Schema.Object }), { ttl: "1 hour" })`,
       "encoded.data is an object of an unknown type"
     ]
