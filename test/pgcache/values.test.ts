@@ -101,6 +101,17 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         assert.lengthOf(logged("because of its key"), 1)
       }))
 
+    test("lets the queries inside it use the cache although its own arguments do not fit args", () =>
+      Effect.gen(function* () {
+        const [{ loads, nameOf }, args] = [names(), Schema.Struct({ id: Schema.Number })]
+        const query = PgCache.query("q", ({ id }) => nameOf(id), { ...ofUser, args, reads: () => [users.all] })
+        const unfit = { id: 1, extra: true }
+        assert.deepStrictEqual([yield* query(unfit), yield* query(unfit), loads.length], ["Ada", "Ada", 1])
+        assert.deepStrictEqual(yield* missReasons, { absent: 1, key: 2 })
+        yield* run("update users set name = 'Ann' where id = 1")
+        assert.strictEqual(yield* query(unfit), "Ann")
+      }))
+
     test("warns once of an argument that args lacks, also when it is bound", (logged) =>
       Effect.gen(function* () {
         const query = PgCache.query("q", (id: number, _page?: number) => findName(id), ofUser)
