@@ -218,6 +218,20 @@ suite("the rules", (test) => {
     assert.deepStrictEqual([yield* one.isHit(2), yield* one.isHit(3)], [true, true])
   })
 
+  test("8: reads in an outage run one load at a time for a key, and share it", function* () {
+    const { one } = yield* warmed
+    one.line.refuse()
+    const [{ loads }, slow] = [one.state, yield* one.slowLoad()]
+    const first = yield* Effect.fork(one.read(1))
+    yield* slow.loaded
+    const others = yield* Effect.forkAll(Array.from({ length: 20 }, () => one.read(1)))
+    // A read of another key that has begun later gets the same refusal, and its load takes a round trip.
+    yield* Effect.zipRight(Effect.yieldNow(), one.read(2))
+    assert.strictEqual(one.state.loads - loads, 2)
+    yield* Effect.all([slow.finish, Fiber.join(first), Fiber.join(others)])
+    assert.strictEqual(one.state.loads - loads, 3)
+  })
+
   test("8: reads in an outage do not each try a connection", function* () {
     const { one } = yield* warmed
     one.line.refuse()

@@ -79,14 +79,29 @@ const judgeOf = (by: Process, { commits, loads, losses, probes, reads }: History
     return excuse === undefined ? source : undefined
   }
 
-  /** A confirmed read cannot take the result of an unconfirmed load, and so does not wait for it. */
-  const joinable = loads.filter(({ read }) => read.by === by && !read.isInTransaction && isConfirmed(read))
+  const mayBeConfirmed = ({ ended, from }: Read) => !by.cuts.some((cut) => cut.began < from && ended < cut.ended)
+
+  /** A confirmed read cannot take the result of an unconfirmed load, so it begins another, which later reads join. */
+  const mayBeReplaced = ({ read }: Load, time: number) =>
+    !isConfirmed(read) &&
+    own.some(
+      (other) =>
+        other !== read &&
+        other.key === read.key &&
+        overlap(other, { began: read.began, ended: time }) &&
+        mayBeConfirmed(other)
+    )
+
+  const joinable = loads.filter(({ read }) => read.by === by && !read.isInTransaction)
   const findingsOf = (load: Load): ReadonlyArray<Finding> => {
     const { began, read } = load
     const found = (rule: string, why: string) => [
       { rule, detail: `${describe(read)} loaded at ${began.toFixed(1)}, ${why}` }
     ]
-    const running = joinable.find((other) => other.read.key === read.key && other.began < began && began < other.ended)
+    const running = joinable.find(
+      (other) =>
+        other.read.key === read.key && other.began < began && began < other.ended && !mayBeReplaced(other, began)
+    )
     if (running !== undefined && !read.isInTransaction)
       return found("a load that is not shared", `beside ${describe(running.read)}`)
     if (excuseOf(read, began) === undefined) return found("a needless load", "but nothing had ended its value")
