@@ -41,22 +41,28 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       )
     }
 
-    it.effect("takes no fork for a resolver because it has the context of a ManagedRuntime's layer", () =>
-      Effect.gen(function* () {
-        class Captured extends Context.Service<Captured, Context.Context<never>>()("Captured") {}
-        const database = Layer.succeed(SqlClient.SqlClient, yield* SqlClient.SqlClient)
-        const services = Layer.merge(PgCache.layer([users]), Layer.effect(Captured, Effect.context<never>()))
-        const runtime = ManagedRuntime.make(Layer.provideMerge(services, database))
-        yield* Effect.addFinalizer(() => runtime.disposeEffect)
-        const method = (id: number) => Effect.tap(findName(id), () => PgCache.reads(users.all))
-        const load = (id: number) =>
-          Effect.flatMap(Captured, (context) => Effect.timeout(Effect.provideContext(method(id), context), "1 hour"))
-        const query = PgCache.query("q", load, ofUser)
-        const readAll = Effect.promise(() => Promise.all([1, 2, 3].map((id) => runtime.runPromise(query(id)))))
-        yield* Effect.andThen(readAll, readAll)
-        assert.include(yield* Effect.promise(() => runtime.runPromise(PgCache.stats)), { hits: 3, loads: 3 })
-      }).pipe(isolated)
-    )
+    const callers: Record<string, <A, E, R>(method: Effect.Effect<A, E, R>) => Effect.Effect<A, unknown, R>> = {
+      "a load's fork": (method) => Effect.timeout(method, "1 hour"),
+      "a load with a scope": (method) => Effect.scoped(method)
+    }
+    for (const [caller, call] of Object.entries(callers)) {
+      it.effect(`does not take ${caller} for a resolver because it has the context of a ManagedRuntime's layer`, () =>
+        Effect.gen(function* () {
+          class Captured extends Context.Service<Captured, Context.Context<never>>()("Captured") {}
+          const database = Layer.succeed(SqlClient.SqlClient, yield* SqlClient.SqlClient)
+          const services = Layer.merge(PgCache.layer([users]), Layer.effect(Captured, Effect.context<never>()))
+          const runtime = ManagedRuntime.make(Layer.provideMerge(services, database))
+          yield* Effect.addFinalizer(() => runtime.disposeEffect)
+          const method = (id: number) => Effect.tap(findName(id), () => PgCache.reads(users.all))
+          const load = (id: number) =>
+            Effect.flatMap(Captured, (context) => call(Effect.provideContext(method(id), context)))
+          const query = PgCache.query("q", load, ofUser)
+          const readAll = Effect.promise(() => Promise.all([1, 2, 3].map((id) => runtime.runPromise(query(id)))))
+          yield* Effect.andThen(readAll, readAll)
+          assert.include(yield* Effect.promise(() => runtime.runPromise(PgCache.stats)), { hits: 3, loads: 3 })
+        }).pipe(isolated)
+      )
+    }
 
     it.effect("takes no request of a ManagedRuntime for a resolver", () =>
       Effect.gen(function* () {
