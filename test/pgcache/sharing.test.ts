@@ -5,7 +5,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.js"
 import { until } from "../support/until.js"
 import { forkConfirmed, gatedNames, inLayer, ofUser } from "./queries.js"
-import { findName, isolated, serverLayer } from "./support.js"
+import { findName, isolated, run, serverLayer } from "./support.js"
 
 const concurrently = <A, E, R>(count: number, read: Effect.Effect<A, E, R>) =>
   Effect.all(
@@ -58,6 +58,85 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           assert.deepStrictEqual(yield* Effect.forEach(staying, Fiber.join), ["Ada", "Ada"])
           assert.strictEqual(state.loads, 2)
         })
+      ).pipe(isolated)
+    )
+
+    for (const event of ["an interruption", "a write"]) {
+      it.effect(`leave the load after ${event} to the newest of them, whose own timeout is furthest away`, () =>
+        inLayer(() =>
+          Effect.gen(function* () {
+            const { gate, nameOf, state } = yield* gatedNames
+            const first = yield* Effect.fork(nameOf(1))
+            yield* until(() => state.loads === 1)
+            if (event === "a write") yield* run("update users set name = 'Ann' where id = 1")
+            const older = [yield* forkConfirmed(nameOf(1)), yield* forkConfirmed(nameOf(1))]
+            const newest = yield* forkConfirmed(nameOf(1))
+            yield* event === "a write" ? gate.release : Fiber.interrupt(first)
+            yield* until(() => state.loads === 2)
+            yield* Effect.forEach(older, (fiber) => Fiber.interrupt(fiber))
+            yield* Effect.zipRight(gate.open, Fiber.join(newest))
+            assert.strictEqual(state.loads, 2)
+          })
+        ).pipe(isolated)
+      )
+    }
+
+    it.effect("leave the next load to one who has outlasted a newer caller, and so has a longer timeout", () =>
+      inLayer(
+        () =>
+          Effect.gen(function* () {
+            const { gate, nameOf, state } = yield* gatedNames
+            const first = yield* Effect.fork(nameOf(1))
+            yield* until(() => state.loads === 1)
+            const [patient, second] = [yield* forkConfirmed(nameOf(1)), yield* forkConfirmed(nameOf(1))]
+            yield* Fiber.interrupt(first)
+            yield* until(() => state.loads === 2)
+            const third = yield* forkConfirmed(nameOf(1))
+            yield* Fiber.interrupt(second)
+            yield* until(() => state.loads === 3)
+            yield* Effect.all([Fiber.interrupt(third), gate.open, Fiber.join(patient)])
+            assert.strictEqual(state.loads, 3)
+          }),
+        { timeout: "1 hour" }
+      ).pipe(isolated)
+    )
+
+    it.effect("replace a load that has hung for the layer's timeout, although none of them waits that long", () =>
+      inLayer(
+        () =>
+          Effect.gen(function* () {
+            let loads = 0
+            const nameOf = PgCache.query(
+              "name",
+              (_: number) => (loads++ === 0 ? Effect.never : Effect.succeed("Ada")),
+              ofUser
+            )
+            yield* Effect.fork(nameOf(1))
+            yield* until(() => loads === 1)
+            const impatient = Effect.flatMap(forkConfirmed(nameOf(1)), (fiber) => Fiber.interrupt(fiber))
+            yield* until(Effect.map(Effect.zipRight(impatient, PgCache.stats), ({ hits }) => hits > 0))
+          }),
+        { timeout: "1 second" }
+      ).pipe(isolated)
+    )
+
+    it.effect("take the value of a slow load that has ended while they waited for the next", () =>
+      inLayer(
+        () =>
+          Effect.gen(function* () {
+            const [state, gate] = [{ loads: 0 }, yield* Effect.makeLatch()]
+            const load = () =>
+              ++state.loads === 1
+                ? Effect.as(gate.await, "slow")
+                : state.loads === 2
+                  ? Effect.zipRight(Effect.delay(gate.open, 100), Effect.never)
+                  : Effect.succeed("needless")
+            const nameOf = PgCache.query("name", (_: number) => Effect.suspend(load), ofUser)
+            yield* Effect.fork(nameOf(1))
+            yield* until(() => state.loads === 1)
+            assert.strictEqual(yield* Effect.race(nameOf(1), nameOf(1)), "slow")
+          }),
+        { timeout: "1 second" }
       ).pipe(isolated)
     )
 

@@ -224,11 +224,11 @@ suite("the rules", (test) => {
     const [{ loads }, slow] = [one.state, yield* one.slowLoad()]
     const first = yield* Effect.fork(one.read(1))
     yield* slow.loaded
-    const others = yield* Effect.forkAll(Array.from({ length: 20 }, () => one.read(1)))
+    const others = yield* Effect.forEach(Array.from({ length: 20 }), () => Effect.fork(one.read(1)))
     // A read of another key that has begun later gets the same refusal, and its load takes a round trip.
     yield* Effect.zipRight(Effect.yieldNow(), one.read(2))
     assert.strictEqual(one.state.loads - loads, 2)
-    yield* Effect.all([slow.finish, Fiber.join(first), Fiber.join(others)])
+    yield* Effect.zipRight(slow.finish, Effect.forEach([first, ...others], Fiber.join))
     assert.strictEqual(one.state.loads - loads, 3)
   })
 
