@@ -45,6 +45,9 @@ const lenient = (onLarge: (response: Http.ServerResponse, server: Http.Server) =
     (server) => Effect.sync(() => server.close().closeAllConnections())
   ).pipe(Effect.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`))
 
+/** Breaks a connection. A pipelined response has no socket yet, and on Node.js 26 its own `destroy` then breaks nothing. */
+const cutOff = (response: Http.ServerResponse) => response.req.socket.destroy()
+
 describe.each([
   ["sockets", SocketTransport.layer],
   ["fetch", FetchTransport.layer],
@@ -107,7 +110,7 @@ describe("a request over 4 MiB to another server", () => {
   it.scopedLive("is stored if only one connection breaks", () =>
     Effect.gen(function* () {
       let count = 0
-      const node = yield* lenient((response) => ++count === 1 && !!response.destroy())
+      const node = yield* lenient((response) => ++count === 1 && !!cutOff(response))
       expect((yield* put(node))[0]).toEqual(Either.right("STORED"))
     })
   )
@@ -137,7 +140,7 @@ describe("a request over 4 MiB to another server", () => {
         let count = 0
         const node = yield* lenient((response, server) => {
           if (++count === last) server.close().closeAllConnections()
-          return !!response.destroy()
+          return !!cutOff(response)
         })
         const [answer, { dead }] = yield* put(node)
         expect(Either.isLeft(answer)).toBe(true)
