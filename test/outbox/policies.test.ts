@@ -156,21 +156,25 @@ const serving = (
 
 describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () => {
   layer(serverLayer, { excludeTestServices: true })((it) => {
-    it.effect("follows memberships and policies with PgCache, and a changed role once all entries are dropped", () =>
-      serving(edited(asPasted, [patient, withExecute]), ({ execute, outside, readAll }) =>
-        Effect.gen(function* () {
-          expect(yield* readAll).toEqual(ownDrafts)
-          yield* outside(revoke)
-          expect(yield* readAll).toEqual(withoutAnn)
-          yield* outside(grant)
-          expect(yield* readAll).toEqual(ownDrafts)
-          yield* execute("alter policy own_drafts on drafts using (false)")
-          expect(yield* poll(readAll, (all) => all.flat().length === 0)).toEqual([[], [], [], []])
-          yield* outside("alter role app_user bypassrls")
-          yield* execute(/^select nextval.*$/m.exec(readFileSync("examples/guide/pgcache.md", "utf8"))![0])
-          expect(yield* readAll).toEqual(users.map(() => ownDrafts.flat()))
-        })
-      )
+    it.effect(
+      "follows memberships and policies with PgCache, and a changed function once all entries are dropped",
+      () =>
+        serving(edited(asPasted, [patient, withExecute]), ({ execute, outside, readAll }) =>
+          Effect.gen(function* () {
+            expect(yield* readAll).toEqual(ownDrafts)
+            yield* outside(revoke)
+            expect(yield* readAll).toEqual(withoutAnn)
+            yield* outside(grant)
+            expect(yield* readAll).toEqual(ownDrafts)
+            const allow = (all: boolean) =>
+              execute(`create or replace function allowed() returns boolean language sql as 'select ${all}'`)
+            yield* Effect.zipRight(allow(false), execute("alter policy own_drafts on drafts using (allowed())"))
+            expect(yield* poll(readAll, (all) => all.flat().length === 0)).toEqual([[], [], [], []])
+            yield* allow(true)
+            yield* execute(/^select nextval.*$/m.exec(readFileSync("examples/guide/pgcache.md", "utf8"))![0])
+            expect(yield* readAll).toEqual(users.map(() => ownDrafts.flat()))
+          })
+        )
     )
 
     it.effect("passes the audit of PgCache only if it names the membership", () =>
