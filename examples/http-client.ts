@@ -4,13 +4,13 @@
  */
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
-import { FetchHttpClient, HttpClient, HttpClientRequest, HttpClientResponse } from "@effect/platform"
-import { Console, Data, Effect, Layer, Option, Redacted, Schema } from "effect"
+import { FetchHttpClient, HttpClient, HttpClientRequest, HttpClientResponse } from "effect/http"
+import { Console, Data, Effect, Layer, Option, Redacted, Schema, Semaphore } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 
 const Reply = Schema.Struct({
   status: Schema.Number,
-  headers: Schema.Record({ key: Schema.String, value: Schema.String }),
+  headers: Schema.Record(Schema.String, Schema.String),
   body: Schema.Uint8ArrayFromBase64
 })
 type Reply = typeof Reply.Type
@@ -41,9 +41,9 @@ const makeClient = Effect.gen(function* () {
   const client = yield* HttpClient.HttpClient
   const cache = yield* replies.bound
   // A reload outlives its caller, so the limit on requests is inside the load.
-  const downloads = yield* Effect.makeSemaphore(3)
+  const downloads = yield* Semaphore.make(3)
   const inTurn = <A, E>(download: Effect.Effect<A, E>) =>
-    download.pipe(Effect.timeoutFail({ duration: "10 seconds", onTimeout }), downloads.withPermits(1))
+    download.pipe(Effect.timeoutOrElse({ duration: "10 seconds", orElse: () => Effect.fail((onTimeout)()) }), downloads.withPermits(1))
 
   const get = Effect.fnUntraced(function* (request: HttpClientRequest.HttpClientRequest) {
     let own: HttpClientResponse.HttpClientResponse | undefined

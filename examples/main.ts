@@ -4,10 +4,10 @@
  * nothing. In a clone, that is `npm start -- --nodes gdb.conf`.
  */
 import { parseArgs } from "node:util"
-import { FetchHttpClient, FileSystem, Path } from "@effect/platform"
-import * as NodeContext from "@effect/platform-node/NodeContext"
+import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { Array as Arr, Console, Deferred, Effect, Option, Schedule, Schema, Stream } from "effect"
+import { FetchHttpClient } from "effect/http"
+import { FileSystem, Path, Array as Arr, Console, Deferred, Effect, Option, Schedule, Schema, Stream } from "effect"
 import { GhostDB, GhostDBLive, NodeServer, NodesFile, Ring, type Topology } from "effect-ghostdb"
 
 const { values: args } = parseArgs({ options: { nodes: { type: "string" } } })
@@ -150,7 +150,7 @@ const onEmbeddedNodes = Effect.gen(function* () {
   yield* title(`Three embedded nodes, named in ${file}`)
   for (const { address } of servers) yield* Console.log(`  ${address}`)
   yield* Effect.gen(function* () {
-    yield* Effect.fork(announce)
+    yield* Effect.forkChild(announce)
     yield* round(file, "A cold cache")
     yield* round(file, "A warm cache")
 
@@ -198,17 +198,17 @@ const main = args.nodes === undefined ? onEmbeddedNodes : onCluster(args.nodes)
 main.pipe(
   Effect.catchTags({
     NoMoreServers: (error) =>
-      Effect.zipRight(
+      Effect.andThen(
         Console.error(red(error.message)),
         Effect.sync(() => (process.exitCode = 1))
       ),
     NodesFileError: (error) =>
-      Effect.zipRight(
+      Effect.andThen(
         Console.error(red(error.message)),
         Effect.sync(() => (process.exitCode = 1))
       )
   }),
   Effect.scoped,
-  Effect.provide(NodeContext.layer),
+  Effect.provide(NodeServices.layer),
   NodeRuntime.runMain
 )

@@ -3,9 +3,9 @@
  * your collector, and prints what it receives.
  */
 import { createServer } from "node:http"
-import * as Otlp from "@effect/opentelemetry/Otlp"
-import { FetchHttpClient, HttpServer, HttpServerRequest, HttpServerResponse } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import { Otlp } from "effect/observability"
+import { FetchHttpClient, HttpServer, HttpServerRequest, HttpServerResponse } from "effect/http"
 import { Console, Effect, Layer, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 

@@ -13,10 +13,10 @@ import { Config, Console, Duration, Effect, Layer, Metric, Option, Redacted, Sch
 import { ClientMetrics, GhostDB, GhostDBLive, NodeServer } from "effect-ghostdb"
 
 const Cache = (nodesFile: string) =>
-  Layer.unwrapEffect(
+  Layer.unwrap(
     Effect.gen(function* () {
-      const attemptTimeout = yield* Config.duration("GHOSTDB_TIMEOUT").pipe(Config.withDefault(Duration.millis(300)))
-      const token = yield* Config.option(Config.redacted("GHOSTDB_TOKEN"))
+      const attemptTimeout = yield* Config.Duration("GHOSTDB_TIMEOUT").pipe(Config.withDefault(Duration.millis(300)))
+      const token = yield* Config.option(Config.Redacted("GHOSTDB_TOKEN"))
       return GhostDBLive(nodesFile, {
         attemptTimeout,
         deadline: "1 second",
@@ -87,7 +87,7 @@ const onOwnNodes = Effect.gen(function* () {
 })
 
 const main = Effect.gen(function* () {
-  const nodesFile = yield* Config.option(Config.string("GHOSTDB_NODES_FILE"))
+  const nodesFile = yield* Config.option(Config.String("GHOSTDB_NODES_FILE"))
   if (Option.isSome(nodesFile)) yield* program(nodesFile.value, [])
   else yield* Effect.scoped(onOwnNodes)
 })

@@ -11,7 +11,7 @@ const rows = new Map([["tea", 4]])
 const findPrice = (product: string) => Effect.as(Console.log("  asks the database"), rows.get(product) ?? 0)
 
 const priceOf = GhostDB.memoize("price", findPrice, {
-  args: Schema.Tuple(Schema.String),
+  args: Schema.Tuple([Schema.String]),
   schema: Schema.Number,
   ttl: "1 hour"
 })
@@ -30,7 +30,7 @@ const program = Effect.gen(function* () {
 // Only this layer knows of Redis.
 const Cache = Layer.provide(
   NearCache.layer({ capacity: 100_000, maxBytes: 16_000_000, consistent: true }),
-  Redis.layerConfig({ url: Config.redacted("REDIS_URL"), prefix: Config.succeed("shop:") })
+  Redis.layerConfig({ url: Config.Redacted("REDIS_URL"), prefix: Config.succeed("shop:") })
 )
 
 await Effect.runPromise(Effect.provide(program, Cache))

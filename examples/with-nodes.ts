@@ -2,10 +2,9 @@
  * Runs `greeting.ts` on three nodes that live as long as it does; `npm run greeting`. They listen on free ports, and
  * their `gdb.conf` is in a temporary folder, so that nodes and files of your own are left alone.
  */
-import { FileSystem } from "@effect/platform"
-import * as NodeContext from "@effect/platform-node/NodeContext"
+import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { Effect } from "effect"
+import { FileSystem, Effect } from "effect"
 import { NodeServer } from "effect-ghostdb"
 
 const main = Effect.gen(function* () {
@@ -18,4 +17,4 @@ const main = Effect.gen(function* () {
   yield* Effect.promise(() => import("./greeting.js"))
 })
 
-main.pipe(Effect.scoped, Effect.provide(NodeContext.layer), NodeRuntime.runMain)
+main.pipe(Effect.scoped, Effect.provide(NodeServices.layer), NodeRuntime.runMain)

@@ -43,10 +43,10 @@ const connectionsTo = (node: CacheNode.CacheNode): Connections & Line & { readon
     Effect.clockWith((clock) => {
       const text = textOf(body)
       if (text === undefined) return Effect.succeed(withheld)
-      const reply = Effect.sync(() => node.unsafeHandle(command, text, clock.unsafeCurrentTimeMillis()))
+      const reply = Effect.sync(() => node.unsafeHandle(command, text, clock.currentTimeMillisUnsafe()))
       // `writes` is a long poll, by which a near cache asks which keys were written. The reply waits until there is
       // something to report.
-      return command === "writes" ? Effect.zipRight(node.writes.news(stringOf(text)), reply) : reply
+      return command === "writes" ? Effect.andThen(node.writes.news(stringOf(text)), reply) : reply
     }),
   interrupt: () => Effect.void,
   release: () => Effect.void
@@ -82,4 +82,4 @@ export const make = (options: MemoryOptions): Effect.Effect<GhostDBService, neve
  * @category layers
  * @since 0.4.0
  */
-export const GhostDBMemory = (options: MemoryOptions = {}): Layer.Layer<GhostDB> => Layer.scoped(tag, make(options))
+export const GhostDBMemory = (options: MemoryOptions = {}): Layer.Layer<GhostDB> => Layer.effect(tag, make(options))

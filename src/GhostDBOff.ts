@@ -1,6 +1,6 @@
 /** The client that keeps no entries. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import * as Warnings from "./cache/Warnings.js"
 import type { Backend, Entry, Read, Results } from "./core/backend/Backend.js"
@@ -21,14 +21,14 @@ import * as Memory from "./GhostDBMemory.js"
 const switchedOff = (memory: Backend): Backend => {
   const context = { ...memory.context, isOff: true, isMemory: false }
   const counting = <A, E>(command: Effect.Effect<A, E>) =>
-    Effect.zipRight(
+    Effect.andThen(
       Effect.suspend(() => Warnings.localRateLimits(context)),
       command
     )
   const answer = <A>(keys: ReadonlyArray<string>, nothing: A, inMemory: () => Results<A>): Results<A> => {
     if (keys.some(ReservedKeys.isOfRateLimit)) return counting(inMemory())
     return Effect.succeed(
-      keys.map(keyError).map((error) => (error === undefined ? Either.right(nothing) : Either.left(error)))
+      keys.map(keyError).map((error) => (error === undefined ? Result.succeed(nothing) : Result.fail(error)))
     )
   }
   const store = (command: "put" | "add") => (entries: ReadonlyArray<Entry>) =>
@@ -60,7 +60,7 @@ const switchedOff = (memory: Backend): Backend => {
  * @category layers
  * @since 0.4.0
  */
-export const GhostDBOff: Layer.Layer<GhostDB> = /* @__PURE__ */ Layer.scoped(
+export const GhostDBOff: Layer.Layer<GhostDB> = /* @__PURE__ */ Layer.effect(
   tag,
   /* @__PURE__ */ Effect.map(/* @__PURE__ */ Memory.make({}), (memory) =>
     Service.make(switchedOff(Service.backendOf(memory)))

@@ -1,59 +1,67 @@
 /** The endpoints and their handlers. */
-import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup, HttpLayerRouter } from "@effect/platform"
+import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup, HttpApiSchema } from "effect/http-api"
+import { HttpRouter } from "effect/http"
 import { Effect, Layer, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { Id, Product } from "./Database.js"
 import { NotFound, Products } from "./Products.js"
 
-const IdFromString = Schema.NumberFromString.pipe(Schema.compose(Id))
+const IdFromString = Schema.NumberFromString.pipe(Schema.decodeTo(Id))
 
 const Prices = Schema.Array(Schema.Struct({ id: Id, price: Schema.Number }))
 
 export const Api = HttpApi.make("shop").add(
   HttpApiGroup.make("products")
     .add(
-      HttpApiEndpoint.get("byId", "/products/:id")
-        .setPath(Schema.Struct({ id: IdFromString }))
-        .addSuccess(Product)
-        .addError(NotFound, { status: 404 })
+      HttpApiEndpoint.get("byId", "/products/:id", {
+        params: Schema.Struct({ id: IdFromString }),
+        success: Product,
+        error: NotFound.pipe(HttpApiSchema.status(404))
+      })
     )
     .add(
-      HttpApiEndpoint.get("byIds", "/products")
-        .setUrlParams(Schema.Struct({ id: Schema.Array(IdFromString) }))
-        .addSuccess(Schema.Array(Product))
+      HttpApiEndpoint.get("byIds", "/products", {
+        query: Schema.Struct({ id: Schema.Array(IdFromString) }),
+        success: Schema.Array(Product)
+      })
     )
     .add(
-      HttpApiEndpoint.get("inCategory", "/categories/:name")
-        .setPath(Schema.Struct({ name: Schema.String }))
-        .addSuccess(Schema.Array(Product))
+      HttpApiEndpoint.get("inCategory", "/categories/:name", {
+        params: Schema.Struct({ name: Schema.String }),
+        success: Schema.Array(Product)
+      })
     )
     .add(
-      HttpApiEndpoint.get("totalOf", "/total")
-        .setUrlParams(Schema.Struct({ id: Schema.Array(IdFromString) }))
-        .addSuccess(Schema.Number)
-        .addError(NotFound, { status: 404 })
+      HttpApiEndpoint.get("totalOf", "/total", {
+        query: Schema.Struct({ id: Schema.Array(IdFromString) }),
+        success: Schema.Number,
+        error: NotFound.pipe(HttpApiSchema.status(404))
+      })
     )
-    .add(HttpApiEndpoint.put("save", "/products").setPayload(Product))
-    .add(HttpApiEndpoint.put("setPrices", "/prices").setPayload(Prices).addError(NotFound, { status: 404 }))
+    .add(HttpApiEndpoint.put("save", "/products", { payload: Product }))
+    .add(HttpApiEndpoint.put("setPrices", "/prices", {
+      payload: Prices,
+      error: NotFound.pipe(HttpApiSchema.status(404))
+    }))
 )
 
 const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>
   Effect.gen(function* () {
     const products = yield* Products
     return handlers
-      .handle("byId", ({ path: { id } }) => products.byId(id))
-      .handle("byIds", ({ urlParams: { id } }) => products.byIds(id))
-      .handle("inCategory", ({ path: { name } }) => products.inCategory(name))
-      .handle("totalOf", ({ urlParams: { id } }) => products.totalOf(id))
+      .handle("byId", ({ params: { id } }) => products.byId(id))
+      .handle("byIds", ({ query: { id } }) => products.byIds(id))
+      .handle("inCategory", ({ params: { name } }) => products.inCategory(name))
+      .handle("totalOf", ({ query: { id } }) => products.totalOf(id))
       .handle("save", ({ payload }) => products.save(payload))
       .handle("setPrices", ({ payload }) => products.setPrices(payload))
   })
 )
 
-const Routes = HttpLayerRouter.addHttpApi(Api).pipe(Layer.provide(Handlers))
+const Routes = HttpApiBuilder.layer(Api).pipe(Layer.provide(Handlers))
 
 /** The reads of one request share a confirmation, so its hits take one round trip in all. */
-export const Server = HttpLayerRouter.serve(Routes, {
+export const Server = HttpRouter.serve(Routes, {
   middleware: PgCache.together,
   disableLogger: true,
   disableListenLog: true

@@ -1,6 +1,6 @@
 /** The repository. Each cached query says which rows it reads, and no write knows of the cache. */
-import { SqlClient } from "@effect/sql"
-import { Effect, Schema } from "effect"
+import { SqlClient } from "effect/sql"
+import { Effect, Schema, Context } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { Product, productRows } from "./Database.js"
 
@@ -10,7 +10,7 @@ const schema = Schema.Array(Product)
 
 /** A statement that fails is a defect, which the server answers with status 500. */
 const productsOf = <E>(statement: Effect.Effect<unknown, E>) =>
-  Effect.orDie(Effect.flatMap(statement, Schema.decodeUnknown(schema)))
+  Effect.orDie(Effect.flatMap(statement, Schema.decodeUnknownEffect(schema)))
 
 const only = (id: number, found: Effect.Effect<ReadonlyArray<Product>>) =>
   Effect.gen(function* () {
@@ -18,8 +18,8 @@ const only = (id: number, found: Effect.Effect<ReadonlyArray<Product>>) =>
     return product ?? (yield* new NotFound({ id }))
   })
 
-export class Products extends Effect.Service<Products>()("Products", {
-  effect: Effect.gen(function* () {
+export class Products extends Context.Service<Products>()("Products", {
+  make: Effect.gen(function* () {
     const sql = yield* SqlClient.SqlClient
 
     const findByIds = (ids: ReadonlyArray<number>) =>

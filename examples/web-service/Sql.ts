@@ -5,7 +5,7 @@ import { PGLiteSocketServer } from "@electric-sql/pglite-socket"
 import { Config, Effect, Layer, Option, Redacted } from "effect"
 
 /** PGlite is PostgreSQL as WebAssembly. It keeps its tables in memory, and has one session. */
-export const Embedded = Layer.unwrapScoped(
+export const Embedded = Layer.unwrap(
   Effect.gen(function* () {
     const db = yield* Effect.acquireRelease(
       Effect.promise(() => PGlite.create()),
@@ -21,13 +21,13 @@ export const Embedded = Layer.unwrapScoped(
   })
 )
 
-const databaseUrl = Config.option(Config.redacted("DATABASE_URL"))
+const databaseUrl = Config.option(Config.Redacted("DATABASE_URL"))
 
 /** Connections are replaced each minute, so that a pool follows a switchover. */
 const pool = (url: Redacted.Redacted, maxConnections: number) =>
   PgClient.layer({ url, maxConnections, connectTimeout: "5 seconds", connectionTTL: "1 minute" })
 
-export const FromEnvironment = Layer.unwrapEffect(
+export const FromEnvironment = Layer.unwrap(
   Effect.gen(function* () {
     const url = yield* databaseUrl
     return Option.isNone(url) ? Embedded : pool(url.value, 10)
@@ -35,7 +35,7 @@ export const FromEnvironment = Layer.unwrapEffect(
 )
 
 /** The cache's own pool, so that confirmations never queue behind the service's queries. PGlite must be shared. */
-export const ForCache = Layer.unwrapEffect(
+export const ForCache = Layer.unwrap(
   Effect.gen(function* () {
     const url = yield* databaseUrl
     return Option.isNone(url) ? Layer.empty : pool(url.value, 2)

@@ -6,9 +6,9 @@
  */
 import { existsSync } from "node:fs"
 import { createServer } from "node:http"
-import { HttpServer } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import { HttpServer } from "effect/http"
 import { Effect, Layer } from "effect"
 import { GhostDBLive } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
@@ -25,7 +25,7 @@ const Cache = existsSync("gdb.conf")
 
 Server.pipe(
   Layer.tap(() => HttpServer.addressFormattedWith((url) => Effect.log(`try: curl ${url}/products/1`))),
-  Layer.provide(Products.Default),
+  Layer.provide(Layer.effect(Products, Products.make)),
   Layer.provide(Layer.provide(Cache, Sql.ForCache)),
   Layer.provide(Migrated),
   Layer.provide(Sql.FromEnvironment),

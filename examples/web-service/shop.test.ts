@@ -1,9 +1,9 @@
 import { createServer } from "node:http"
-import { HttpServer } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
-import { SqlClient } from "@effect/sql"
-import { expect, layer, vi } from "@effect/vitest"
+import { HttpServer } from "effect/http"
+import { SqlClient } from "effect/sql"
 import { Effect, Layer } from "effect"
+import { expect, layer, vi } from "@effect/vitest"
 import { TestCluster } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { Server } from "./Api.js"
@@ -19,7 +19,7 @@ vi.setConfig({ hookTimeout: 120_000, testTimeout: 120_000 })
  * and so does a hit that differs from the database.
  */
 const Shop = Server.pipe(
-  Layer.provide(Products.Default),
+  Layer.provide(Layer.effect(Products, Products.make)),
   Layer.provideMerge(PgCache.layerShared(tables, { audit: true })),
   Layer.provide(Migrated),
   Layer.provideMerge(TestCluster.layer({ nodes: 2 })),

@@ -1,26 +1,22 @@
-/** The `KeyValueStore` of `@effect/platform` on a GhostDB cluster. */
-
-import * as PlatformError from "@effect/platform/Error"
-import * as KeyValueStore from "@effect/platform/KeyValueStore"
+/**
+ * The `KeyValueStore` of `effect/persistence` on a GhostDB cluster.
+ * Replaced because that of Effect 4 returns undefined instead of None, has its own error, and has more members.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Encoding from "effect/Encoding"
+import * as Base64 from "effect/encoding/Base64"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as KeyValueStore from "effect/persistence/KeyValueStore"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import type { KeyError, NoMoreServers } from "../core/model/GhostDBError.js"
-import { illegal, kindOf } from "../core/model/shown.js"
+import { shown } from "../core/model/shown.js"
 import { type ShortText, Ttl } from "../core/model/Ttl.js"
 import { GhostDB } from "../GhostDB.js"
 import * as ClearableEntries from "./ClearableEntries.js"
 
-/**
- * The options of a `KeyValueStore` on GhostDB.
- *
- * @category options
- * @since 0.1.0
- */
+/** The options of a `KeyValueStore` on GhostDB. */
 export interface KeyValueStoreOptions {
   /** The name of the store. Stores with the same name share their values, across processes. */
   readonly prefix: string
@@ -29,25 +25,20 @@ export interface KeyValueStoreOptions {
 }
 
 /**
- * A store under a prefix of the cluster. It is a cache: nodes drop values when they are full or restart.
- * - Strings and bytes are returned as they were set; `get` of bytes returns their base64, `getUint8Array` of a string
- *   its UTF-8.
- * - `clear` removes all values of this prefix, for all processes, and nothing else: see the format below.
- * - `size` and `isEmpty` fail with `BadArgument`: GhostDB cannot count the keys of a prefix.
+ * A store under a prefix of the cluster, in the same format as in the edition for Effect 3. It is a cache: nodes drop
+ * values when they are full or restart.
+ * - `get` of bytes returns their base64, `getUint8Array` of a string its UTF-8.
+ * - `clear` removes all values of this prefix, for all processes.
+ * - `size`, `isEmpty`, `keys`, and `clearPrefix` with a prefix that is not empty, fail: GhostDB cannot list keys.
  * - `modify` is a `get` and a `set`, and not atomic.
- * - An outage is a `SystemError`. If the client fails open, it counts as a miss, and a write is dropped.
- * - A `remove` or `clear` that fails is not retried, since it could end values that others have set meanwhile.
- * - An invalid key, or a string that is not well-formed Unicode, is a `BadArgument`. If the cluster does not store a
- *   value because it is over `maxRequestBytes`, that is a `SystemError` with the reason `WriteZero`. A `set` that
- *   fails for its value in either way removes the old one.
- *
- * A value is stored as `{ "generation", "value", "expiresAt" }`, its `value` a string, or `{ "base64": <string> }` for
- * bytes, under keys that no other store has. The generation is the store's current id, which `clear` changes. So every
- * command also reads that id from its node, and a `set` during a `clear` is lost with the other values.
+ * - A `set` of a value that is too large, or of a string that is not well-formed Unicode, removes the old value and fails.
+ * - Failures are a `KeyValueStoreError` with its `method`, `key` and `cause`: a `NoMoreServers`, a `KeyError`, or none
+ *   if the cluster does not store a value because it is over `maxRequestBytes`. If the client fails open, an outage
+ *   counts as a miss, and a `set` is dropped.
  *
  * @example
- * import { KeyValueStore } from "@effect/platform"
  * import { Effect, Layer } from "effect"
+ * import { KeyValueStore } from "effect/persistence"
  * import { GhostDBLive } from "effect-ghostdb"
  * import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
  *
@@ -58,9 +49,6 @@ export interface KeyValueStoreOptions {
  * })
  *
  * const layer = GhostDBKeyValueStore.layer({ prefix: "greetings" }).pipe(Layer.provide(GhostDBLive("gdb.conf")))
- *
- * @category constructors
- * @since 0.1.0
  */
 export const make = ({
   prefix,
@@ -70,59 +58,48 @@ export const make = ({
     const namespace = ClearableEntries.make(db, ReservedKeys.space("KeyValueStore", prefix))
     const lifetime = Ttl.toMillis(ttl)
 
-    const get = <A>(method: string, key: string, read: (value: typeof Stored.Type) => Option.Option<A>) =>
-      Effect.flatMap(
-        Effect.mapError(namespace.get(key), toPlatformError(method, key)),
-        Option.match({
-          onNone: () => Effect.succeedNone,
-          onSome: (value) =>
-            Option.match(Option.flatMap(decode(value), read), {
-              onNone: () => systemError("InvalidData", method, key, "the stored value is neither a string nor base64"),
-              onSome: Effect.succeedSome
-            })
-        })
-      )
-    const unsupported = (method: string) =>
-      new PlatformError.BadArgument({
-        module: "KeyValueStore",
-        method,
-        description: "GhostDB cannot count the keys of a prefix"
+    const get = <A>(method: string, key: string, read: (value: typeof Stored.Type) => A | undefined) =>
+      Effect.flatMap(Effect.mapError(namespace.get(key), failedWith(method, key)), (found) => {
+        if (Option.isNone(found)) return Effect.undefined
+        const value = Option.getOrUndefined(Option.map(decode(found.value), read))
+        return value === undefined
+          ? Effect.fail(failure(method, "the stored value is neither a string nor base64", key))
+          : Effect.succeed(value)
       })
+    const unlisted = (method: string) => Effect.fail(failure(method, "GhostDB does not list the keys of a prefix"))
+    const clear = Effect.mapError(namespace.clear, failedWith("clear"))
 
     return KeyValueStore.make({
-      get: (key) => get("get", key, (value) => Option.some(typeof value === "string" ? value : value.base64)),
+      get: (key) => get("get", key, (value) => (typeof value === "string" ? value : value.base64)),
       getUint8Array: (key) =>
         get("getUint8Array", key, (value) =>
           typeof value === "string"
-            ? Option.some(encoder.encode(value))
-            : Option.getRight(Encoding.decodeBase64(value.base64))
+            ? encoder.encode(value)
+            : Result.getOrElse(Base64.decode(value.base64), () => undefined)
         ),
       set: (key, value) =>
         Effect.suspend(() => namespace.set(key, toStored(value), lifetime)).pipe(
-          Effect.mapError(toPlatformError("set", key)),
+          Effect.mapError(failedWith("set", key)),
           // Untyped code has passed neither a string nor bytes.
-          Effect.catchSomeDefect((defect) =>
-            Cause.isIllegalArgumentException(defect) ? Option.some(badArgument("set", defect)) : Option.none()
+          Effect.catchDefect((defect) =>
+            Cause.isIllegalArgumentError(defect) ? Effect.fail(failedWith("set", key)(defect)) : Effect.die(defect)
           ),
-          Effect.flatMap((unstored): Effect.Effect<void, PlatformError.PlatformError> => {
+          Effect.flatMap((unstored) => {
             if (unstored === undefined) return Effect.void
             const { error, isJson } = unstored
-            return isJson ? systemError("WriteZero", "set", key, error.message) : badArgument("set", error)
+            return Effect.fail(failure("set", error.message, key, isJson ? undefined : error))
           })
         ),
-      remove: (key) => Effect.mapError(namespace.remove(key), toPlatformError("remove", key)),
-      clear: Effect.mapError(namespace.clear, toPlatformError("clear", prefix)),
-      size: unsupported("size"),
-      isEmpty: unsupported("isEmpty")
+      remove: (key) => Effect.mapError(namespace.remove(key), failedWith("remove", key)),
+      clear,
+      clearPrefix: (part) => (part === "" ? clear : unlisted("clearPrefix")),
+      size: unlisted("size"),
+      keys: unlisted("keys"),
+      isEmpty: unlisted("isEmpty")
     })
   })
 
-/**
- * The `KeyValueStore` of the keys with a prefix in a GhostDB: {@link make} as a layer.
- *
- * @category layers
- * @since 0.1.0
- */
+/** {@link make} as a layer. */
 export const layer = (options: KeyValueStoreOptions): Layer.Layer<KeyValueStore.KeyValueStore, never, GhostDB> =>
   Layer.effect(KeyValueStore.KeyValueStore, make(options))
 
@@ -132,32 +109,17 @@ export const layer = (options: KeyValueStoreOptions): Layer.Layer<KeyValueStore.
  */
 const toStored = (value: string | Uint8Array): typeof Stored.Type => {
   if (typeof value === "string") return value
-  if (ArrayBuffer.isView(value)) return { base64: Encoding.encodeBase64(value) }
-  throw illegal(`a value is a string or a Uint8Array, not ${kindOf(value)}`)
+  if (ArrayBuffer.isView(value)) return { base64: Base64.encode(value) }
+  throw new Cause.IllegalArgumentError(`a value is a string or a Uint8Array, not ${shown(value)}`)
 }
 
-const Stored = Schema.Union(Schema.String, Schema.Struct({ base64: Schema.String }))
+const Stored = Schema.Union([Schema.String, Schema.Struct({ base64: Schema.String })])
 const decode = Schema.decodeUnknownOption(Stored)
 const encoder = new TextEncoder()
 
-const systemError = (
-  reason: PlatformError.SystemErrorReason,
-  method: string,
-  key: string,
-  description: string,
-  cause?: NoMoreServers
-) =>
-  new PlatformError.SystemError({ reason, module: "KeyValueStore", method, pathOrDescriptor: key, description, cause })
+const failure = (method: string, message: string, key?: string, cause?: Error) => {
+  const where = key === undefined ? {} : { key }
+  return new KeyValueStore.KeyValueStoreError({ method, message, ...where, ...(cause === undefined ? {} : { cause }) })
+}
 
-const badArgument = (method: string, cause: Error) =>
-  new PlatformError.BadArgument({ module: "KeyValueStore", method, description: cause.message, cause })
-
-const timeouts = new Set(["ConnectTimeout", "AttemptTimeout", "Deadline"])
-
-const toPlatformError =
-  (method: string, key: string) =>
-  (error: NoMoreServers | KeyError): PlatformError.PlatformError => {
-    if (error._tag === "KeyError") return badArgument(method, error)
-    const isTimeout = error.failures.length > 0 && error.failures.every(({ reason }) => timeouts.has(reason))
-    return systemError(isTimeout ? "TimedOut" : "Unknown", method, key, error.message, error)
-  }
+const failedWith = (method: string, key?: string) => (cause: Error) => failure(method, cause.message, key, cause)

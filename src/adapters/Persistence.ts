@@ -1,104 +1,121 @@
-/** The `Persistence` of `@effect/experimental` on a GhostDB cluster, for `PersistedCache` and persisted resolvers. */
-
-import * as Persistence from "@effect/experimental/Persistence"
+/**
+ * The `Persistence` of `effect/persistence` on a GhostDB cluster, for `PersistedCache` and persisted resolvers.
+ * Replaced because that of Effect 4 stores only objects, and returns undefined instead of None.
+ */
+import * as Arr from "effect/Array"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import * as Persistence from "effect/persistence/Persistence"
 import * as ReservedKeys from "../core/backend/ReservedKeys.js"
 import { GhostDB } from "../GhostDB.js"
 import * as ClearableEntries from "./ClearableEntries.js"
 
-/**
- * The options of a `Persistence` on GhostDB.
- *
- * @category options
- * @since 0.1.0
- */
+/** The options of a `Persistence` on GhostDB. */
 export interface PersistenceOptions {
   /** Separates stores with the same `storeId`. Default: nothing. */
   readonly prefix?: string | undefined
 }
 
 /**
- * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`. It is a cache: nodes
- * drop values when they are full or restart.
- *
- * - TTLs are exact, by the `Clock`.
- * - `clear` removes all values of one store, for all processes, and nothing else.
+ * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`, in the same format
+ * as in the edition for Effect 3. TTLs are exact, by the `Clock`; `clear` removes all values of one store, for all
+ * processes.
  * - A value that is too large, or that JSON cannot hold, is not stored: `set` removes the old value, logs why, and
  *   succeeds, so that a loaded value reaches its caller.
- * - An outage is a `PersistenceBackingError`. If the client fails open, it counts as a miss instead, and a `set` is
- *   dropped. `getMany` and `setMany` fail as a whole; values that a failed `setMany` has already stored remain.
- *
- * A value is stored as `{ "generation", "value", "expiresAt" }`, under keys that no other store has. The generation is
- * the store's current id, which `clear` changes. So every command also reads that id from its node, and a `set` during
- * a `clear` is lost with the other values.
- *
- * A value that a fiber sets after a miss may be a loaded one, as with `PersistedCache`, or a new one. If another
- * process has written a different value since the miss, either value may be the older, so the key is left without one.
- *
- * @category constructors
- * @since 0.1.0
+ * - An outage is a `PersistenceError`. If the client fails open, it counts as a miss instead, and a `set` is dropped.
+ *   `getMany` and `setMany` fail as a whole; values that a failed `setMany` has already stored remain.
+ * - A value that a fiber sets after a miss may be a loaded value or a new one. If another process has written a
+ *   different value since the miss, either of the two may be the older, so the key is left without a value.
  */
 export const make = ({
   prefix = ""
-}: PersistenceOptions = {}): Effect.Effect<Persistence.BackingPersistence, never, GhostDB> =>
+}: PersistenceOptions = {}): Effect.Effect<Persistence.BackingPersistence["Service"], never, GhostDB> =>
   Effect.map(GhostDB, (db) =>
     Persistence.BackingPersistence.of({
-      [Persistence.BackingPersistenceTypeId]: Persistence.BackingPersistenceTypeId,
       make: (storeId) =>
-        Effect.sync(() => {
+        Effect.sync((): Persistence.BackingPersistenceStore => {
           const namespace = ClearableEntries.make(db, ReservedKeys.space("Persistence", prefix, storeId), {
             isRefilled: true
           })
           return {
-            get: (key) => Effect.mapError(namespace.get(key), backingError("get")),
-            getMany: (keys) => Effect.mapError(namespace.getMany(keys), backingError("getMany")),
-            set: (key, value, ttl) =>
-              Effect.mapError(namespace.setMany([[key, value, millis(ttl)]]), backingError("set")),
+            get: (key) => Effect.mapBoth(namespace.get(key), { onFailure: failed("get"), onSuccess: objectOf }),
+            getMany: (keys) =>
+              Effect.mapBoth(namespace.getMany(keys), {
+                onFailure: failed("getMany"),
+                // The result has one item per key.
+                onSuccess: (found) => found.map(objectOf) as Arr.NonEmptyArray<object | undefined>
+              }),
+            set: (key, value, ttl) => Effect.mapError(namespace.setMany([[key, value, millis(ttl)]]), failed("set")),
             setMany: (entries) =>
               Effect.mapError(
-                namespace.setMany(entries.map(([key, value, ttl]) => [key, value, millis(ttl)])),
-                backingError("setMany")
+                namespace.setMany(Arr.map(entries, ([key, value, ttl]) => [key, value, millis(ttl)] as const)),
+                failed("setMany")
               ),
-            remove: (key) => Effect.mapError(namespace.remove(key), backingError("remove")),
-            clear: Effect.mapError(namespace.clear, backingError("clear"))
+            remove: (key) => Effect.mapError(namespace.remove(key), failed("remove")),
+            clear: Effect.mapError(namespace.clear, failed("clear"))
           }
         })
     })
   )
 
+/** {@link make} as a layer: only the `BackingPersistence`, like Effect's `layerBackingRedis`. */
+export const layerBackingGhostDB = (
+  options?: PersistenceOptions
+): Layer.Layer<Persistence.BackingPersistence, never, GhostDB> =>
+  Layer.effect(Persistence.BackingPersistence, make(options))
+
 /**
- * The `BackingPersistence` of `PersistedCache` and the like in a GhostDB: {@link make} as a layer.
+ * The `Persistence` that `PersistedCache` and `RequestResolver.persisted` require, like Effect's `layerRedis`.
  *
  * @example
- * import { Persistence } from "@effect/experimental"
+ * import { Effect, Layer, Schema } from "effect"
+ * import { Persistable, PersistedCache } from "effect/persistence"
+ * import { GhostDBLive } from "effect-ghostdb"
+ * import * as GhostDBPersistence from "effect-ghostdb/Persistence"
+ *
+ * class NameOf extends Persistable.Class<{ payload: { readonly id: number } }>()("NameOf", {
+ *   primaryKey: ({ id }) => String(id),
+ *   success: Schema.String
+ * }) {}
+ *
+ * const program = Effect.gen(function* () {
+ *   const lookup = ({ id }: NameOf) => Effect.succeed(`user ${id}`)
+ *   const names = yield* PersistedCache.make(lookup, { storeId: "names", timeToLive: () => "1 hour" })
+ *   return yield* names.get(new NameOf({ id: 1 }))
+ * })
+ *
+ * const layer = GhostDBPersistence.layerGhostDB().pipe(Layer.provide(GhostDBLive("gdb.conf")))
+ */
+export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persistence.Persistence, never, GhostDB> =>
+  // Effect builds a constant layer once in a program. Without `Layer.fresh`, all persistences would get the first one's
+  // storage, also those of Effect's own layers.
+  Layer.provide(Layer.fresh(Persistence.layer), layerBackingGhostDB(options))
+
+/**
+ * {@link layerBackingGhostDB}, by its name in the edition for Effect 3.
+ *
+ * @example
  * import { Layer } from "effect"
+ * import type { Persistence } from "effect/persistence"
  * import { GhostDBLive } from "effect-ghostdb"
  * import * as GhostDBPersistence from "effect-ghostdb/Persistence"
  *
  * const layer: Layer.Layer<Persistence.BackingPersistence, unknown> = GhostDBPersistence.layer().pipe(
  *   Layer.provide(GhostDBLive("gdb.conf"))
  * )
- *
- * @category layers
- * @since 0.1.0
  */
-export const layer = (options?: PersistenceOptions): Layer.Layer<Persistence.BackingPersistence, never, GhostDB> =>
-  Layer.effect(Persistence.BackingPersistence, make(options))
+export const layer: typeof layerBackingGhostDB = layerBackingGhostDB
 
-/**
- * What `PersistedCache` and `RequestResolver.persisted` require, built on {@link layer}.
- *
- * @category layers
- * @since 0.1.0
- */
-export const layerResult = (options?: PersistenceOptions): Layer.Layer<Persistence.ResultPersistence, never, GhostDB> =>
-  // Effect builds a constant layer once in a program. Without `Layer.fresh`, all persistences would get the first one's
-  // storage, also those of Effect's own layers.
-  Layer.provide(Layer.fresh(Persistence.layerResult), layer(options))
+/** {@link layerGhostDB}, by its name in the edition for Effect 3. */
+export const layerResult: typeof layerGhostDB = layerGhostDB
 
-const millis = Option.match({ onNone: () => Infinity, onSome: Duration.toMillis })
+const millis = (ttl: Duration.Duration | undefined) =>
+  ttl === undefined ? Number.POSITIVE_INFINITY : Duration.toMillis(ttl)
 
-const backingError = (method: string) => (cause: unknown) => Persistence.PersistenceBackingError.make(method, cause)
+const objectOf = (found: Option.Option<unknown>): object | undefined =>
+  Option.isSome(found) && typeof found.value === "object" && found.value !== null ? found.value : undefined
+
+const failed = (method: string) => (cause: unknown) =>
+  new Persistence.PersistenceError({ message: `GhostDB: ${method} failed`, cause })

@@ -14,7 +14,7 @@ import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type { Backend } from "../core/backend/Backend.js"
 import * as Batch from "../core/backend/Batch.js"
@@ -62,7 +62,7 @@ const later = (a: Version | undefined, b: unknown): Version | undefined =>
  */
 const read = (backend: Backend, key: string, ...others: ReadonlyArray<string>) =>
   backend.getMany([headOf(key, 0), headOf(key, 1), ...others], { fresh: true }).pipe(
-    Effect.flatMap((results) => fromEither(Either.all(results))),
+    Effect.flatMap((results) => fromEither(Result.all(results))),
     Effect.map((values) => {
       const [even, odd, ...rest] = values.map((read): unknown => (read._tag === "Hit" ? read.value : undefined))
       return [later(later(undefined, even), odd), ...rest] as const
@@ -102,7 +102,7 @@ export const make = Effect.fnUntraced(function* (client: Backend): Effect.fn.Ret
   const backend = FailOpen.strict(client)
   const write = (command: "put" | "add", key: string, value: unknown, ttl: Ttl) =>
     Batch.only(backend[command]([{ key, value, ttl }]))
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const scope = yield* Effect.scope
 
   const links: Array<Link> = []

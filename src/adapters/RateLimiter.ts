@@ -1,5 +1,5 @@
 /** Effect's `RateLimiter` with limits that hold for all processes together, on any `GhostDB`. */
-import * as RateLimiter from "@effect/experimental/RateLimiter"
+import * as RateLimiter from "effect/persistence/RateLimiter"
 import * as Layer from "effect/Layer"
 import type { GhostDB } from "../GhostDB.js"
 import * as RateLimiterStore from "./RateLimiterStore.js"
@@ -33,13 +33,13 @@ export interface RateLimiterOptions {
 export const layerStore = ({
   prefix = ""
 }: RateLimiterOptions = {}): Layer.Layer<RateLimiter.RateLimiterStore, never, GhostDB> =>
-  Layer.scoped(RateLimiter.RateLimiterStore, RateLimiterStore.make(prefix))
+  Layer.effect(RateLimiter.RateLimiterStore, RateLimiterStore.make(prefix))
 
 /**
  * Effect's `RateLimiter` on {@link layerStore}.
  *
  * @example
- * import { RateLimiter } from "@effect/experimental"
+ * import { RateLimiter } from "effect/persistence"
  * import { Effect, Layer } from "effect"
  * import { GhostDBLive } from "effect-ghostdb"
  * import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"

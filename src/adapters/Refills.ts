@@ -17,7 +17,7 @@ export interface Refill extends Target {
   readonly generation: string
 }
 
-type Owner = Fiber.RuntimeFiber<unknown, unknown>
+type Owner = Fiber.Fiber<unknown, unknown>
 
 export class Refills {
   private readonly open = new WeakMap<Owner, Map<string, Refill>>()

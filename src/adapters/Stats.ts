@@ -56,4 +56,4 @@ const start = Effect.fnUntraced(function* (options: StatsOptions) {
  * @since 0.1.0
  */
 export const layer = (options: StatsOptions = {}): Layer.Layer<never, never, GhostDB> =>
-  Layer.scopedDiscard(start(options))
+  Layer.effectDiscard(start(options))

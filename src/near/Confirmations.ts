@@ -8,6 +8,7 @@
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import type { Confirm, Timed } from "../core/backend/Channel.js"
 import * as CircuitBreaker from "../core/backend/CircuitBreaker.js"
 import type { ClientContext } from "../core/backend/ClientContext.js"
@@ -16,7 +17,7 @@ import { warnOnce } from "../core/backend/WarningLog.js"
 import * as Fibers from "../core/runtime/Fibers.js"
 import { Rounds } from "./Rounds.js"
 
-type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
+type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 /** A read without a `readTimeout` waits this many milliseconds for a silent channel, as a store does by default. */
 const defaultTimeout = 500
@@ -99,7 +100,7 @@ export const make = Effect.fnUntraced(function* (
       giveUp(ticket)
     })
   }
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const rounds = new Rounds({
     send,
     isAwaited: () => waiting.some(({ isReading, since }) => isReading && since < asked),
@@ -135,7 +136,7 @@ export const make = Effect.fnUntraced(function* (
   const probe = Effect.gen(function* () {
     const since = ReadGroups.tick()
     yield* wait(since)
-    while (confirmed < since) yield* Effect.zipRight(Effect.sleep(probePause), wait(since))
+    while (confirmed < since) yield* Effect.andThen(Effect.sleep(probePause), wait(since))
   })
   // Once a confirmation has taken longer than a read's timeout, reads do not wait for the channel. Other confirmations
   // do not count as progress, since each of them may be late too.

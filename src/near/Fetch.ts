@@ -1,8 +1,9 @@
 /** Reads keys from the back end beneath a near cache, and holds what it finds. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
+import * as Lacking from "../core/runtime/Lacking.js"
 import type {
   Backend,
   CommandError,
@@ -53,9 +54,9 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
         : `${strict === true || !backend.failsOpen} ${readTimeout} ${isGuess !== undefined}`,
       hold: (key, read) => tier.hold(key, read, options, sentAt, known.has(key)),
       ask: (asked, onFound) => {
-        const report = (index: number, result: KeyResult<Read>) => onFound(index, Exit.fromEither(result))
+        const report = (index: number, result: KeyResult<Read>) => onFound(index, Lacking.exitOf(result))
         // An early failure is not final, because a back end that fails open replaces it at the end.
-        const onResult: typeof report = (index, result) => (Either.isRight(result) ? report(index, result) : undefined)
+        const onResult: typeof report = (index, result) => (Result.isSuccess(result) ? report(index, result) : undefined)
         return Effect.map(
           backend.getMany(asked, { ...options, ...beneath, withTimeLeft: true, knowsTimeLeft, onResult }),
           (results) => results.forEach((result, at) => report(at, result))
@@ -67,7 +68,7 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
     const mayShare = tier.confirmations !== undefined && fresh !== true && withTimeLeft !== true
     return Effect.flatMap(results, (exits) =>
       exits.every(Exit.isSuccess)
-        ? Effect.succeed(exits.map(({ value }, at) => Either.right(mayShare ? withSlot(keys[at] ?? "", value) : value)))
+        ? Effect.succeed(exits.map(({ value }, at) => Result.succeed(mayShare ? withSlot(keys[at] ?? "", value) : value)))
         : Effect.forEach(exits, resultOf)
     )
   }
@@ -99,10 +100,10 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
 /** Turns a request's exit into a key's result: a typed error becomes a `Left`, and any other failure is passed on. */
 const resultOf = <A>(exit: Exit.Exit<A, CommandError>): Effect.Effect<KeyResult<A>> =>
   Exit.match(exit, {
-    onSuccess: (value) => Effect.succeed(Either.right(value)),
+    onSuccess: (value) => Effect.succeed(Result.succeed(value)),
     onFailure: (cause) =>
-      Either.match(Cause.failureOrCause(cause), {
-        onLeft: (error) => Effect.succeed(Either.left(error)),
-        onRight: Effect.failCause
+      Result.match(Result.flip(Cause.findError(cause)), {
+        onFailure: (error) => Effect.succeed(Result.fail(error)),
+        onSuccess: Effect.failCause
       })
   })

@@ -55,7 +55,7 @@ export const throughNodes: Effect.Effect<Invalidations, never, GhostDB | Scope.S
  * import { Effect, Layer } from "effect"
  * import { GhostDBTest, Invalidations, NearCache } from "effect-ghostdb"
  *
- * const layer = Layer.unwrapEffect(
+ * const layer = Layer.unwrap(
  *   Effect.map(Invalidations.inProcess, (invalidations) =>
  *     NearCache.layer({ capacity: 1000, maxBytes: 1_000_000, ttl: 60, invalidations })
  *   )

@@ -1,7 +1,7 @@
 /** A near cache: a bounded cache in this process, in front of `get`. */
 
 import * as Cause from "effect/Cause"
-import type * as Clock from "effect/Clock"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -103,7 +103,7 @@ export interface NearCacheService {
  * @category layers
  * @since 0.1.0
  */
-export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache, NearCacheService>() {
+export class NearCache extends Context.Service<NearCache, NearCacheService>()("effect-ghostdb/NearCache") {
   /**
    * Makes the layer that puts a consistent near cache in front of the provided `GhostDB`. If that client cannot
    * confirm, a warning is logged, and every read goes to the client. Invalid options are a defect.
@@ -114,12 +114,12 @@ export class NearCache extends Context.Tag("effect-ghostdb/NearCache")<NearCache
   /** Makes the layer that puts a near cache in front of the provided `GhostDB`. Invalid options are a defect. */
   static layer(options: NearCacheLayerOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB>
   static layer(options: NearOptions.AnyOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB> {
-    return Layer.scopedContext(
+    return Layer.effectContext(
       Effect.gen(function* () {
         const backend = Service.backendOf(yield* GhostDB)
         const { near, nearCache } = yield* make(
           backend,
-          yield* Effect.clock,
+          yield* Clock.Clock,
           yield* NearOptions.resolve(options, backend)
         )
         return Context.make(GhostDB, Service.make(near)).pipe(Context.add(NearCache, nearCache))
@@ -190,20 +190,20 @@ const makeTier = (
     }
     JsonValue.freeze(read.value)
     const onServer = sentAt + (read.timeLeft ?? Infinity) - now()
-    const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.unsafeCurrentTimeMillis()
+    const byItself = (expiryOf?.(read.value) ?? Infinity) - clock.currentTimeMillisUnsafe()
     const decoded = slotFor?.(key)
     const held = Object.assign(new Hit(read.value), { decoded, kept: undefined, isHeld: true as const })
     holdEntry(key, held, Math.min(holdFor, onServer, byItself))
   }
   const served = (keys: number) => {
     hits += keys
-    ClientMetrics.nearCacheHits.unsafeUpdate(keys, registry)
+    ClientMetrics.nearCacheHits.updateUnsafe(keys, registry)
   }
   const missed = (count: number) => {
     // While writes go unreported, a read must not join an earlier request, whose reply may be from before a write.
     if (!isNotified) requests.writeAll()
     misses += count
-    ClientMetrics.nearCacheMisses.unsafeUpdate(count, registry)
+    ClientMetrics.nearCacheMisses.updateUnsafe(count, registry)
   }
   const holdLocal: typeof entries.holdLocal = (...parts) => {
     const fits = entries.holdLocal(...parts)
@@ -362,7 +362,7 @@ const connect = (
   const publish = (invalidation: Invalidation): Effect.Effect<void> => {
     const published = invalidations.publish({ ...invalidation, from })
     if (invalidations.isImmediate === true) return published
-    return forkWrite(Effect.ignoreLogged(Effect.sandbox(published)))
+    return forkWrite(Effect.ignore(Effect.sandbox(published), { log: true }))
   }
   return Effect.as(
     Subscribers.consume(invalidations, confirmations !== undefined, (invalidation) => {
@@ -370,8 +370,8 @@ const connect = (
       confirmations?.receive(invalidation)
     }).pipe(
       Effect.ensuring(Effect.sync(() => confirmations?.end())),
-      Effect.tapErrorCause((cause) => {
-        if (Cause.isInterruptedOnly(cause)) return Effect.void
+      Effect.tapCause((cause) => {
+        if (Cause.hasInterruptsOnly(cause)) return Effect.void
         setNotified(false)
         return Effect.logWarning(
           "GhostDB: a near cache holds nothing, since its invalidations have ended in a defect",
@@ -385,7 +385,7 @@ const connect = (
         const shared = written.filter((key) => !ReservedKeys.isVolatile(key))
         const tags = shared.flatMap((key) => ReservedKeys.tagOf(key) ?? [])
         const keys = shared.filter((key) => ReservedKeys.tagOf(key) === undefined)
-        return Effect.zipRight(
+        return Effect.andThen(
           keys.length === 0 ? Effect.void : publish({ _tag: "Keys", keys }),
           tags.length === 0 ? Effect.void : publish({ _tag: "Tags", tags })
         )

@@ -1,6 +1,6 @@
 /** The commands of a near cache, on a client or on a user's wrapper. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
 import type { Backend, EveryCommand, KeyResult, Read, WriteOptions } from "../core/backend/Backend.js"
 import { type AroundWrite, aroundWrites, withMiddleware } from "../core/backend/Middleware.js"
@@ -81,7 +81,7 @@ const drop = (
     // The client refuses invalid keys of untyped code.
     if (typeof key !== "string") continue
     const result = Exit.isSuccess(exit) ? exit.value[at] : undefined
-    tier.written(key, result && Either.getOrUndefined(result), ttl)
+    tier.written(key, result && Result.getOrUndefined(result), ttl)
     // A tag's version that a load has created invalidates nothing, so other processes are not told of it.
     if (options?.fill !== "load" || !ReservedKeys.isTagVersion(key)) keys.push(key)
   }
@@ -137,7 +137,7 @@ const onWrapper = (backend: Backend, tier: Tier): Commands => {
     get: (key, options) => Effect.tap(backend.get(key, beneath(options, hasRead)), warnOf),
     getMany: (keys, options) =>
       Effect.tap(backend.getMany(keys, beneath(options, hasRead)), ([first]) =>
-        warnOf(first && Either.getOrUndefined(first))
+        warnOf(first && Result.getOrUndefined(first))
       )
   }
   return commands(backend, reads, (targets, options, write) =>

@@ -1,6 +1,6 @@
 /** How a near cache reads: it answers what it holds if the caller may have that, and fetches the other keys. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type * as Fiber from "effect/Fiber"
 import * as EnclosingLoads from "../cache/tags/EnclosingLoads.js"
 import type { Backend, KeyResult, Memory, Read, ReadManyOptions, ReadOptions } from "../core/backend/Backend.js"
@@ -12,7 +12,7 @@ import * as Fetch from "./Fetch.js"
 import * as PartialReads from "./PartialReads.js"
 import type { Tier } from "./Tier.js"
 
-type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
+type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 /** Whether the near cache handles this key. Invalid keys of untyped code are left to the client, which rejects them. */
 const isNear = (key: string): boolean =>
@@ -48,7 +48,7 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     const others: Array<readonly [index: number, key: string]> = []
     for (const [index, key] of keys.entries()) {
       const found = held(key, options)
-      if (found !== undefined) results[index] = Either.right(found)
+      if (found !== undefined) results[index] = Result.succeed(found)
       else (isNear(key) ? missing : others).push([index, key])
     }
     const read = (places: typeof missing, get: typeof fetch) => {

@@ -6,7 +6,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
+import type * as Fiber from "effect/Fiber"
+import * as Lacking from "../core/runtime/Lacking.js"
 import type { Read } from "../core/backend/Backend.js"
 import * as ClientContext from "../core/backend/ClientContext.js"
 import { type KeyError, NoMoreServers } from "../core/model/GhostDBError.js"
@@ -80,12 +81,12 @@ export class NearRequests {
       )
       const end = (exit: Exit.Exit<void>) => {
         // The remaining requests were interrupted, or ended in a defect.
-        const rest = Exit.isFailure(exit) && !Exit.isInterrupted(exit) ? Exit.failCause(exit.cause) : closed
+        const rest = Exit.isFailure(exit) && !Exit.hasInterrupts(exit) ? Exit.failCause(exit.cause) : closed
         for (const request of own) settle(request, rest)
       }
       if (isAlone) {
         const ended = Effect.onExit(restore(run), (exit) => Effect.sync(() => end(exit)))
-        return Effect.zipRight(ended, settled(requests))
+        return Effect.andThen(ended, settled(requests))
       }
       const batches = new Set(requests.map((request) => request.batch))
       for (const joined of batches) joined.callers++
@@ -129,7 +130,7 @@ export class NearRequests {
         const open = batch.requests.filter(({ found }) => found === undefined)
         if (open.length === 0 || batch.fiber === undefined) return Effect.void
         for (const { detached, key } of open) if (!detached) this.write(key)
-        return Fiber.interruptFork(batch.fiber)
+        return Lacking.interruptFork(batch.fiber)
       },
       { discard: true }
     )

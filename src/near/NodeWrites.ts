@@ -3,6 +3,7 @@ import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as Lacking from "../core/runtime/Lacking.js"
 import type { Line } from "../core/backend/Backend.js"
 import { parse } from "../core/model/JsonCodec.js"
 import type { Reply } from "../core/model/Wire.js"
@@ -123,7 +124,7 @@ export const make = (
     })
   const release = Effect.suspend(() => {
     After = undefined
-    return Effect.zipRight(polls.release(node), confirmations.release(node))
+    return Effect.andThen(polls.release(node), confirmations.release(node))
   })
 
   /** Waits for the next poll after one that was sent at `sentAt`. */
@@ -137,7 +138,7 @@ export const make = (
   })
   const hurry = () => {
     confirmedAt = -Infinity
-    if (hurried !== undefined) Deferred.unsafeDone(hurried, Effect.void)
+    if (hurried !== undefined) Lacking.doneLater(hurried, Effect.void)
   }
 
   const listen = Effect.gen(function* () {
@@ -158,7 +159,7 @@ export const make = (
       }
       After = undefined
       report({ _tag: news })
-      if (news === "Silent") yield* Effect.zipRight(release, check)
+      if (news === "Silent") yield* Effect.andThen(release, check)
       yield* Effect.sleep(retryTime)
     }
   })

@@ -67,7 +67,7 @@ export class NoticeBoard {
   run(): Effect.Effect<never> {
     // The pause is random, so that two processes do not overwrite each other every time.
     const pause = Effect.flatMap(Random.next, (chance) => Effect.sleep(interval * (0.5 + chance)))
-    return Effect.forever(Effect.zipRight(this.#visit(), pause))
+    return Effect.forever(Effect.andThen(this.#visit(), pause))
   }
 
   /** Posts the last writes of a process that is ending, in at most `tries` visits, unless the board is out of reach. */
@@ -75,7 +75,7 @@ export class NoticeBoard {
     return Effect.suspend(() => {
       const isDone = this.#waiting?.size === 0 && this.#posted === undefined
       if (isDone || tries === 0 || Fibers.now(this.clock) > this.#trustedUntil) return Effect.void
-      return Effect.zipRight(this.#visit(), this.leave(tries - 1))
+      return Effect.andThen(this.#visit(), this.leave(tries - 1))
     })
   }
 
@@ -98,7 +98,7 @@ export class NoticeBoard {
       })
     })
     const silent = Effect.sync(() => this.report({ _tag: "Silent" }))
-    return Effect.catchAll(visit, () => silent)
+    return Effect.catch(visit, () => silent)
   }
 
   /**

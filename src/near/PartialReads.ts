@@ -3,7 +3,7 @@
  * fetches the others, and takes the rest from memory once that is confirmed. Both take one round trip together.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { KeyResult, Read, ReadManyOptions, Results } from "../core/backend/Backend.js"
@@ -34,11 +34,11 @@ type Fetched = ReadonlyMap<string, KeyResult<Read> | undefined>
 
 const haveEntriesFailed = (keys: ReadonlyArray<string>, fetched: Fetched): boolean => {
   const entries = keys.filter((key) => !ReservedKeys.isTagVersion(key))
-  return entries.length > 0 && entries.every((key) => fetched.get(key)?._tag === "Left")
+  return entries.length > 0 && entries.every((key) => fetched.get(key)?._tag === "Failure")
 }
 
 type PartialRead = (
-  caller: Fiber.RuntimeFiber<unknown, unknown>,
+  caller: Fiber.Fiber<unknown, unknown>,
   keys: ReadonlyArray<string>,
   options: ReadManyOptions
 ) => Results<Read>
@@ -70,7 +70,7 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
     const now = memory.now()
     const results = keys.map((key) => {
       const held = isConfirmed && !fetched.has(key) ? memory.find(key, now) : undefined
-      return held === undefined ? fetched.get(key) : Either.right(held)
+      return held === undefined ? fetched.get(key) : Result.succeed(held)
     })
     const lost = keys.filter((_, at) => results[at] === undefined)
     memory.served(keys.length - fetched.size - lost.length)
@@ -93,7 +93,7 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
     const read = Eager.flatMap(fromServers(asked, forAsked), (results) => {
       const fetched = new Map(asked.map((key, at) => [key, results[at]]))
       // Without their entries the versions are of no use, and asking for them could take a second timeout.
-      if (results.some(Either.isLeft) && haveEntriesFailed(keys, fetched))
+      if (results.some(Result.isFailure) && haveEntriesFailed(keys, fetched))
         return Fibers.succeed(keys.map((key) => fetched.get(key) ?? Guesses.unread))
       const confirmed = wait === undefined ? Fibers.succeed(true) : withinGrace(wait())
       return Eager.flatMap(confirmed, (isConfirmed) => complete(keys, fetched, isConfirmed, options))

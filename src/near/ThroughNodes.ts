@@ -6,9 +6,10 @@ import * as DateTime from "effect/DateTime"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberMap from "effect/FiberMap"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import * as Clock from "effect/Clock"
+import * as Lacking from "../core/runtime/Lacking.js"
 import type { Backend } from "../core/backend/Backend.js"
 import type { Confirm, Invalidation, Invalidations, Receive, Timed } from "../core/backend/Channel.js"
 import * as ReservedKeys from "../core/backend/ReservedKeys.js"
@@ -92,7 +93,7 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
     const { admin, connect } = backend
     const limits = { attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }
     const lines = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
-    const clock = yield* Effect.clock
+    const clock = yield* Clock.Clock
     const followed = new Map<string, NodeWrites.NodeWrites>()
     const sources = new Sources(() => {
       for (const writes of followed.values()) writes.hurry()
@@ -110,7 +111,7 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
     let usesBoard = false
     const update = (keys: ReadonlyArray<string> | null): void => {
       sources.update(keys)
-      if (!sources.reports.includes(undefined)) Deferred.unsafeDone(heardOfAll, Effect.void)
+      if (!sources.reports.includes(undefined)) Lacking.doneLater(heardOfAll, Effect.void)
       if (usesBoard === sources.needsBoard) return
       usesBoard = !usesBoard
       sources.board = undefined
@@ -132,7 +133,7 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
       return writes.listen
     }
 
-    const runFork = Runtime.runFork(yield* Effect.runtime())
+    const runFork = Effect.runForkWith(yield* Effect.context())
     // Every live node is asked, since any of them may have taken a write as a fallback node.
     const confirm: Confirm = (ticket, refuse) => {
       if (sources.needsBoard) return refuse(unable)

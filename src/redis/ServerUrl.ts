@@ -1,5 +1,5 @@
 /** What the URL of a server says. */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Redacted from "effect/Redacted"
 
 export interface ServerUrl {
@@ -29,20 +29,20 @@ const decode = (text: string): string | undefined => {
 }
 
 /** Reads a URL, or says in one line what is wrong with it, without showing any of it: it may hold a password. */
-export const parse = (url: unknown): Either.Either<ServerUrl, string> => {
+export const parse = (url: unknown): Result.Result<ServerUrl, string> => {
   const text = Redacted.isRedacted(url) ? Redacted.value(url) : url
-  if (typeof text !== "string" || !URL.canParse(text)) return Either.left(expected)
+  if (typeof text !== "string" || !URL.canParse(text)) return Result.fail(expected)
   const { hash, hostname, password, pathname, port, protocol, search, searchParams, username } = new URL(text)
   // An unescaped "?" or "#" in a password would begin the query or the fragment, and cut the password short.
-  if (`${search}${hash}`.includes("@")) return Either.left(unescaped)
+  if (`${search}${hash}`.includes("@")) return Result.fail(unescaped)
   const [, path] = /^\/?(\d*)$/.exec(pathname) ?? []
   const db = path === "" ? (searchParams.get("db") ?? "") : path
   if (!["redis:", "rediss:"].includes(protocol) || hostname === "" || db === undefined || /\D/.test(db)) {
-    return Either.left(expected)
+    return Result.fail(expected)
   }
   const [user, secret] = [decode(username), decode(password)]
-  if (user === undefined || secret === undefined) return Either.left(unescaped)
-  return Either.right({
+  if (user === undefined || secret === undefined) return Result.fail(unescaped)
+  return Result.succeed({
     host: hostname.replace(/^\[|\]$/g, ""),
     port: port === "" ? 6379 : Number(port),
     db: Number(db),

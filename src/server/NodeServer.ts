@@ -8,6 +8,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import * as SynchronizedRef from "effect/SynchronizedRef"
+import * as Clock from "effect/Clock"
 import { format } from "../core/model/NodeAddress.js"
 import type { JsonText } from "../core/model/Wire.js"
 import * as CacheNode from "./CacheNode.js"
@@ -54,10 +55,10 @@ export interface NodeServerTls {
  * @category errors
  * @since 0.1.0
  */
-export class ServeError extends Schema.TaggedError<ServeError>("effect-ghostdb/ServeError")("ServeError", {
+export class ServeError extends Schema.TaggedError<ServeError>()("ServeError", {
   host: Schema.String,
   port: Schema.Number,
-  cause: Schema.Defect
+  cause: Schema.Defect()
 }) {
   override get message(): string {
     const why = this.cause instanceof Error ? this.cause.message : String(this.cause)
@@ -138,13 +139,13 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
       ({ leave }) => leave
     )
     // The clock is looked up once, because running an effect for each request would cost more than the whole command.
-    const clock = yield* Effect.clock
+    const clock = yield* Clock.Clock
     const answer = (command: string, body: JsonText) =>
-      node.unsafeAnswer(command, body, clock.unsafeCurrentTimeMillis())
+      node.unsafeAnswer(command, body, clock.currentTimeMillisUnsafe())
     // `node:http` takes long to load, so it is imported only when a server starts.
     const { listen } = yield* Effect.promise(() => import("./production/Listener.js"))
     const figures = (listener: Listener, startedAt: number): Figures => {
-      const { memory, size } = node.unsafeUsage(clock.unsafeCurrentTimeMillis())
+      const { memory, size } = node.unsafeUsage(clock.currentTimeMillisUnsafe())
       return {
         ...node.unsafeCounts(),
         ...listener.counts(),
@@ -163,7 +164,7 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
     }
     const listenOn = (port: number) =>
       Effect.gen(function* () {
-        const startedAt = clock.unsafeCurrentTimeMillis()
+        const startedAt = clock.currentTimeMillisUnsafe()
         const served = pages(() => figures(listener, startedAt))
         const listener: Listener = yield* listen({ host, port, tls, answer, writes: node.writes, pages: served })
         return listener
@@ -182,12 +183,12 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
       port,
       node,
       // Stop the node first: waiting for the connections would delay its raft cluster's election.
-      stop: Effect.zipRight(node.stop, stopListening(current)).pipe(Effect.uninterruptible),
+      stop: Effect.andThen(node.stop, stopListening(current)).pipe(Effect.uninterruptible),
       start: (options) =>
         SynchronizedRef.updateEffect(current, (listener) =>
           Option.isSome(listener)
             ? Effect.succeed(listener)
-            : Effect.zipRight(node.start(options), Effect.asSome(listenOn(port))).pipe(Effect.tapError(() => node.stop))
+            : Effect.andThen(node.start(options), Effect.asSome(listenOn(port))).pipe(Effect.tapError(() => node.stop))
         ).pipe(Effect.uninterruptible)
     }
   })

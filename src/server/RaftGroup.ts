@@ -147,16 +147,16 @@ export const make = (options: RaftGroupOptions = {}): Effect.Effect<RaftGroup> =
       members: Effect.sync(() => group.state.members.map(({ address }) => address)),
       leader: Effect.map(Clock.currentTimeMillis, (now) => {
         group.settle(now)
-        return Option.fromNullable(group.state.leader)
+        return Option.fromNullishOr(group.state.leader)
       }),
       stepDown: change(GroupState.stepDown),
       cut: (from, to) =>
-        Effect.zipRight(
+        Effect.andThen(
           Effect.zip(known(from), known(to)),
           change((state) => GroupState.cut(state, from, to))
         ),
       partition: (members) =>
-        Effect.zipRight(
+        Effect.andThen(
           Effect.forEach(members, known),
           change((state) => GroupState.partition(state, members))
         ),

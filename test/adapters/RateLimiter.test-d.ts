@@ -1,4 +1,4 @@
-import type { RateLimiter } from "@effect/experimental"
+import type { RateLimiter } from "effect/persistence"
 import type { Layer } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"

@@ -1,6 +1,7 @@
-import { RateLimiter } from "@effect/experimental"
+import * as TestClock from "../support/TestClock.js"
+import { RateLimiter } from "effect/persistence"
+import { Clock, Effect, Result, Fiber, Layer, Logger, Option, Latch } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Effect, Either, Fiber, Layer, Logger, Option, TestClock } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
 import { type Layers, onRedis } from "../redis/observed.js"
@@ -9,7 +10,7 @@ import { algorithms, type Call, limiterOn, passed } from "../support/limits.js"
 import { standaloneLayer } from "../support/standalone.js"
 
 const sum = (numbers: ReadonlyArray<number>) => numbers.reduce((a, b) => a + b, 0)
-const quiet = Logger.remove(Logger.defaultLogger)
+const quiet = Logger.layer([])
 const inCluster = Effect.provide(Layer.merge(TestCluster.layer({ nodes: 1 }), quiet))
 const own = Effect.flatMap(GhostDB, (db) => limiterOn(db))
 /** A limiter on a service that was written by hand has no server that counts for it. */
@@ -18,10 +19,10 @@ const entries = Effect.map(GhostDB.nodeSize("node-1"), Option.getOrThrow)
 
 /** A process that stops before its first command of that name. */
 const stopping = Effect.fnUntraced(function* (at: "add" | "put") {
-  const stopped = yield* Effect.makeLatch(false)
-  const go = yield* Effect.makeLatch(false)
+  const stopped = yield* Latch.make(false)
+  const go = yield* Latch.make(false)
   const db = anotherProcess(yield* GhostDB, (command, _, effect) =>
-    command === at ? Effect.zipRight(Effect.zipRight(stopped.open, go.await), effect) : effect
+    command === at ? Effect.andThen(Effect.andThen(stopped.open, go.await), effect) : effect
   )
   return { limiter: yield* limiterOn(db), stopped: stopped.await, go: go.open }
 })
@@ -118,7 +119,7 @@ const call: Call = { key: "a", limit: 10, window: "10 hours" }
 describe("where clients count, the count is exact", () => {
   it.scoped("when an add is sent again, since its reply was lost", () =>
     Effect.gen(function* () {
-      const twice = anotherProcess(yield* GhostDB, (_, __, effect) => Effect.zipRight(effect, effect))
+      const twice = anotherProcess(yield* GhostDB, (_, __, effect) => Effect.andThen(effect, effect))
       expect(yield* passed(yield* limiterOn(twice), call, 20)).toBe(10)
     }).pipe(inCluster)
   )
@@ -135,7 +136,7 @@ describe("where clients count, the count is exact", () => {
   it.scoped("when a process stalls in the middle of a call, and later writes an outdated count", () =>
     Effect.gen(function* () {
       const { go, limiter, stopped } = yield* stopping("put")
-      const late = yield* Effect.fork(limiter.consume(call))
+      const late = yield* Effect.forkChild(limiter.consume(call))
       yield* stopped
       expect(yield* passed(yield* inClient, call, 4)).toBe(4)
       yield* go
@@ -150,7 +151,7 @@ describe("where clients count, the count is exact", () => {
       const other = yield* inClient
       yield* other.consume(call)
       const { go, limiter, stopped } = yield* stopping("add")
-      const late = yield* Effect.fork(passed(limiter, call, 1))
+      const late = yield* Effect.forkChild(passed(limiter, call, 1))
       yield* stopped
       expect(yield* passed(other, call, 10)).toBe(9)
       yield* TestClock.adjust("11 seconds")
@@ -186,10 +187,10 @@ describe("where clients count, the count is exact", () => {
   it.scoped("when callers are interrupted: unsent calls use no tokens, and the remaining callers are answered", () =>
     Effect.gen(function* () {
       const { go, limiter, stopped } = yield* stopping("add")
-      const sent = yield* Effect.fork(limiter.consume(call))
+      const sent = yield* Effect.forkChild(limiter.consume(call))
       yield* stopped
-      const waiting = yield* Effect.fork(limiter.consume(call))
-      const staying = yield* Effect.fork(limiter.consume(call))
+      const waiting = yield* Effect.forkChild(limiter.consume(call))
+      const staying = yield* Effect.forkChild(limiter.consume(call))
       yield* TestClock.adjust(1)
       yield* Fiber.interrupt(waiting)
       yield* Fiber.interrupt(sent)
@@ -205,7 +206,7 @@ it.scoped("a slow process is not starved by a fast one that calls without a paus
     const away = (millis: number) => limiterOn(anotherProcess(db, (_, __, effect) => Effect.delay(effect, millis)))
     const many = { ...call, limit: 10_000 }
     yield* Effect.forkScoped(Effect.forever((yield* away(10)).consume(many)))
-    const slow = yield* Effect.fork(Effect.zipRight((yield* away(70)).consume(many), Clock.currentTimeMillis))
+    const slow = yield* Effect.forkChild(Effect.andThen((yield* away(70)).consume(many), Clock.currentTimeMillis))
     yield* TestClock.adjust("1 second")
     expect(yield* Fiber.join(slow)).toBeLessThan(1000)
   }).pipe(inCluster)
@@ -218,14 +219,14 @@ it.scoped("where clients count, a call that loses until its deadline fails, or p
     const many = { ...call, limit: 10_000 }
     const losing = Effect.fnUntraced(function* (failOpen: boolean) {
       const db = yield* cluster.client({ failOpen, deadline: "1 second", attemptTimeout: "1 second" })
-      const before = Effect.zipRight(Effect.orDie(rival.consume(many)), TestClock.adjust("600 millis"))
-      const add: GhostDBService["add"] = (key, value, ttl) => Effect.zipRight(before, db.add(key, value, ttl))
+      const before = Effect.andThen(Effect.orDie(rival.consume(many)), TestClock.adjust("600 millis"))
+      const add: GhostDBService["add"] = (key, value, ttl) => Effect.andThen(before, db.add(key, value, ttl))
       // Its request for a pause is dropped, so that the rival is always first.
       const put: GhostDBService["put"] = () => Effect.succeed("STORED")
-      return yield* Effect.either((yield* limiterOn({ ...db, add, put })).consume(many))
+      return yield* Effect.result((yield* limiterOn({ ...db, add, put })).consume(many))
     })
     expect(JSON.stringify(yield* losing(false))).toContain("other processes were first")
-    expect(Either.isRight(yield* losing(true))).toBe(true)
+    expect(Result.isSuccess(yield* losing(true))).toBe(true)
   }).pipe(inCluster)
 )
 

@@ -1,11 +1,12 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Deferred, Effect, Exit, Fiber, Layer, Option, Request, RequestResolver, Schema, Scope } from "effect"
+import * as Requests from "../support/Requests.js"
+import { Context, Deferred, Effect, Exit, Fiber, Layer, Option, Request, Schema, Scope, SchemaGetter, Latch } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
 import { inMemory, inProcess, Nodes } from "../support/clusters.js"
 import { defectOf } from "../support/exits.js"
 
-class Double extends Request.TaggedClass("Double")<number, string, { readonly of: number }> {}
+class Double extends Request.TaggedClass("Double")<{ readonly of: number }, number, string> {}
 
 const numbers = GhostDB.store("double", Schema.Number, { ttl: 60 })
 const plain = GhostDB.forSchema(Schema.Number, { prefix: "double:", ttl: 60 })
@@ -14,11 +15,11 @@ const key = ({ of }: Double) => String(of)
 /** Doubles numbers, and records its batches. Never completes the request for 13. */
 const database = () => {
   const batches: Array<ReadonlyArray<number>> = []
-  const resolver = RequestResolver.makeBatched((requests: ReadonlyArray<Double>) => {
+  const resolver = Requests.makeBatched((requests: ReadonlyArray<Double>) => {
     batches.push(requests.map(({ of }) => of))
     return Effect.forEach(
       requests,
-      (request) => (request.of === 13 ? Effect.void : Request.succeed(request, 2 * request.of)),
+      (request) => (request.of === 13 ? Effect.void : Requests.succeed(request, 2 * request.of)),
       { discard: true }
     )
   })
@@ -33,7 +34,7 @@ describe("Resolver.cached", () => {
       const { batches, resolver } = database()
       const cached = Resolver.cached(resolver, { store: plain, key })
       const ids = Array.from({ length: 50 }, (_, i) => i % 10)
-      const fibers = yield* Effect.forEach(ids, (of) => Effect.fork(Effect.request(new Double({ of }), cached)))
+      const fibers = yield* Effect.forEach(ids, (of) => Effect.forkChild(Effect.request(new Double({ of }), cached)))
       expect(yield* Effect.forEach(fibers, Fiber.join)).toEqual(ids.map((of) => 2 * of))
       expect(batches).toEqual([[0, 1, 2, 3, 4, 5, 6, 7, 8, 9]])
       const { get, put } = yield* nodes.counts
@@ -81,9 +82,9 @@ describe("Resolver.cached", () => {
       const { resolver } = database()
       const cached = Resolver.cached(resolver, { store: numbers, key })
       const ask = (source: typeof cached | typeof resolver) =>
-        Effect.forEach([1, 13, 3], (of) => Effect.exit(Effect.request(new Double({ of }), source)), { batching: true })
+        Effect.forEach([1, 13, 3], (of) => Effect.exit(Effect.request(new Double({ of }), source)), { concurrency: "unbounded" })
       const ends = (exits: ReadonlyArray<Exit.Exit<number, string>>) =>
-        exits.map((exit) => (Exit.isSuccess(exit) ? exit.value : [Exit.isInterrupted(exit), defectOf(exit)]))
+        exits.map((exit) => (Exit.isSuccess(exit) ? exit.value : [Exit.hasInterrupts(exit), defectOf(exit)]))
       const found = ends(yield* ask(cached))
       expect(found).toEqual(ends(yield* ask(resolver)))
       expect(found).toEqual([2, expect.any(Array), 6])
@@ -102,7 +103,7 @@ describe("Resolver.cached", () => {
         }
       })
       const exits = yield* Effect.forEach([1, 2, 3], (of) => Effect.exit(Effect.request(new Double({ of }), cached)), {
-        batching: true
+        concurrency: "unbounded"
       })
       expect(exits).toEqual([Exit.succeed(2), Exit.die(new Error("no key")), Exit.succeed(6)])
     }).pipe(Effect.provide(inMemory()))
@@ -122,13 +123,12 @@ describe("Resolver.cached", () => {
   it.effect("a batch whose decoder throws goes to the resolver", () =>
     Effect.gen(function* () {
       const { batches, resolver } = database()
-      const Throwing = Schema.transform(Schema.Number, Schema.Number, {
-        strict: true,
-        decode: (): number => {
+      const Throwing = Schema.Number.pipe(Schema.decodeTo(Schema.Number, {
+  decode: SchemaGetter.transform((): number => {
           throw new Error("cannot be read")
-        },
-        encode: (n) => n
-      })
+        }),
+  encode: SchemaGetter.transform((n) => n)
+}))
       yield* plain.putMany([
         ["1", 0],
         ["2", 0]
@@ -136,7 +136,7 @@ describe("Resolver.cached", () => {
       const store = GhostDB.forSchema(Throwing, { prefix: "double:" })
       const cached = Resolver.cached(resolver, { store, key })
       expect(
-        yield* Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), { batching: true })
+        yield* Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), { concurrency: "unbounded" })
       ).toEqual([2, 4])
       expect(batches).toEqual([[1, 2]])
       expect(yield* plain.get("1")).toEqual(Option.some(2))
@@ -159,7 +159,7 @@ describe("Resolver.cached", () => {
         Resolver.cached(resolver, { store: zero, key }),
         Resolver.cached(resolver, { store: numbers, key, ttl: 0 })
       ]) {
-        const ask = Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), { batching: true })
+        const ask = Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), { concurrency: "unbounded" })
         expect(yield* ask).toEqual([2, 4])
       }
       expect((yield* nodes.counts).put).toBe(0)
@@ -170,16 +170,15 @@ describe("Resolver.cached", () => {
   it.effect("a write of the key takes precedence over a query in flight", () =>
     Effect.gen(function* () {
       const asked = yield* Deferred.make<void>()
-      const gate = yield* Effect.makeLatch(false)
-      const slow = RequestResolver.makeBatched((requests: ReadonlyArray<Double>) =>
-        Effect.zipRight(
+      const gate = yield* Latch.make(false)
+      const slow = Requests.makeBatched((requests: ReadonlyArray<Double>) =>
+        Effect.andThen(
           Deferred.succeed(asked, undefined),
-          gate.whenOpen(Effect.forEach(requests, (request) => Request.succeed(request, 1), { discard: true }))
-        )
-      )
+          gate.whenOpen(Effect.forEach(requests, (request) => Requests.succeed(request, 1), { discard: true }))
+        ))
       const cached = Resolver.cached(slow, { store: numbers, key })
-      const query = yield* Effect.fork(
-        Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), { batching: true })
+      const query = yield* Effect.forkChild(
+        Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), { concurrency: "unbounded" })
       )
       yield* Deferred.await(asked)
       yield* numbers.put("1", 100)
@@ -192,11 +191,10 @@ describe("Resolver.cached", () => {
   it.effect("a query is interrupted with the last caller that waits for it", () =>
     Effect.gen(function* () {
       const interrupted = yield* Deferred.make<void>()
-      const hanging = RequestResolver.makeBatched((_: ReadonlyArray<Double>) =>
-        Effect.onInterrupt(Effect.never, () => Deferred.succeed(interrupted, undefined))
-      )
+      const hanging = Requests.makeBatched((_: ReadonlyArray<Double>) =>
+        Effect.onInterrupt(Effect.never, () => Deferred.succeed(interrupted, undefined)))
       const cached = Resolver.cached(hanging, { store: numbers, key })
-      const fibers = yield* Effect.forEach([1, 1], (of) => Effect.fork(Effect.request(new Double({ of }), cached)))
+      const fibers = yield* Effect.forEach([1, 1], (of) => Effect.forkChild(Effect.request(new Double({ of }), cached)))
       yield* settle
       yield* Fiber.interrupt(fibers[0]!)
       expect(yield* Deferred.isDone(interrupted)).toBe(false)
@@ -212,9 +210,9 @@ describe("Resolver.cached", () => {
       const scope = yield* Scope.make()
       const client = yield* Layer.buildWithScope(inMemory(), scope)
       yield* Scope.close(scope, Exit.void)
-      const request = yield* Effect.fork(Effect.provide(Effect.request(new Double({ of: 1 }), cached), client))
+      const request = yield* Effect.forkChild(Effect.provide(Effect.request(new Double({ of: 1 }), cached), client))
       yield* settle
-      expect(yield* Fiber.poll(request)).toEqual(Option.some(Exit.succeed(2)))
+      expect(yield* Effect.sync(() => Option.fromNullishOr(request.pollUnsafe()))).toEqual(Option.some(Exit.succeed(2)))
     })
   )
 })

@@ -1,5 +1,6 @@
 import { assert, it } from "@effect/vitest"
-import { Effect, Exit, Layer, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Exit, Layer, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, GhostDBTest, NearCache, Stats } from "effect-ghostdb"
 import * as Reports from "../../src/cache/stats/Reports.js"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
@@ -14,7 +15,7 @@ it.scoped("processes that start together are all listed, also after the list was
     for (let process = 0; process < 5; process++) {
       // A service that is written by hand counts as a client of its own.
       const own = Layer.succeed(GhostDB, Object.fromEntries(Object.entries(db)) as GhostDBService)
-      yield* Effect.provide(Effect.zipRight(lookUp, Layer.build(Stats.layer())), own)
+      yield* Effect.provide(Effect.andThen(lookUp, Layer.build(Stats.layer())), own)
     }
     for (const harm of [Effect.void, Effect.asVoid(db.flush), Effect.asVoid(db.put(ReservedKeys.report(""), 7))]) {
       yield* harm

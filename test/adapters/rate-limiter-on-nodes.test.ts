@@ -1,6 +1,7 @@
 /** Nodes that count rate limits, and nodes that cannot. */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Effect, Fiber, Layer, Logger, Schedule, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Clock, Effect, Fiber, Layer, Logger, Schedule } from "effect"
 import { CacheNode, Gateway, GhostDB, TestCluster } from "effect-ghostdb"
 import * as Clocks from "../support/Clocks.js"
 import { clientOf } from "../support/clients.js"
@@ -8,7 +9,7 @@ import { host } from "../support/host.js"
 import { algorithms, type Call, limiterOn, passed } from "../support/limits.js"
 
 const inCluster = (options: Parameters<typeof TestCluster.layer>[0] = {}) =>
-  Effect.provide(Layer.merge(TestCluster.layer({ nodes: 1, ...options }), Logger.remove(Logger.defaultLogger)))
+  Effect.provide(Layer.merge(TestCluster.layer({ nodes: 1, ...options }), Logger.layer([])))
 const own = Effect.flatMap(GhostDB, (db) => limiterOn(db))
 const node = Effect.flatMap(TestCluster, (cluster) => cluster.node("node-1"))
 const counts = Effect.flatMap(node, ({ commandCounts }) => commandCounts)
@@ -29,9 +30,9 @@ it.scoped("70 limiters at a round trip of 50 ms all have their answer after one"
     yield* GhostDB.get("so that the client knows the dialect")
     yield* (yield* TestCluster).inject("node-1", { latency: "50 millis" })
     const timed = limiters.map(({ consume }) =>
-      Effect.zipRight(consume({ ...call, limit: 100 }), Clock.currentTimeMillis)
+      Effect.andThen(consume({ ...call, limit: 100 }), Clock.currentTimeMillis)
     )
-    const calls = yield* Effect.fork(Effect.all(timed, { concurrency: "unbounded" }))
+    const calls = yield* Effect.forkChild(Effect.all(timed, { concurrency: "unbounded" }))
     yield* TestClock.adjust("1 second")
     expect(new Set(yield* Fiber.join(calls))).toEqual(new Set([50]))
   }).pipe(inCluster())
@@ -46,7 +47,7 @@ for (const algorithm of algorithms) {
       const limiters = yield* Effect.replicateEffect(limiterOn(retrying), 50)
       yield* retrying.get("so that the client knows the dialect")
       yield* cluster.inject("node-1", "resetReply", { times: 50 })
-      const first = yield* Effect.fork(Effect.forEach(limiters, ({ consume }) => consume(large), { concurrency: 50 }))
+      const first = yield* Effect.forkChild(Effect.forEach(limiters, ({ consume }) => consume(large), { concurrency: 50 }))
       yield* TestClock.adjust("1 millis")
       expect(yield* passed(yield* own, large, 300)).toBe(300)
       yield* TestClock.adjust("1 second")
@@ -62,7 +63,7 @@ for (const algorithm of algorithms) {
       const fast = { ...call, algorithm, limit: 2, window: "1 second" } as const
       const ahead = Clocks.make({ wall: () => 3_600_000, monotonic: () => 0n, sleep: () => Effect.never })
       // A node in memory goes by the clock of the fiber that calls it.
-      expect(yield* Effect.withClock(passed(limiter, fast, 3), ahead)).toBe(2)
+      expect(yield* Effect.provideService(passed(limiter, fast, 3), Clock.Clock, ahead)).toBe(2)
       expect(yield* passed(limiter, fast, 3)).toBe(0)
       yield* TestClock.adjust("1 second")
       expect(yield* passed(limiter, fast, 3)).toBe(2)
@@ -86,7 +87,7 @@ it.scoped("an interrupted call leaves its key to the calls that wait for it", ()
     const limiter = yield* own
     yield* limiter.consume(call)
     yield* (yield* TestCluster).inject("node-1", "hang", { times: 1 })
-    const [sent, waiting, staying] = yield* Effect.replicateEffect(Effect.fork(limiter.consume(call)), 3)
+    const [sent, waiting, staying] = yield* Effect.replicateEffect(Effect.forkChild(limiter.consume(call)), 3)
     yield* TestClock.adjust(1)
     yield* Fiber.interrupt(waiting!)
     yield* Fiber.interrupt(sent!)

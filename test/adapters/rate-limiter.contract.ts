@@ -3,8 +3,10 @@
  * runner, so that `test/lab/package/ends.ts` can run them beside other versions of Effect.
  */
 import { strictEqual } from "node:assert/strict"
-import { RateLimiter } from "@effect/experimental"
-import { Effect, FastCheck, Layer, TestClock } from "effect"
+import * as FastCheck from "fast-check"
+import * as TestClock from "../support/TestClock.js"
+import { RateLimiter } from "effect/persistence"
+import { Effect, Layer } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { anotherProcess } from "../support/clusters.js"
 import { algorithms, built, type Call, limiterOn } from "../support/limits.js"
@@ -34,7 +36,7 @@ const compare = (algorithm: (typeof algorithms)[number], onServer: ReadonlyArray
       const calls = tokens.map((tokens): Call => ({ ...step, tokens, algorithm, limit: 5, window: "2 seconds" }))
       const answersOf = ({ consume }: RateLimiter.RateLimiter) =>
         Effect.map(
-          Effect.forEach(calls, (call) => Effect.either(consume(call)), { concurrency: "unbounded" }),
+          Effect.forEach(calls, (call) => Effect.result(consume(call)), { concurrency: "unbounded" }),
           (answers) => JSON.stringify({ calls, answers })
         )
       strictEqual(yield* answersOf(limiters[by]!), yield* answersOf(model))

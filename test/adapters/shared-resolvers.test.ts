@@ -1,6 +1,7 @@
 /** Resolvers that tenants and loads share. Most tests run on Effect's own scheduler, as a program does. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Exit, Fiber, Layer, ManagedRuntime, Option, Request, RequestResolver, Schema } from "effect"
+import * as Requests from "../support/Requests.js"
+import { Context, Effect, Exit, Fiber, Layer, ManagedRuntime, Option, Request, Schema, Latch } from "effect"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import { all } from "../support/cache.js"
 import { recorder } from "../support/recorder.js"
@@ -10,7 +11,7 @@ const names = GhostDB.store("name", Schema.String, options)
 const pages = GhostDB.store("page", Schema.String, options)
 const plans = GhostDB.store("plan", Schema.String, { ...options, namespace: "common" })
 const Cache = Layer.merge(GhostDBTest, recorder().layer)
-const batching = { ...all, batching: true }
+const batching = { ...all, concurrency: "unbounded" }
 
 interface Name extends Request.Request<string> {
   readonly _tag: "Name"
@@ -19,10 +20,10 @@ interface Name extends Request.Request<string> {
 const Name = Request.tagged<Name>("Name")
 
 const resolverOf = (answer: (row: string, batch: ReadonlyArray<string>) => Effect.Effect<string>) =>
-  RequestResolver.makeBatched((requests: ReadonlyArray<Name>) => {
+  Requests.makeBatched((requests: ReadonlyArray<Name>) => {
     const batch = requests.map(({ row }) => row)
     const complete = (request: Name) =>
-      Effect.flatMap(answer(request.row, batch), (value) => Request.succeed(request, value))
+      Effect.flatMap(answer(request.row, batch), (value) => Requests.succeed(request, value))
     return Effect.forEach(requests, complete, { ...all, discard: true })
   })
 
@@ -98,15 +99,15 @@ it.effect("all loads of a batch get its tags, with one query", () =>
       batches.add(batch)
       return Effect.map(GhostDB.dependsOn([row]), () => state)
     })
-    const [allLoad, rows] = [yield* Effect.makeLatch(), ["1", "2", "3"]]
+    const [allLoad, rows] = [yield* Latch.make(), ["1", "2", "3"]]
     let loads = 0
     const load = (row: string) =>
-      Effect.zipRight(
+      Effect.andThen(
         Effect.suspend(() => (++loads === rows.length ? allLoad.open : allLoad.await)),
-        Effect.zipRight(Effect.yieldNow(), Effect.request(Name({ row }), Resolver.forCallers(resolver)))
+        Effect.andThen(Effect.yieldNow, Effect.request(Name({ row }), Resolver.forCallers(resolver)))
       )
     const read = Effect.forEach(rows, (row) => pages.getOrElse(row, load(row)), batching)
-    yield* Effect.zipRight(read, read)
+    yield* Effect.andThen(read, read)
     expect(batches.size).toBe(1)
     state = "new"
     yield* GhostDB.expireTags(rows)
@@ -115,8 +116,8 @@ it.effect("all loads of a batch get its tags, with one query", () =>
 )
 
 describe("code that is given the context of a ManagedRuntime's layer, as the handlers of an HttpApi are,", () => {
-  class Routes extends Context.Tag("Routes")<Routes, string>() {}
-  class App extends Context.Tag("App")<App, Context.Context<GhostDB>>() {}
+  class Routes extends Context.Service<Routes, string>()("Routes") {}
+  class App extends Context.Service<App, Context.Context<GhostDB>>()("App") {}
   const Main = Layer.effect(App, Effect.context<GhostDB>()).pipe(
     Layer.provide(Layer.succeed(Routes, "routes")),
     Layer.provideMerge(Cache)
@@ -142,10 +143,10 @@ describe("code that is given the context of a ManagedRuntime's layer, as the han
     "in a timeout": handler(timed(work)),
     "if the whole handler has a timeout": timed(handler(work)),
     "in a concurrent traversal": handler(Effect.all([Effect.withSpan(timed(work), "work"), Effect.void], all)),
-    "in a daemon": handler(Effect.flatMap(Effect.forkDaemon(work), Fiber.join)),
+    "in a daemon": handler(Effect.flatMap(Effect.forkDetach(work), Fiber.join)),
     "in a load in the background": handler(pages.getOrElse("1", Effect.as(work, ""), { timeout: { hard: "1 hour" } })),
     "right after a request": handler(
-      Effect.zipRight(
+      Effect.andThen(
         Effect.suspend(() => Effect.request(Name({ row: "" }), resolverOf(Effect.succeed))),
         timed(work)
       )
@@ -158,8 +159,8 @@ describe("code that is given the context of a ManagedRuntime's layer, as the han
   test(
     "uses the cache outside any namespace while a tenant is served",
     Effect.gen(function* () {
-      const isServed = yield* Effect.makeLatch()
-      yield* Effect.fork(GhostDB.withNamespace(Effect.zipRight(isServed.open, Effect.never), "a"))
+      const isServed = yield* Latch.make()
+      yield* Effect.forkChild(GhostDB.withNamespace(Effect.andThen(isServed.open, Effect.never), "a"))
       yield* isServed.await
       expect(yield* Effect.exit(handler(timed(work)))).toEqual(Exit.void)
     })

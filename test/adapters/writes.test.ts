@@ -1,6 +1,7 @@
 /** A `set` of an adapter that has answered has replaced the old value, also if it could not store its own. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Fiber, Layer, type Scope, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Context, Effect, Fiber, Layer, type Scope, Latch } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Redis from "effect-ghostdb/Redis"
@@ -42,21 +43,21 @@ const [old, current] = [["old"], ["new"]]
 const cut = "secret 🎉".slice(0, 8)
 
 /** Runs an effect in a fiber of its own, which has missed nothing. */
-const elsewhere = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.flatMap(Effect.fork(effect), Fiber.join)
+const elsewhere = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.flatMap(Effect.forkChild(effect), Fiber.join)
 
-type Store = Effect.Effect.Success<ReturnType<typeof persisted>>
+type Store = Effect.Success<ReturnType<typeof persisted>>
 
 /** Misses the key "a" in a fiber of its own, and gives the effect that lets that fiber set the value. */
 const beginLoad = Effect.fnUntraced(function* (store: Store, value: object) {
-  const [missed, loaded] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-  const fiber = yield* Effect.fork(
+  const [missed, loaded] = [yield* Latch.make(), yield* Latch.make()]
+  const fiber = yield* Effect.forkChild(
     Effect.gen(function* () {
       expect(yield* Effect.ensuring(store.get("a"), missed.open)).toBe(undefined)
       yield* loaded.whenOpen(store.set("a", value))
     })
   )
   yield* missed.await
-  return Effect.zipRight(loaded.open, Fiber.join(fiber))
+  return Effect.andThen(loaded.open, Fiber.join(fiber))
 })
 
 const load = (store: Store, value: object) => Effect.flatten(beginLoad(store, value))
@@ -78,7 +79,7 @@ for (const [server, start, isSkipped] of [
       const writes: Readonly<Record<string, (store: Store) => Effect.Effect<unknown, unknown>>> = {
         loaded: (store) => load(store, old),
         set: (store) => elsewhere(store.set("a", old)),
-        "loaded after a clear": (store) => Effect.zipRight(elsewhere(store.clear), load(store, old))
+        "loaded after a clear": (store) => Effect.andThen(elsewhere(store.clear), load(store, old))
       }
       for (const [how, write] of Object.entries(writes)) {
         it.scoped(`a set after a miss leaves no value that another process has ${how}`, () =>

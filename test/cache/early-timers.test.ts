@@ -1,15 +1,16 @@
 /** The timers of Node.js count whole milliseconds, so one may fire before the monotonic clock has reached its time. */
 import { assert, it } from "@effect/vitest"
-import { Duration, Effect, Fiber, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Duration, Effect, Fiber, Option, Schema, Clock } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 
 const withEarlyTimers = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-  Effect.flatMap(Effect.clock, (clock) => {
+  Effect.flatMap(Clock.Clock, (clock) => {
     const sleep = (time: Duration.Duration) => {
       const millis = Duration.toMillis(time)
       return clock.sleep(Duration.millis(millis > 1 ? millis - 1 : millis))
     }
-    return Effect.withClock(effect, Object.create(clock, { sleep: { value: sleep } }))
+    return Effect.provideService(effect, Clock.Clock, Object.create(clock, { sleep: { value: sleep } }))
   })
 
 const store = GhostDB.store("slow", Schema.Number, { ttl: "1 hour", timeout: { hard: "100 millis" } })
@@ -22,9 +23,9 @@ const reads: Record<string, Effect.Effect<unknown, { readonly _tag: string }, Gh
 for (const [name, read] of Object.entries(reads)) {
   it.effect(`the callers of ${name} time out as soon as their timers fire`, () =>
     Effect.gen(function* () {
-      const callers = yield* Effect.fork(withEarlyTimers(Effect.all([read, read].map(Effect.flip), { concurrency: 2 })))
+      const callers = yield* Effect.forkChild(withEarlyTimers(Effect.all([read, read].map(Effect.flip), { concurrency: 2 })))
       yield* TestClock.adjust("99 millis")
-      assert.isTrue(Option.isSome(yield* Fiber.poll(callers)))
+      assert.isTrue(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(callers.pollUnsafe()))))
       const tags = (yield* Fiber.join(callers)).map(({ _tag }) => _tag)
       assert.deepStrictEqual(tags, ["LoadTimeout", "LoadTimeout"])
     }).pipe(Effect.provide(GhostDBTest))

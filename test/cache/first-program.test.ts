@@ -92,7 +92,7 @@ for (const [server, start, isSkipped] of servers) {
       Effect.gen(function* () {
         yield* Effect.all([name("1", "cached"), name("2", "cached")])
         yield* link.freeze
-        const removal = yield* Effect.fork(names.delete("2"))
+        const removal = yield* Effect.forkChild(names.delete("2"))
         // At half a second each, these reads would outlast the test.
         for (let read = 0; read < 500; read++) expect(yield* name("1", "loaded")).toBe("loaded")
         expect(yield* names.get("1")).toEqual(Option.none())
@@ -121,18 +121,18 @@ for (const [server, start, isSkipped] of servers) {
 
     test("a blocked event loop does not make a read time out", patient, ({ link }) =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(name("1", "cached"), link.freeze)
-        const read = yield* Effect.fork(name("1", "loaded"))
+        yield* Effect.andThen(name("1", "cached"), link.freeze)
+        const read = yield* Effect.forkChild(name("1", "loaded"))
         yield* Effect.sleep(10)
         block(800)
-        yield* Effect.zipRight(Effect.sleep(10), link.thaw)
+        yield* Effect.andThen(Effect.sleep(10), link.thaw)
         expect(yield* Fiber.join(read)).toBe("cached")
       })
     )
 
     test("a large value that arrives slowly is waited for", patient, ({ link }) =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(names.put("1", "x".repeat(2_000_000)), link.freeze)
+        yield* Effect.andThen(names.put("1", "x".repeat(2_000_000)), link.freeze)
         const slowly = Effect.forever(Effect.delay(link.trickle(70_000), 30))
         expect((yield* Effect.raceFirst(name("1", "loaded"), slowly)).length).toBe(2_000_000)
       })

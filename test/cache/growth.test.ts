@@ -1,6 +1,6 @@
 /** A call's cost does not grow with the number of other loads in flight. Each test compares CPU times of one run. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Fiber, Schema } from "effect"
+import { Effect, Fiber, Schema, Latch } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
 
@@ -20,16 +20,16 @@ it.effect(
     Effect.gen(function* () {
       const keys = keysOf(6000)
       const ending = Effect.fnUntraced(function* (joins: boolean) {
-        const gates = yield* Effect.forEach(keys, () => Effect.makeLatch(false))
+        const gates = yield* Effect.forEach(keys, () => Latch.make(false))
         let begun = 0
         const load = (at: number) => Effect.suspend(() => gates[at]!.whenOpen(Effect.succeed(begun++)))
         const loads = yield* Effect.forEach(keys, (key, at) =>
-          Effect.fork(numbers.getOrElse(key, load(at), { ttl: 0 }))
+          Effect.forkChild(numbers.getOrElse(key, load(at), { ttl: 0 }))
         )
         while (begun < keys.length) yield* settle
-        const many = yield* Effect.fork(numbers.getOrElseMany(joins ? keys : [], nothing))
+        const many = yield* Effect.forkChild(numbers.getOrElseMany(joins ? keys : [], nothing))
         yield* settle
-        const inTurn = Effect.forEach(loads, (fiber, at) => Effect.zipRight(gates[at]!.open, Fiber.join(fiber)))
+        const inTurn = Effect.forEach(loads, (fiber, at) => Effect.andThen(gates[at]!.open, Fiber.join(fiber)))
         const time = yield* cpuTimeOf(inTurn)
         expect((yield* Fiber.join(many)).size).toBe(joins ? keys.length : 0)
         return time

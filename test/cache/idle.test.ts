@@ -1,11 +1,12 @@
 /** `GhostDB.awaitIdle` ends when the background work is done, whatever is stacked on the client. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Option, Schema, type Scope, Stream, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Layer, Option, Schema, type Scope, Stream, Latch } from "effect"
 import { GhostDB, NearCache, TestCluster, Transactions } from "effect-ghostdb"
 import { counter, settle } from "../support/cache.js"
 import { recorder } from "../support/recorder.js"
 
-type Service = Effect.Effect.Success<typeof GhostDB>
+type Service = Effect.Success<typeof GhostDB>
 
 const numbers = GhostDB.forSchema(Schema.Number, {
   expiry: "exact",
@@ -20,9 +21,9 @@ const test = (name: string, body: () => Effect.Effect<void, unknown, GhostDB | T
 /** Checks that `awaitIdle` waits until `finish` has run, and then ends. */
 const waitsFor = <E, R>(finish: Effect.Effect<unknown, E, R>) =>
   Effect.gen(function* () {
-    const waiting = yield* Effect.fork(GhostDB.awaitIdle)
+    const waiting = yield* Effect.forkChild(GhostDB.awaitIdle)
     yield* settle
-    expect(Option.isNone(yield* Fiber.poll(waiting))).toBe(true)
+    expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(waiting.pollUnsafe())))).toBe(true)
     yield* finish
     yield* Fiber.join(waiting)
   })
@@ -63,11 +64,11 @@ describe.each(Object.entries(stacks))("through %s", (_, stack) => {
 
   test("a near cache beneath has published its writes", () =>
     Effect.gen(function* () {
-      const published = yield* Effect.makeLatch()
+      const published = yield* Latch.make()
       const invalidations = { publish: () => published.await, stream: Stream.never }
       const beneath = NearCache.layer({ capacity: 10, ttl: "1 minute", invalidations })
       yield* Effect.provide(
-        Effect.zipRight(numbers.delete("a"), waitsFor(published.open)),
+        Effect.andThen(numbers.delete("a"), waitsFor(published.open)),
         Layer.provide(stack, beneath)
       )
     }))
@@ -76,9 +77,9 @@ describe.each(Object.entries(stacks))("through %s", (_, stack) => {
 test("it ends at once without work, although the client watches its nodes", () =>
   Effect.gen(function* () {
     yield* Effect.all([numbers.put("a", 1), numbers.expireTags(["all"]), numbers.get("a")])
-    const waiting = yield* Effect.fork(GhostDB.awaitIdle)
+    const waiting = yield* Effect.forkChild(GhostDB.awaitIdle)
     yield* settle
-    expect(Option.isSome(yield* Fiber.poll(waiting))).toBe(true)
+    expect(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(waiting.pollUnsafe())))).toBe(true)
   }))
 
 test("it waits for a load that has timed out, and an interruption ends only the wait", () =>
@@ -86,10 +87,10 @@ test("it waits for a load that has timed out, and an interruption ends only the 
     const load = yield* counter
     yield* load.close
     const read = numbers.getOrElse("a", load.effect, { timeout: { hard: "1 second" }, lock: true })
-    const late = yield* Effect.fork(Effect.flip(read))
+    const late = yield* Effect.forkChild(Effect.flip(read))
     yield* Effect.all([settle, TestClock.adjust("1 second"), Fiber.join(late)])
-    const impatient = yield* Effect.fork(GhostDB.awaitIdle)
-    yield* Effect.all([settle, Fiber.interrupt(impatient), waitsFor(load.open)])
+    const impatient = yield* Effect.forkChild(GhostDB.awaitIdle)
+    yield* Effect.all([settle, Effect.andThen(Fiber.interrupt(impatient), Fiber.await(impatient)), waitsFor(load.open)])
     expect(yield* numbers.get("a")).toEqual(Option.some(1))
   }))
 

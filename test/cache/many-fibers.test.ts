@@ -69,7 +69,7 @@ describe("getOrElseMany starts no more fibers than one lookup, and one write of 
         concurrency: "unbounded"
       })
       const two = yield* fibersOf(
-        Effect.all([Effect.yieldNow(), Effect.yieldNow()], { concurrency: "unbounded", discard: true })
+        Effect.all([Effect.yieldNow, Effect.yieldNow], { concurrency: "unbounded", discard: true })
       )
       // One more fiber ends the wait if the load hangs.
       expect(yield* fibersOf(both)).toBe(got + put + two + 1)

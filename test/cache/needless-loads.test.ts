@@ -1,6 +1,7 @@
 /** Features that make no needless load alone make none together. */
 import { expect, it } from "@effect/vitest"
-import { Context, Effect, Fiber, Layer, Option, Schedule, Schema, Stream, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Context, Effect, Fiber, Layer, Option, Schedule, Schema, Stream } from "effect"
 import { GhostDB, type GhostDBService, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
 import { all, settle } from "../support/cache.js"
 import { inProcess } from "../support/clusters.js"
@@ -13,13 +14,13 @@ const nearOn = (db: GhostDBService, options: Partial<Parameters<typeof NearCache
   Layer.build(Layer.provide(NearCache.layer({ capacity: 100, ttl: 3600, ...options }), Layer.succeed(GhostDB, db)))
 
 const pass = (seconds: number) =>
-  Effect.replicateEffect(Effect.zipRight(settle, TestClock.adjust("1 second")), seconds, { discard: true })
+  Effect.replicateEffect(Effect.andThen(settle, TestClock.adjust("1 second")), seconds, { discard: true })
 
 /** The number of loads that twenty callers make at once. */
 const stampede = Effect.gen(function* () {
   let loads = 0
   const load = Effect.suspend(() => Effect.delay(Effect.succeed(++loads), "1 second"))
-  const callers = yield* Effect.fork(Effect.replicateEffect(pages.getOrElse("a", load), 20, all))
+  const callers = yield* Effect.forkChild(Effect.replicateEffect(pages.getOrElse("a", load), 20, all))
   yield* pass(15)
   yield* Fiber.join(callers)
   return loads
@@ -34,7 +35,7 @@ it.effect("callers of a wrapper share a load in an outage, with and without fail
     const tenants = [ofTenant(db, "a"), ofTenant(db, "b")].map((db, at) =>
       inProcess(db)(pages.getOrElse("a", Effect.delay(Effect.succeed(at), "1 second")))
     )
-    const both = yield* Effect.fork(Effect.all(tenants, all))
+    const both = yield* Effect.forkChild(Effect.all(tenants, all))
     yield* pass(15)
     expect(yield* Fiber.join(both)).toEqual([0, 1])
   }).pipe(Effect.provide(cluster))
@@ -49,7 +50,7 @@ it.effect("tenants share no load if their wrapper also reads a key that is commo
         Effect.map(Effect.all([own.get(key), db.get(key)]), Option.firstSomeOf)
       return inProcess({ ...own, get })(pages.getOrElse("a", Effect.delay(Effect.succeed(at), "1 second")))
     })
-    const both = yield* Effect.fork(Effect.all(tenants, all))
+    const both = yield* Effect.forkChild(Effect.all(tenants, all))
     yield* pass(3)
     expect(yield* Fiber.join(both)).toEqual([0, 1])
   }).pipe(Effect.provide(cluster))
@@ -60,12 +61,12 @@ it.scoped("callers of a near cache on a wrapper share the load of an entry that 
     const db = yield* GhostDB
     for (const wrapper of [passingOn(db), ofTenant(db, "a")]) {
       const invalidated = Effect.all([pages.put("a", 0), pages.get("a"), GhostDB.expireTags(["products"])])
-      expect(yield* Effect.provide(Effect.zipRight(invalidated, stampede), yield* nearOn(wrapper))).toBe(1)
+      expect(yield* Effect.provide(Effect.andThen(invalidated, stampede), yield* nearOn(wrapper))).toBe(1)
     }
   }).pipe(Effect.provide(cluster))
 )
 
-class Tenant extends Context.Tag("Tenant")<Tenant, string>() {}
+class Tenant extends Context.Service<Tenant, string>()("Tenant") {}
 
 it.scoped("a near cache on a wrapper that renames keys holds each tenant's values, and hears of writes", () =>
   Effect.gen(function* () {
@@ -98,7 +99,7 @@ it.scoped("a near cache publishes the expiry of a tag, also with keepStale, but 
     const publish = (message: unknown) => Effect.sync(() => void published.push(message))
     const near = yield* nearOn(yield* GhostDB, { invalidations: { publish, stream: Stream.never } })
     const namesTag = (effect: Effect.Effect<unknown, unknown, GhostDB>) =>
-      Effect.map(Effect.zipRight(Effect.provide(effect, near), settle), () =>
+      Effect.map(Effect.andThen(Effect.provide(effect, near), settle), () =>
         JSON.stringify(published.splice(0)).includes("products")
       )
     expect(yield* namesTag(pages.getOrElse("a", Effect.succeed(1)))).toBe(false)
@@ -113,7 +114,7 @@ it.scoped("a near cache does not hold an outage as the absence of a value", () =
     yield* GhostDB.put("a", 1)
     const read = Effect.provide(GhostDB.get("a"), yield* nearOn(yield* GhostDB.failOpen(GhostDB), { absenceTtl: 3600 }))
     yield* Effect.forEach(nodes, (node) => stop(node))
-    const during = yield* Effect.fork(read)
+    const during = yield* Effect.forkChild(read)
     yield* pass(6)
     expect(yield* Fiber.join(during)).toEqual(Option.none())
     yield* Effect.forEach(nodes, (node) => start(node, { keep: true }))
@@ -160,7 +161,7 @@ it.effect("callers wait for a reload that outlives the stale value, but not for 
       yield* pass(19)
       expect(yield* store.getOrElse("a", reload)).toBe("old")
       yield* pass(2)
-      const late = yield* Effect.fork(store.getOrElse("a", Effect.succeed("own")))
+      const late = yield* Effect.forkChild(store.getOrElse("a", Effect.succeed("own")))
       yield* pass(4)
       expect(yield* Fiber.join(late)).toBe(expected)
     }

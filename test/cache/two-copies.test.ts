@@ -6,7 +6,8 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
-import { Context, Deferred, Effect, Exit, Layer, Option, Schema, Scope, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Context, Deferred, Effect, Exit, Layer, Option, Schema, Scope } from "effect"
 import * as One from "effect-ghostdb"
 import { build } from "esbuild"
 import * as Reports from "../../src/cache/stats/Reports.js"
@@ -163,7 +164,7 @@ it.effect("a clear that has reached no node holds for the other copy too", () =>
 )
 
 describe("an SQL client that the other copy tracks", () => {
-  const Client = Context.GenericTag<One.Transactions.Transactional>("test/Client")
+  const Client = Context.Service<One.Transactions.Transactional>("test/Client")
   const trackedBy = (copy: typeof One, client: One.Transactions.Transactional) =>
     Layer.build(copy.Transactions.track(Client)(Layer.succeed(Client, client)))
 
@@ -194,15 +195,15 @@ describe("an SQL client that the other copy tracks", () => {
   it.scoped("defers the removals of an effect that gets only the connection, as a batch of SqlResolver does", () =>
     Effect.gen(function* () {
       // The clients of Effect 3 have a transaction under the first key. Those of Effect 4 name its key under the second.
-      const connection = Context.GenericTag<object>("@effect/sql/SqlClient/TransactionConnection")
-      const current = Context.GenericTag<object>("effect/sql/CurrentTransactionService")
+      const connection = Context.Service<object>("@effect/sql/SqlClient/TransactionConnection")
+      const current = Context.Service<object>("effect/sql/CurrentTransactionService")
       const services = Context.add(Context.make(connection, {}), current, connection)
       const client: One.Transactions.Transactional = { withTransaction: (body) => Effect.provide(body, services) }
       yield* trackedBy(Two, client)
       const store = yield* storeOf(One).bound
       const inBatch = Effect.promise(() => Effect.runPromise(Effect.provide(store.delete("a"), services)))
       // A reader outside the transaction caches the old row again.
-      yield* client.withTransaction(Effect.zipRight(inBatch, One.Transactions.outside(store.put("a", 1))))
+      yield* client.withTransaction(Effect.andThen(inBatch, One.Transactions.outside(store.put("a", 1))))
       expect(yield* store.get("a")).toEqual(Option.none())
     }).pipe(Effect.provide(One.GhostDBTest))
   )

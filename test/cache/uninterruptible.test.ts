@@ -2,23 +2,12 @@
  * Commands in an uninterruptible region or a finalizer are sent and answered, whenever their fiber is interrupted.
  * Commands elsewhere stop waiting at once.
  */
-import { FetchHttpClient } from "@effect/platform"
+import * as TestClock from "../support/TestClock.js"
+import * as Requests from "../support/Requests.js"
+import * as Lacking from "../../src/core/runtime/Lacking.js"
+import { FetchHttpClient } from "effect/http"
+import { Clock, Effect, Result, Exit, Fiber, Layer, Logger, Option, Request, Schedule, Schema, Latch } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import {
-  Clock,
-  Effect,
-  Either,
-  Exit,
-  Fiber,
-  Layer,
-  Logger,
-  Option,
-  Request,
-  RequestResolver,
-  Schedule,
-  Schema,
-  TestClock
-} from "effect"
 import {
   FetchTransport,
   GhostDB,
@@ -49,10 +38,10 @@ import { despiteInterruptions, regions } from "../support/regions.js"
 
 const options = { prefix: "name:", ttl: 600, expiry: "exact", tags: ["tag"], clearable: true } as const
 const store = GhostDB.forSchema(Schema.String, options)
-const quiet = Logger.remove(Logger.defaultLogger)
+const quiet = Logger.layer([])
 const inCluster = (options?: TestClusterOptions) => Effect.provide(Layer.merge(TestCluster.layer(options), quiet))
 
-const leaving = <A, E, R>(write: Effect.Effect<A, E, R>, value?: string) => Effect.as(write, Option.fromNullable(value))
+const leaving = <A, E, R>(write: Effect.Effect<A, E, R>, value?: string) => Effect.as(write, Option.fromNullishOr(value))
 const added = (result: unknown) => Option.some(result === "STORED" ? "new" : "old")
 
 /** Each write succeeds with what it must leave under the key "a", which held "old". */
@@ -61,7 +50,7 @@ const writes: Readonly<Record<string, Effect.Effect<Option.Option<string>, unkno
   putMany: leaving(store.putMany(new Map(Object.entries({ a: "new", b: "new" }))), "new"),
   add: Effect.map(store.add("a", "new"), added),
   addMany: Effect.map(store.addMany(new Map(Object.entries({ a: "new", b: "new" }))), (results) =>
-    added(Either.getOrThrow(results.get("a")!))
+    added(Result.getOrThrow(results.get("a")!))
   ),
   delete: leaving(store.delete("a")),
   deleteMany: leaving(store.deleteMany(["a", "b"])),
@@ -82,9 +71,9 @@ const everywhere = (fault: NodeFault, options?: InjectOptions) =>
 const whileStoring = <A, E, R>(load: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
     const faults = yield* everywhere({ latency: "400 millis" }, { command: "put" })
-    const fiber = yield* Effect.fork(load)
+    const fiber = yield* Effect.forkChild(load)
     yield* settle
-    expect(yield* Fiber.poll(fiber)).toEqual(Option.none())
+    expect(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))).toEqual(Option.none())
     for (const { heal } of faults) yield* heal
   })
 
@@ -97,7 +86,7 @@ const ownerOfKey = Effect.gen(function* () {
     const { body } = yield* (yield* node(name)).handle("get", JSON.stringify({ Gobj: { Key: "name:a" } }))
     if (body.includes("old")) return name
   }
-  return yield* Effect.dieMessage("no node has the key")
+  return yield* Effect.die(new Error("no node has the key"))
 })
 
 interface Situation {
@@ -124,15 +113,15 @@ const situations: Readonly<Record<string, Situation>> = {
     )
   },
   "the nodes are greeted": {
-    service: Layer.scoped(
+    service: Layer.effect(
       GhostDB,
-      Effect.flatMap(TestCluster, ({ client }) => Effect.zipRight(Effect.orDie(loadOld), client()))
+      Effect.flatMap(TestCluster, ({ client }) => Effect.andThen(Effect.orDie(loadOld), client()))
     ),
     before: slow
   },
   "the key's node fails": {
     moves: true,
-    cluster: { client: { retry: Schedule.spaced("200 millis").pipe(Schedule.intersect(Schedule.recurs(1))) } },
+    cluster: { client: { retry: Schedule.spaced("200 millis").pipe((self) => Schedule.max([self, Schedule.recurs(1)])) } },
     before: Effect.gen(function* () {
       yield* (yield* TestCluster).stop(yield* ownerOfKey)
       yield* slow
@@ -184,7 +173,7 @@ for (const [where, region] of Object.entries(regions)) {
 
     it.effect("a cached function's delete takes effect while its result is being stored", () =>
       Effect.gen(function* () {
-        const args = Schema.Tuple(Schema.String)
+        const args = Schema.Tuple([Schema.String])
         const echo = GhostDB.cachedFunction((id: string) => Effect.succeed(id), {
           args,
           schema: Schema.String,
@@ -213,10 +202,9 @@ for (const [where, region] of Object.entries(regions)) {
 
     it.scoped("the adapters are answered by slow nodes", () =>
       Effect.gen(function* () {
-        class Echo extends Request.TaggedClass("Echo")<string, never, { readonly id: string }> {}
-        const echoes = RequestResolver.makeBatched((requests: ReadonlyArray<Echo>) =>
-          Effect.forEach(requests, (request) => Request.succeed(request, request.id), { discard: true })
-        )
+        class Echo extends Request.TaggedClass("Echo")<{ readonly id: string }, string, never> {}
+        const echoes = Requests.makeBatched((requests: ReadonlyArray<Echo>) =>
+          Effect.forEach(requests, (request) => Requests.succeed(request, request.id), { discard: true }))
         const resolver = Resolver.cached(echoes, { store, key: ({ id }: Echo) => id })
         const texts = yield* GhostDBKeyValueStore.make({ prefix: "texts" })
         const values = yield* (yield* GhostDBPersistence.make()).make("values")
@@ -242,7 +230,7 @@ for (const [where, region] of Object.entries(regions)) {
         yield* everywhere("hang", { command: "put" })
         const db = yield* GhostDB
         // The put of this wrapper outlasts any deadline.
-        yield* Effect.fork(inProcess({ ...db, put: () => Effect.never })(loadOld))
+        yield* Effect.forkChild(inProcess({ ...db, put: () => Effect.never })(loadOld))
         yield* settle
         const exit = yield* despiteInterruptions(region, Effect.flip(store.put("a", "new")))
         expect(exit).toMatchObject({ value: { _tag: "NoMoreServers" } })
@@ -281,7 +269,7 @@ for (const [where, region] of Object.entries(regions)) {
     it.scoped("getOrElse and getOrElseMany wait for another process that holds the lock", () =>
       Effect.gen(function* () {
         const other = inProcess(yield* (yield* TestCluster).client())
-        const unused = Effect.dieMessage("the other process loads the value")
+        const unused = Effect.die(new Error("the other process loads the value"))
         const reads: Readonly<Record<string, Effect.Effect<unknown, unknown, GhostDB>>> = {
           a: store.getOrElse("a", unused, { lock: true }),
           b: Effect.map(
@@ -290,7 +278,7 @@ for (const [where, region] of Object.entries(regions)) {
           )
         }
         for (const [key, read] of Object.entries(reads)) {
-          yield* Effect.fork(other(store.getOrElse(key, load, { lock: true })))
+          yield* Effect.forkChild(other(store.getOrElse(key, load, { lock: true })))
           yield* settle
           expect(yield* despiteInterruptions(region, read)).toEqual(Exit.succeed("new"))
         }
@@ -301,11 +289,11 @@ for (const [where, region] of Object.entries(regions)) {
     const acrossLink = (link: Link.Link, write: (typeof writes)[string]) =>
       Effect.gen(function* () {
         yield* store.delete("a")
-        const loaded = yield* Effect.makeLatch(false)
-        const loading = yield* Effect.fork(store.getOrElse("a", Effect.as(Effect.zip(link.freeze, loaded.open), "old")))
-        yield* Effect.zipRight(loaded.await, settle)
-        const answered = yield* Effect.makeLatch(false)
-        const step = Effect.zipRight(link.thaw, answered.await)
+        const loaded = yield* Latch.make(false)
+        const loading = yield* Effect.forkChild(store.getOrElse("a", Effect.as(Effect.zip(link.freeze, loaded.open), "old")))
+        yield* Effect.andThen(loaded.await, settle)
+        const answered = yield* Latch.make(false)
+        const step = Effect.andThen(link.thaw, answered.await)
         const left = yield* Effect.flatten(despiteInterruptions(region, Effect.ensuring(write, answered.open), step))
         yield* Fiber.join(loading)
         expect(yield* store.get("a")).toEqual(left)
@@ -348,21 +336,21 @@ describe("an interruptible command stops waiting, and leaves no fiber or timer",
       Effect.void,
       store.getOrElse("a", Effect.never, { timeout: { hard: "1 hour" } })
     ],
-    "for a lock": [Effect.flatMap(GhostDB, (db) => Effect.fork(inProcess(anotherProcess(db))(locked))), locked]
+    "for a lock": [Effect.flatMap(GhostDB, (db) => Effect.forkChild(inProcess(anotherProcess(db))(locked))), locked]
   }
   for (const [name, [before, command]] of Object.entries(waits)) {
     for (const by of ["its fiber is interrupted", "a concurrent effect fails"]) {
       it.effect(`${name}, when ${by}`, () =>
         Effect.gen(function* () {
           yield* Effect.all([store.get("a"), before, settle])
-          const [fibers, fails] = [new FiberCount(), yield* Effect.makeLatch(false)]
+          const [fibers, fails] = [new FiberCount(), yield* Latch.make(false)]
           const both = Effect.all([command, fails.whenOpen(Effect.fail("failed"))], all)
-          const fiber = yield* Effect.fork(fibers.within(by === "a concurrent effect fails" ? both : command))
+          const fiber = yield* Effect.forkChild(fibers.within(by === "a concurrent effect fails" ? both : command))
           yield* settle
-          expect(yield* Fiber.poll(fiber)).toEqual(Option.none())
-          yield* by === "a concurrent effect fails" ? Effect.asVoid(fails.open) : Fiber.interruptFork(fiber)
+          expect(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))).toEqual(Option.none())
+          yield* by === "a concurrent effect fails" ? Effect.asVoid(fails.open) : Lacking.interruptFork(fiber)
           yield* settle
-          expect(Option.isSome(yield* Fiber.poll(fiber))).toBe(true)
+          expect(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe())))).toBe(true)
           // Each timer is a fiber as well.
           expect(fibers.alive).toBe(0)
         }).pipe(inCluster())

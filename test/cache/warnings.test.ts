@@ -1,6 +1,7 @@
 /** A warning that is logged once a minute is so for each store or node, so that one does not hide another. */
 import { describe, expect, it } from "@effect/vitest"
-import { Array as Arr, Effect, Layer, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Array as Arr, Effect, Layer, Schema } from "effect"
 import { GhostDB, GhostDBMemory, GhostDBTest } from "effect-ghostdb"
 import * as Outage from "../../src/core/backend/Outage.js"
 import { backendOf } from "../../src/core/backend/Service.js"
@@ -46,17 +47,17 @@ describe("two stores with the same trouble are each named once", () => {
 
   it.effect("a write that does not end", () =>
     Effect.gen(function* () {
-      const write = (store: Store) => Effect.fork(store.invalidating("key")(Effect.sleep("20 seconds")))
-      const program = Effect.zipRight(Effect.forEach(twice.map(storeOf), write), TestClock.adjust("30 seconds"))
+      const write = (store: Store) => Effect.forkChild(store.invalidating("key")(Effect.sleep("20 seconds")))
+      const program = Effect.andThen(Effect.forEach(twice.map(storeOf), write), TestClock.adjust("30 seconds"))
       expect((yield* logged("has run for ten seconds", "store", program)).sort()).toEqual(["first", "second"])
     })
   )
 
   it.effect("a load that does not end", () =>
     Effect.gen(function* () {
-      const read = (store: Store) => Effect.fork(store.getOrElse("key", Effect.never))
-      const round = Effect.zipRight(Effect.forEach(twice.map(storeOf), read), TestClock.adjust("61 seconds"))
-      const named = yield* logged("has run for a minute", "store", Effect.zipRight(round, round))
+      const read = (store: Store) => Effect.forkChild(store.getOrElse("key", Effect.never))
+      const round = Effect.andThen(Effect.forEach(twice.map(storeOf), read), TestClock.adjust("61 seconds"))
+      const named = yield* logged("has run for a minute", "store", Effect.andThen(round, round))
       expect(new Set(named)).toEqual(new Set(["first", "second"]))
     })
   )

@@ -14,13 +14,13 @@ const pause = Effect.sleep(3)
 export const causes = {
   uniqueKeys: (name) => storeOf(name).getOrElse(crypto.randomUUID(), one),
   shortTtl: (name, round) =>
-    Effect.zipRight(storeOf(name).getOrElse("short", Effect.succeed(round), { ttl: "1ms" }), pause),
+    Effect.andThen(storeOf(name).getOrElse("short", Effect.succeed(round), { ttl: "1ms" }), pause),
   expiredTag: (name) =>
-    Effect.zipRight(storeOf(name).getOrElse("tagged", one, { tags: [name] }), GhostDB.expireTags([name])),
-  deletedKey: (name) => Effect.zipRight(storeOf(name).getOrElse("deleted", one), storeOf(name).delete("deleted")),
+    Effect.andThen(storeOf(name).getOrElse("tagged", one, { tags: [name] }), GhostDB.expireTags([name])),
+  deletedKey: (name) => Effect.andThen(storeOf(name).getOrElse("deleted", one), storeOf(name).delete("deleted")),
   clearedStore: (name) => {
     const store = GhostDB.store(name, Schema.Number, { ...hour, clearable: true })
-    return Effect.zipRight(store.getOrElse("cleared", one), store.clear)
+    return Effect.andThen(store.getOrElse("cleared", one), store.clear)
   },
   unfitValue: (name) => GhostDB.store(name, Schema.Int, hour).getOrElse("unfit", Effect.succeed(0.5)),
   failingLoad: (name) => Effect.ignore(storeOf(name).getOrElse("failing", Effect.fail("no database"))),

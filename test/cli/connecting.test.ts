@@ -91,7 +91,7 @@ describe.concurrent("ping", () => {
       const silent = yield* frozen
       const slow = createServer(() => undefined)
       const url = yield* Effect.acquireRelease(
-        Effect.async<string>((resume) => {
+        Effect.callback<string>((resume) => {
           slow.listen(0, "127.0.0.1", () => {
             const address = slow.address()
             resume(Effect.succeed(`http://127.0.0.1:${typeof address === "object" ? address?.port : 0}/gdb.conf`))

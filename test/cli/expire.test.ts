@@ -94,8 +94,8 @@ for (const [name, start, isSkipped] of kinds) {
         const scene = yield* start
         const store = GhostDB.store("late", Schema.String, { ...options, tags: (value) => [value] })
         const [began, mayEnd] = [yield* Deferred.make<void>(), yield* Deferred.make<string>()]
-        const load = Effect.zipRight(Deferred.succeed(began, undefined), Deferred.await(mayEnd))
-        const loading = yield* Effect.fork(within(scene)(store.getOrElse("k", load)))
+        const load = Effect.andThen(Deferred.succeed(began, undefined), Deferred.await(mayEnd))
+        const loading = yield* Effect.forkChild(within(scene)(store.getOrElse("k", load)))
         yield* Deferred.await(began)
         expect(yield* results(scene)("expire old")).toBe("1 NOT_FOUND")
         yield* Deferred.succeed(mayEnd, "old")

@@ -1,7 +1,7 @@
 /** The command refuses a nodes file that is too large, without reading it, and a ring that is too large. */
 import { existsSync, truncateSync } from "node:fs"
 import { expect, it } from "@effect/vitest"
-import { Cause, Effect, Either } from "effect"
+import { Cause, Effect, Result } from "effect"
 import { Ring } from "effect-ghostdb"
 import { outcome } from "../../src/cli/terminal/exit.js"
 import { fileOf, live } from "./scene.js"
@@ -20,7 +20,7 @@ live("a huge nodes file is refused, and is not taken for a file of serve", () =>
 )
 
 it("a ring that does not fit in memory is no bug, and the message names the remedy", () => {
-  const error = Either.getOrThrow(Either.flip(Either.try(() => Ring.make(["a", "b"], { replicas: 2 ** 52 }))))
+  const error = Result.getOrThrow(Result.flip(Result.try(() => Ring.make(["a", "b"], { replicas: 2 ** 52 }))))
   expect(error).toBeInstanceOf(RangeError)
   expect(outcome(Cause.die(error))).toEqual({
     code: 2,

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect } from "effect"
 import * as NodeProcess from "../../src/cli/commands/serve/nodeProcess.js"
 import { recorder } from "../support/recorder.js"
 import { isLinux } from "../support/tools.js"
@@ -48,7 +49,7 @@ describe.skipIf(!isLinux)("a node in a process of its own", () => {
       }
       expect(lines).toEqual([])
       process.kill(child, "SIGSTOP")
-      while (lines.length === 0) yield* Effect.zipRight(TestClock.adjust("5 seconds"), turn)
+      while (lines.length === 0) yield* Effect.andThen(TestClock.adjust("5 seconds"), turn)
       expect(lines[0]).toMatchObject({ annotations: { reason: "it did not answer for a minute" } })
       const answers = Effect.map(Effect.option(ask(port, "ping")), ({ _tag }) => _tag === "Some")
       while (!(yield* answers)) yield* TestClock.adjust("1 second")

@@ -70,7 +70,7 @@ live("a store's entry of the same key comes first, and hides the query's only wi
   Effect.gen(function* () {
     const { client, ghostdb } = yield* onNodes
     const store = GhostDB.store("user", Schema.String, { ttl: "1 hour" })
-    yield* db.share(client, Effect.zipRight(userOf(7), store.put("7", "of the store")))
+    yield* db.share(client, Effect.andThen(userOf(7), store.put("7", "of the store")))
     assert.match((yield* ghostdb(["get", "user:7", "--explain"])).stdout, /"of the store".*shared by PgCache/s)
     assert.match((yield* ghostdb(["get", "user:7"])).stdout, /of the store/)
   })
@@ -85,7 +85,7 @@ live("an entry that a server keeps beyond its TTL has ended, and other JSON unde
     const servers = Context.get(yield* Layer.build(client), GhostDB)
     const entry = Option.getOrThrow(yield* servers.get(key)) as object
     const explainedWith = (change: Record<string, number | null>) =>
-      Effect.zipRight(
+      Effect.andThen(
         servers.put(key, { ...entry, ...change }),
         Effect.map(ghostdb(["get", "user:7", "--explain"]), ({ stdout }) => stdout)
       )

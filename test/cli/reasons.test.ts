@@ -1,6 +1,6 @@
 /** What `ghostdb stores` tells of why stores load, on nodes and on Redis. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Layer, Logger, LogLevel } from "effect"
+import { Effect, Layer, References } from "effect"
 import { GhostDB, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import type { ReportedStore } from "../../src/cache/stats/Reports.js"
@@ -34,7 +34,7 @@ const reported = Effect.fnUntraced(function* (
 ) {
   const { client, ghostdb } = yield* start
   const context = yield* Layer.build(client)
-  yield* traffic(stores, 30).pipe(Logger.withMinimumLogLevel(LogLevel.None), Effect.provide(context))
+  yield* traffic(stores, 30).pipe(Effect.provideService(References.MinimumLogLevel, "None"), Effect.provide(context))
   yield* Effect.provide(Layer.build(Stats.layer({ interval: "1s" })), context)
   const ended = yield* Effect.repeat(ghostdb(["stores"]), { until: ({ code }) => code === 0 })
   return { ...ended, context, ghostdb }

@@ -3,7 +3,7 @@ import { existsSync, lstatSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Either, Fiber, Option } from "effect"
+import { Effect, Result, Fiber, Option } from "effect"
 import { GhostDB, GhostDBLive } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { tlsFile, tlsLines } from "../redis/certificates.js"
@@ -157,8 +157,8 @@ describe("ghostdb serve", () => {
       const store = ["--store", `rediss://127.0.0.1:${secure}`, "--sentinel", "main", "--ca", tlsFile("ca.crt")]
       const { fiber, stderr } = yield* startHere(["serve", "--port", "0", ...store, "--file", file])
       yield* until("the server is there", () => stderr().includes("Ctrl-C ends them"))
-      const stored = Effect.repeat(Effect.either(GhostDB.put("a", 1)), { until: Either.isRight })
-      const read = yield* Effect.provide(Effect.zipRight(stored, GhostDB.get("a")), GhostDBLive(file))
+      const stored = Effect.repeat(Effect.result(GhostDB.put("a", 1)), { until: Result.isSuccess })
+      const read = yield* Effect.provide(Effect.andThen(stored, GhostDB.get("a")), GhostDBLive(file))
       assert.deepStrictEqual(read, Option.some(1))
       yield* Fiber.interrupt(fiber)
     })

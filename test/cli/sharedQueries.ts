@@ -24,7 +24,7 @@ export const database = async () => {
     reads: Effect.Effect<unknown, E, GhostDB | PgCache.PgCache>
   ) =>
     Effect.provide(
-      Effect.zipRight(reads, GhostDB.awaitIdle),
+      Effect.andThen(reads, GhostDB.awaitIdle),
       Layer.provideMerge(PgCache.layerShared([users, teams], { driver }), client)
     )
   return { share, close: () => driver.close() }

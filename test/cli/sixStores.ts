@@ -4,7 +4,7 @@
  * both commands with their options.
  */
 import process from "node:process"
-import { Console, Effect, Layer, Logger, LogLevel } from "effect"
+import { Console, Effect, Layer, References } from "effect"
 import { NodeServer, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { clientOf } from "../support/clients.js"
@@ -36,4 +36,4 @@ const main = Effect.gen(function* () {
 })
 
 // The warnings would give the reasons away.
-await main.pipe(Effect.scoped, Logger.withMinimumLogLevel(LogLevel.None), Effect.runPromise)
+await main.pipe(Effect.scoped, Effect.provideService(References.MinimumLogLevel, "None"), Effect.runPromise)

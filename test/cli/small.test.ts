@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, FastCheck } from "effect"
+import * as FastCheck from "fast-check"
+import { Effect } from "effect"
 import { wrap } from "../../src/cli/line/help.js"
 import { firstInexact } from "../../src/cli/line/numbers.js"
 import * as HostileServer from "../support/HostileServer.js"

@@ -1,7 +1,8 @@
 /** What the command tells of stores and their entries, on every kind of server. */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
-import { Clock, Effect, Layer, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Clock, Effect, Layer, Schema } from "effect"
 import { Gateway, GhostDB, type NodeServer, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
@@ -133,7 +134,7 @@ live("get finds entries by the keys that the guide spells", () =>
     const { ghostdb, servers } = yield* cluster({ nodes: 1 })
     const options = { ttl: "1 hour", readTimeout: "1 minute" } as const
     const key = Schema.Struct({ user: Schema.Number, path: Schema.String })
-    const args = Schema.Tuple(Schema.String, Schema.Number)
+    const args = Schema.Tuple([Schema.String, Schema.Number])
     yield* Effect.all([
       GhostDB.store("user", Schema.Number, { ...options, key: Schema.Number }).put(7, 1),
       GhostDB.store("page", Schema.Number, { ...options, key }).put({ user: 7, path: "/" }, 1),

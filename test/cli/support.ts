@@ -8,8 +8,9 @@ import { promisify } from "node:util"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as NodePath from "@effect/platform-node/NodePath"
 import * as NodeTerminal from "@effect/platform-node/NodeTerminal"
-import { assert } from "@effect/vitest"
+import * as Lacking from "../../src/core/runtime/Lacking.js"
 import { ConfigProvider, Deferred, Effect, Fiber, Layer } from "effect"
+import { assert } from "@effect/vitest"
 import { run } from "../../src/cli/Cli.js"
 import { type Sink, Standard } from "../../src/cli/terminal/Standard.js"
 
@@ -71,7 +72,7 @@ export const start = (command: string, args: ReadonlyArray<string>, { cwd, env, 
         child.stdin.on("error", () => undefined)
         if (input !== "open") child.stdin.end(input)
         child.on("close", (code, signal) => {
-          Deferred.unsafeDone(ended, Effect.succeed({ code: code ?? signal, stdout, stderr }))
+          Lacking.doneLater(ended, Effect.succeed({ code: code ?? signal, stdout, stderr }))
         })
         return child
       }),
@@ -166,12 +167,8 @@ export const startHere = (
         error: error.sink,
         env
       }),
-      Effect.withConfigProvider(
-        ConfigProvider.fromMap(
-          new Map(variables.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])))
-        )
-      ),
-      Effect.fork
+      Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromUnknown(Object.fromEntries(new Map(variables.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])))))),
+      Effect.forkChild
     )
     return { fiber, stdout: output.text, stderr: error.text }
   })

@@ -3,7 +3,8 @@ import { execFileSync } from "node:child_process"
 import { mkdtempSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Either, FastCheck } from "effect"
+import * as FastCheck from "fast-check"
+import { Effect, Result } from "effect"
 import { commands } from "../../src/cli/commands/definitions.js"
 import { read } from "../../src/cli/line/arguments.js"
 import { commandLine, withQuotes } from "../../src/cli/line/shell.js"
@@ -187,15 +188,15 @@ describe("the words of a command line", () => {
 
   it.prop("are a request or one error, and no argument is lost or changed", [FastCheck.array(word)], ([words]) => {
     const request = read(words, commands)
-    if (Either.isLeft(request)) return assert.notStrictEqual(request.left.message, "")
-    if (request.right._tag !== "Run") return
-    const { command, given } = request.right
+    if (Result.isFailure(request)) return assert.notStrictEqual(request.failure.message, "")
+    if (request.success._tag !== "Run") return
+    const { command, given } = request.success
     for (const { name } of command.arguments) if (given.has(name)) assert.include(words, given.get(name))
   })
 
   it.prop("after -- are the arguments", [FastCheck.fullUnicodeString(), FastCheck.jsonValue()], ([key, json]) => {
     const value = JSON.stringify(json)
-    const line = Either.getOrThrow(read(["put", "--json", "--", key, value], commands))
+    const line = Result.getOrThrow(read(["put", "--json", "--", key, value], commands))
     assert(line._tag === "Run")
     assert.deepStrictEqual(Object.fromEntries(line.given), { json: "true", KEY: key, "[VALUE]": value })
   })

@@ -58,7 +58,7 @@ const row = (second: number, gets: number, misses: number) =>
 
 /** The first status that the server answers to the head of a request. */
 const statusOf = (url: string, options: RequestOptions) =>
-  Effect.async<number | undefined, Error>((resume) => {
+  Effect.callback<number | undefined, Error>((resume) => {
     const done = ({ statusCode }: { readonly statusCode?: number | undefined }) => {
       resume(Effect.succeed(statusCode))
       sent.destroy()
@@ -276,7 +276,7 @@ describe("a snapshot", () => {
         [1, 10]
       ]
     )
-    assert.isTrue(Option.isSome(Option.fromNullable(sums[30]?.[1])))
+    assert.isTrue(Option.isSome(Option.fromNullishOr(sums[30]?.[1])))
   })
 })
 

@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Cause, Duration, Either, FastCheck, Option, Schema } from "effect"
+import * as FastCheck from "fast-check"
+import { Cause, Duration, Result, Option, Schema } from "effect"
 import { KeyError, NodesFile, NodesFileError, NoMoreServers, type Topology, WatchdogMetrics } from "effect-ghostdb"
 import { commands } from "../../src/cli/commands/definitions.js"
 import { totalEntries } from "../../src/cli/connect/nodeClient.js"
@@ -11,12 +12,12 @@ import { hitRate, rates, requests } from "../../src/client/operator/Rates.js"
 
 describe("the command line", () => {
   const args = (...words: ReadonlyArray<string>): unknown => {
-    const line = Either.getOrThrow(read(words, commands))
+    const line = Result.getOrThrow(read(words, commands))
     if (line._tag === "Run") return [line.command.name, Object.fromEntries(line.given)]
     if (line._tag === "Assist") return line.words
     return line._tag === "Help" ? { ...line, command: line.command?.name } : line
   }
-  const error = (...words: ReadonlyArray<string>) => Either.getOrThrow(Either.flip(read(words, commands))).message
+  const error = (...words: ReadonlyArray<string>) => Result.getOrThrow(Result.flip(read(words, commands))).message
 
   it("an option is of one kind in all commands, since it may stand before the command", () => {
     const options = commands.flatMap(({ options }) => options)
@@ -83,9 +84,9 @@ describe("the command line", () => {
 })
 
 describe("values", () => {
-  const ok = <A>(parser: values.Parser<A>, text: string) => Either.getOrThrow(parser(text))
+  const ok = <A>(parser: values.Parser<A>, text: string) => Result.getOrThrow(parser(text))
   const bad = <A>(parser: values.Parser<A>, ...texts: ReadonlyArray<string>) => {
-    for (const text of texts) assert.isTrue(Either.isLeft(parser(text)), text)
+    for (const text of texts) assert.isTrue(Result.isFailure(parser(text)), text)
   }
 
   it("reads times", () => {

@@ -1,19 +1,20 @@
 /** What becomes of requests whose callers have left. `short-timeouts.test.ts` has the transports. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Option, Schedule, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Layer, Option, Schedule, Schema } from "effect"
 import { Client, GhostDB, Ring, TestCluster, type TestClusterOptions, type Transport } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as FakeTransport from "../support/FakeTransport.js"
 import { recorder } from "../support/recorder.js"
 
-const retry = Schedule.intersect(Schedule.spaced(20), Schedule.recurs(2))
+const retry = Schedule.max([Schedule.spaced(20), Schedule.recurs(2)])
 const dead = Effect.map(topologyNow, ({ dead }) => dead.map(({ node }) => node))
 const owner = Effect.map(GhostDB.ring, (ring) => Option.getOrThrow(Ring.lookup(ring, "key")))
 
 /** Whether a call ends within a timeout, by which the clock moves. */
 const within = <R>(millis: number, call: Effect.Effect<unknown, unknown, R>) =>
   Effect.gen(function* () {
-    const fiber = yield* Effect.fork(Effect.timeoutOption(call, millis))
+    const fiber = yield* Effect.forkChild(Effect.timeoutOption(call, millis))
     yield* TestClock.adjust(millis)
     return Option.isSome(yield* Fiber.join(fiber))
   })
@@ -61,7 +62,7 @@ describe.each(Object.entries(calls))("one abandoned %s", (_, call) => {
       yield* call
       yield* cluster.inject(node, { reply, status })
       yield* cluster.inject(node, { latency: "100 millis" })
-      yield* Effect.zipRight(within(10, call), TestClock.adjust(1000))
+      yield* Effect.andThen(within(10, call), TestClock.adjust(1000))
       expect(yield* dead).toEqual([node])
     }).pipe(inCluster())
   )
@@ -70,9 +71,9 @@ describe.each(Object.entries(calls))("one abandoned %s", (_, call) => {
     Effect.gen(function* () {
       yield* call
       yield* (yield* TestCluster).inject(yield* owner, fault, { times: 1 })
-      yield* Effect.zipRight(within(10, call), TestClock.adjust(10_000))
+      yield* Effect.andThen(within(10, call), TestClock.adjust(10_000))
       expect(yield* dead).toEqual([])
-    }).pipe(inCluster({ client: { failureThreshold: 1, revive: Schedule.stop } }))
+    }).pipe(inCluster({ client: { failureThreshold: 1, revive: Schedule.recurs(0) } }))
   )
 })
 
@@ -83,20 +84,20 @@ it.effect("abandoned reads of a slow node leave it live, and the circuit breaker
     // An open breaker would let a read run its load, and so end in time.
     expect(yield* Effect.replicateEffect(within(30, read), 100)).not.toContain(true)
     expect(yield* dead).toEqual([])
-  }).pipe(inCluster({ nodes: 1, client: { failureThreshold: 1, retry: Schedule.stop, revive: Schedule.stop } }))
+  }).pipe(inCluster({ nodes: 1, client: { failureThreshold: 1, retry: Schedule.recurs(0), revive: Schedule.recurs(0) } }))
 )
 
 it.effect("a late answer clears the failures before it", () =>
   Effect.gen(function* () {
     const [cluster, node] = [yield* TestCluster, yield* owner]
-    const read = Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(500))
-    yield* Effect.zipRight(read, cluster.inject(node, { latency: "50 millis" }))
+    const read = Effect.andThen(within(10, GhostDB.get("key")), TestClock.adjust(500))
+    yield* Effect.andThen(read, cluster.inject(node, { latency: "50 millis" }))
     for (let round = 0; round < 5; round++) {
       yield* cluster.inject(node, { reply: "", status: 500 }, { times: 1 })
-      yield* Effect.zipRight(read, read)
+      yield* Effect.andThen(read, read)
       expect(yield* dead).toEqual([])
     }
-  }).pipe(inCluster({ client: { retry: Schedule.stop, revive: Schedule.stop } }))
+  }).pipe(inCluster({ client: { retry: Schedule.recurs(0), revive: Schedule.recurs(0) } }))
 )
 
 it.effect("a probe that succeeds does not clear the failures of writers who have waited", () =>
@@ -106,7 +107,7 @@ it.effect("a probe that succeeds does not clear the failures of writers who have
     const put = Effect.ignore(GhostDB.put("key", 1))
     yield* Effect.replicateEffect(Effect.all([within(10, put), TestClock.adjust(100), within(100, put)]), 3)
     expect(yield* dead).toEqual([node])
-  }).pipe(inCluster({ client: { revive: Schedule.stop } }))
+  }).pipe(inCluster({ client: { revive: Schedule.recurs(0) } }))
 )
 
 it.effect("late empty replies are no successes", () =>
@@ -114,21 +115,21 @@ it.effect("late empty replies are no successes", () =>
     const [cluster, node] = [yield* TestCluster, yield* owner]
     yield* cluster.inject(node, { reply: "" }, { command: "get" })
     yield* cluster.inject(node, { latency: "60 millis" }, { command: "get" })
-    yield* Effect.replicateEffect(Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(1000)), 3)
+    yield* Effect.replicateEffect(Effect.andThen(within(10, GhostDB.get("key")), TestClock.adjust(1000)), 3)
     expect(yield* dead).toEqual([node])
-  }).pipe(inCluster({ client: { revive: Schedule.stop } }))
+  }).pipe(inCluster({ client: { revive: Schedule.recurs(0) } }))
 )
 
 describe("under a retry that never ends,", () => {
-  const client = { retry: Schedule.exponential(10), revive: Schedule.stop }
+  const client = { retry: Schedule.exponential(10), revive: Schedule.recurs(0) }
   const abandonRefused = Effect.gen(function* () {
     const fault = yield* (yield* TestCluster).inject(yield* owner, "refuse")
-    yield* Effect.zipRight(within(5, GhostDB.get("key")), TestClock.adjust(4500))
+    yield* Effect.andThen(within(5, GhostDB.get("key")), TestClock.adjust(4500))
     return fault
   })
 
   it.effect("a probe gives a node up before the deadline if its keys can fail over", () =>
-    Effect.map(Effect.zipRight(abandonRefused, dead), (all) => expect(all).toHaveLength(1)).pipe(inCluster({ client }))
+    Effect.map(Effect.andThen(abandonRefused, dead), (all) => expect(all).toHaveLength(1)).pipe(inCluster({ client }))
   )
 
   it.effect.each([
@@ -154,18 +155,18 @@ it.effect.each(["during it", "before its redirect"])(
     Effect.gen(function* () {
       const [cluster, node] = [yield* TestCluster, yield* owner]
       const onHandover = { command: "handover" as never }
-      yield* Effect.zipRight(GhostDB.get("key"), cluster.start(node))
+      yield* Effect.andThen(GhostDB.get("key"), cluster.start(node))
       yield* cluster.inject(node, { reply: "", status: 502 }, onHandover)
       yield* cluster.inject(node, { latency: "60 millis" }, when === "during it" ? onHandover : {})
-      yield* Effect.replicateEffect(Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(1000)), 3)
+      yield* Effect.replicateEffect(Effect.andThen(within(10, GhostDB.get("key")), TestClock.adjust(1000)), 3)
       expect(yield* dead).toEqual([node])
-    }).pipe(inCluster({ client: { revive: Schedule.stop } }))
+    }).pipe(inCluster({ client: { revive: Schedule.recurs(0) } }))
 )
 
 it.effect("the circuit breaker opens while abandoned reads wait for the pings of dead nodes", () =>
   Effect.gen(function* () {
     yield* (yield* TestCluster).inject("node-1", "hang")
-    yield* Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(2000))
+    yield* Effect.andThen(within(10, GhostDB.get("key")), TestClock.adjust(2000))
     expect(yield* dead).toEqual(["node-1"])
     const answered = yield* Effect.replicateEffect(within(300, prices.getOrElse("tea", Effect.succeed(1))), 20)
     expect(answered.slice(2)).not.toContain(false)
@@ -175,9 +176,9 @@ it.effect("the circuit breaker opens while abandoned reads wait for the pings of
 it.effect("a search for the leader gives up frozen members although its caller has left", () =>
   Effect.gen(function* () {
     const cluster = yield* TestCluster
-    yield* Effect.zipRight(GhostDB.put("key", 1), TestClock.adjust("1 minute"))
+    yield* Effect.andThen(GhostDB.put("key", 1), TestClock.adjust("1 minute"))
     for (const node of ["node-1", "node-2"]) yield* cluster.inject(node, "hang")
-    yield* Effect.zipRight(within(10, GhostDB.get("key")), TestClock.adjust(5000))
+    yield* Effect.andThen(within(10, GhostDB.get("key")), TestClock.adjust(5000))
     expect(yield* dead).toEqual(["node-1", "node-2"])
     expect(yield* within(10, GhostDB.get("key"))).toBe(true)
   }).pipe(inCluster({ dialect: "raft" }))
@@ -227,7 +228,7 @@ describe("on a transport of the program's own,", () => {
     ([command, call, count]) => {
       const { layer, open, sent } = scene(silence)
       return Effect.gen(function* () {
-        yield* Effect.zipRight(many(call), TestClock.adjust(1))
+        yield* Effect.andThen(many(call), TestClock.adjust(1))
         expect(open).toEqual(["get"])
         yield* TestClock.adjust(2000)
         expect(yield* dead).toEqual(["a"])
@@ -239,7 +240,7 @@ describe("on a transport of the program's own,", () => {
   it.effect.each(Object.entries(calls))("nothing outlives an isolated caller's %s", ([, call]) => {
     const { layer, open, sent } = scene(silence, { isolatesCallers: true })
     return Effect.gen(function* () {
-      yield* Effect.zipRight(within(10, call), TestClock.adjust(1))
+      yield* Effect.andThen(within(10, call), TestClock.adjust(1))
       expect(open).toEqual([])
       sent.length = 0
       yield* TestClock.adjust("1 minute")
@@ -251,7 +252,7 @@ describe("on a transport of the program's own,", () => {
     Effect.gen(function* () {
       for (let burst = 0; burst < 3; burst++) {
         expect(yield* dead).toEqual([])
-        yield* Effect.zipRight(within(10, Effect.all([call, call, call], { concurrency: 3 })), TestClock.adjust(200))
+        yield* Effect.andThen(within(10, Effect.all([call, call, call], { concurrency: 3 })), TestClock.adjust(200))
       }
       expect(yield* dead).toEqual(["a"])
     }).pipe(Effect.provide(scene(Effect.fail({ reason: "Refused", detail: "" }), { isolatesCallers: true }).layer))

@@ -1,6 +1,6 @@
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
-import { assert, describe, it } from "@effect/vitest"
+import { FetchHttpClient } from "effect/http"
 import { Array as Arr, Effect, Fiber, Layer, Stream } from "effect"
+import { assert, describe, it } from "@effect/vitest"
 import { Client, FetchTransport, GhostDB, HttpClientTransport, SocketTransport } from "effect-ghostdb"
 import { block, busy } from "../support/blocked.js"
 import * as FakeTransport from "../support/FakeTransport.js"
@@ -51,7 +51,7 @@ describe("a process that is blocked", () => {
       } as const
       yield* Effect.gen(function* () {
         yield* GhostDB.ping
-        const gets = yield* Effect.fork(
+        const gets = yield* Effect.forkChild(
           Effect.forEach(["sent", "waiting"], (key) => Effect.flip(GhostDB.get(key)), { concurrency: "unbounded" })
         )
         yield* until(() => server.requests.some(({ command }) => command === "get"))
@@ -78,12 +78,12 @@ describe("a process that is blocked", () => {
           yield* Effect.gen(function* () {
             yield* GhostDB.get("greeted")
             const keys = Arr.makeBy(8, (i) => `key-${i}`)
-            const adds = yield* Effect.fork(
+            const adds = yield* Effect.forkChild(
               Effect.forEach(keys, (key) => GhostDB.add(key, 1), { concurrency: "unbounded" })
             )
             yield* when === "once they are on their way"
               ? until("an add", () => server.requests.some(({ command }) => command === "add"))
-              : Effect.yieldNow()
+              : Effect.yieldNow
             if (when === "in each turn") yield* busy(40)
             else block(300)
             assert.deepStrictEqual(yield* Fiber.join(adds), Array(8).fill("STORED"))

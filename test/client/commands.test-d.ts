@@ -56,7 +56,7 @@ describe("the commands", () => {
   })
 
   it("are all available through the tag", () => {
-    expectTypeOf<Context.Tag.Service<typeof GhostDB>>().toEqualTypeOf<GhostDBService>()
+    expectTypeOf<Context.Service.Shape<typeof GhostDB>>().toEqualTypeOf<GhostDBService>()
     expectTypeOf<keyof GhostDBService>().toExtend<keyof typeof GhostDB>()
   })
 
@@ -71,7 +71,7 @@ describe("the commands", () => {
   })
 
   it("take no other form of a duration as a TTL", () => {
-    expectTypeOf<Ttl>().toEqualTypeOf<number | Duration.Duration | Extract<Duration.DurationInput, string>>()
+    expectTypeOf<Ttl>().toEqualTypeOf<number | Duration.Duration | Extract<Duration.Input, string>>()
     // @ts-expect-error
     GhostDB.put("k", 1, 60n)
   })

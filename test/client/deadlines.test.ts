@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Cause, Effect, Either, Layer, Option, Schedule } from "effect"
+import { Array as Arr, Cause, Effect, Result, Layer, Option, Schedule } from "effect"
 import { type ClientOptions, GhostDB } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
@@ -32,10 +32,7 @@ describe.concurrent("a cluster that never answers", () => {
 
   /** The failure of a command. Without the limit under test, the command would take an hour. */
   const ending = <A, E, R>(name: string, self: Effect.Effect<A, E, R>) =>
-    Effect.timeoutFailCause(Effect.either(self), {
-      duration: "1 minute",
-      onTimeout: () => Cause.die(new Error(`${name}: not ended within a minute`))
-    })
+    Effect.timeoutOrElse(Effect.result(self), { duration: "1 minute", orElse: () => Effect.failCause(Cause.die(new Error(`${name}: not ended within a minute`))) })
 
   it.scoped("an attempt ends by attemptTimeout, whatever the deadline, and the nodes are declared dead", () =>
     Effect.gen(function* () {
@@ -47,7 +44,7 @@ describe.concurrent("a cluster that never answers", () => {
       // An attempt and a ping on each node, then the probe of all nodes.
       const failure = yield* ending("get", GhostDB.get("key")).pipe(Effect.provide(context), inTime)
       assert.deepStrictEqual(
-        Either.isLeft(failure) && failure.left._tag === "NoMoreServers" ? reasonsOf(failure.left).sort() : [],
+        Result.isFailure(failure) && failure.failure._tag === "NoMoreServers" ? reasonsOf(failure.failure).sort() : [],
         nodes.map(({ address }) => `${address} AttemptTimeout`).sort()
       )
       assert.strictEqual((yield* Effect.provide(topologyNow, context)).dead.length, 3)
@@ -65,11 +62,11 @@ describe.concurrent("a cluster that never answers", () => {
         commands(nodes[0]),
         ([name, command]) =>
           Effect.map(ending<unknown, unknown, GhostDB>(name, command), (result) => {
-            if (name === "ping") assert.deepStrictEqual(result, Either.right([]))
-            else if (name === "leader") assert.deepStrictEqual(result, Either.right(Option.none()))
+            if (name === "ping") assert.deepStrictEqual(result, Result.succeed([]))
+            else if (name === "leader") assert.deepStrictEqual(result, Result.succeed(Option.none()))
             else
               assert.match(
-                String(Either.isLeft(result) ? result.left : ""),
+                String(Result.isFailure(result) ? result.failure : ""),
                 / (Deadline|AttemptTimeout|QueueTimeout|Overloaded) ?/,
                 name
               )
@@ -97,7 +94,7 @@ describe.concurrent("a cluster that never answers", () => {
       })
       yield* Effect.gen(function* () {
         yield* Effect.forEach(nodes, ({ stop }) => stop)
-        yield* Effect.repeat(Effect.zipRight(failureOf(GhostDB.get("key")), topologyNow), {
+        yield* Effect.repeat(Effect.andThen(failureOf(GhostDB.get("key")), topologyNow), {
           until: ({ dead }) => dead.length === nodes.length
         })
         yield* Effect.forEach(nodes, ({ start }) => start)
@@ -108,7 +105,7 @@ describe.concurrent("a cluster that never answers", () => {
               commands(nodes[0]).filter(([name]) => name !== "ping" && name !== "leader"),
               ([name, command]) =>
                 Effect.map(ending<unknown, unknown, GhostDB>(name, command), (result) => {
-                  const message = String(Either.isLeft(result) ? result.left : "")
+                  const message = String(Result.isFailure(result) ? result.failure : "")
                   assert.match(message, / (Refused|Reset|QueueTimeout|Overloaded) ?/, name)
                 }),
               { concurrency: "unbounded" }

@@ -1,7 +1,7 @@
 /** A node that answers pings, and whose replies to commands never end. */
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
-import { assert, describe, it } from "@effect/vitest"
+import { FetchHttpClient } from "effect/http"
 import { Effect, Layer, Option, Schedule } from "effect"
+import { assert, describe, it } from "@effect/vitest"
 import { Client, FetchTransport, GhostDB, HttpClientTransport, SocketTransport } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
@@ -15,7 +15,7 @@ const transports = {
 const dripping =
   (head: string, piece: string): HostileServer.Behaviour =>
   ({ write }) =>
-    Effect.zipRight(write(`HTTP/1.1 200 OK\r\n${head}`), Effect.forever(Effect.delay(write(piece), "50 millis")))
+    Effect.andThen(write(`HTTP/1.1 200 OK\r\n${head}`), Effect.forever(Effect.delay(write(piece), "50 millis")))
 
 const replies: Record<string, HostileServer.Behaviour> = {
   "a body of 64 KiB after another": dripping("Content-Length: 60000000\r\n\r\n", "x".repeat(64 * 1024)),

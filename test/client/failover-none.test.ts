@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Option, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Result, Option } from "effect"
 import { GhostDB, NodeServer, NoMoreServers, Ring, TestCluster } from "effect-ghostdb"
 import { clientOf } from "../support/clients.js"
 import { host } from "../support/host.js"
@@ -75,17 +76,17 @@ describe(`failover: "none"`, () => {
           yield* Effect.forEach(keys, (key) => GhostDB.put(key, key))
           yield* dead!.stop
           for (const key of keys) {
-            const found = yield* Effect.either(GhostDB.get(key))
-            if (Ring.owner(placed, key) !== dead!.address) expect(found).toEqual(Either.right(Option.some(key)))
-            else if (failOpen) expect(found).toEqual(Either.right(Option.none()))
+            const found = yield* Effect.result(GhostDB.get(key))
+            if (Ring.owner(placed, key) !== dead!.address) expect(found).toEqual(Result.succeed(Option.some(key)))
+            else if (failOpen) expect(found).toEqual(Result.succeed(Option.none()))
             else {
-              const failure = Option.getOrThrow(Either.getLeft(found))
+              const failure = Option.getOrThrow(Result.getFailure(found))
               expect(failure).toMatchObject({ _tag: "NoMoreServers", failures: [{ node: dead!.address }] })
             }
           }
           // No key was stored on another node.
           const lost = keys.filter((key) => Ring.owner(placed, key) === dead!.address)
-          yield* Effect.forEach(lost, (key) => Effect.either(GhostDB.put(key, "elsewhere")))
+          yield* Effect.forEach(lost, (key) => Effect.result(GhostDB.put(key, "elsewhere")))
           for (const { node } of servers.filter((server) => server !== dead)) {
             expect((yield* node.entries).filter(({ key }) => lost.includes(key))).toEqual([])
           }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Fiber, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Result, Fiber, Option, Schema } from "effect"
 import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { counter } from "../support/cache.js"
@@ -31,8 +32,8 @@ const world = worldWith("whenDown")
 
 /** Lets the time of the retries pass. */
 const retried = <A, E>(command: Effect.Effect<A, E>) =>
-  Effect.flatMap(Effect.fork(Effect.either(command)), (fiber) =>
-    Effect.zipRight(TestClock.adjust("200 millis"), Fiber.join(fiber))
+  Effect.flatMap(Effect.forkChild(Effect.result(command)), (fiber) =>
+    Effect.andThen(TestClock.adjust("200 millis"), Fiber.join(fiber))
   )
 
 describe(`failover: "whenDown"`, () => {
@@ -41,7 +42,7 @@ describe(`failover: "whenDown"`, () => {
       const { nodes, one } = yield* world
       yield* nodes.a.stop
       one.way.fault = "Refused"
-      expect(yield* retried(one.db.put(key, "new"))).toEqual(Either.right("STORED"))
+      expect(yield* retried(one.db.put(key, "new"))).toEqual(Result.succeed("STORED"))
       expect(yield* one.db.get(key)).toEqual(Option.some("new"))
       yield* nodes.a.start({ keep: true })
       one.way.fault = undefined
@@ -56,11 +57,11 @@ describe(`failover: "whenDown"`, () => {
       const { nodes, one } = yield* world
       one.way.fault = "ConnectTimeout"
       const read = yield* retried(one.db.get(key))
-      expect(Either.isLeft(read) && read.left).toMatchObject({ failures: [{ node: "a", reason: "ConnectTimeout" }] })
+      expect(Result.isFailure(read) && read.failure).toMatchObject({ failures: [{ node: "a", reason: "ConnectTimeout" }] })
       const load = (value: string) =>
         Effect.provideService(GhostDB.forSchema(Schema.String).getOrElse(key, Effect.succeed(value)), GhostDB, one.db)
       expect([yield* load("first"), yield* load("second")]).toEqual(["first", "second"])
-      expect(Either.isLeft(yield* Effect.either(one.db.add(key, "new")))).toBe(true)
+      expect(Result.isFailure(yield* Effect.result(one.db.add(key, "new")))).toBe(true)
       expect(yield* nodes.b.size).toBe(0)
       expect(JSON.parse((yield* nodes.b.handle("handover", '{"Owner":"a"}')).body).Written).toEqual([])
       expect(yield* one.db.flush).toBe("ERR_FLUSH")
@@ -72,8 +73,8 @@ describe(`failover: "whenDown"`, () => {
       const { nodes, one, other } = yield* world
       yield* one.db.put(second, "old")
       one.way.fault = "ConnectTimeout"
-      expect(Either.isLeft(yield* retried(one.db.put(key, "new")))).toBe(true)
-      expect(Either.isLeft(yield* Effect.either(one.db.delete(second)))).toBe(true)
+      expect(Result.isFailure(yield* retried(one.db.put(key, "new")))).toBe(true)
+      expect(Result.isFailure(yield* Effect.result(one.db.delete(second)))).toBe(true)
       expect([yield* nodes.a.size, yield* nodes.b.size]).toEqual([2, 0])
       // Any reader of the fallback node passes the hints on.
       yield* TestClock.adjust("1 second")
@@ -89,7 +90,7 @@ describe(`failover: "whenDown"`, () => {
       for (const fault of ["Refused", "ConnectTimeout", "Refused"] as const) {
         one.way.fault = fault
         yield* TestClock.adjust("2 seconds")
-        expect(Either.isRight(yield* retried(one.db.put(key, fault)))).toBe(fault === "Refused")
+        expect(Result.isSuccess(yield* retried(one.db.put(key, fault)))).toBe(fault === "Refused")
       }
     })
   )
@@ -118,9 +119,9 @@ describe(`failover: "whenDown"`, () => {
         }
         const areDown = ofFirst === "Refused" && ofSecond === "Refused"
         for (const [name, command] of Object.entries(commands))
-          expect(Either.isRight(yield* retried(command)), name).toBe(areDown)
+          expect(Result.isSuccess(yield* retried(command)), name).toBe(areDown)
         expect(yield* last.size).toBe(areDown ? 1 : 0)
-        expect(yield* retried(db.flush)).toEqual(Either.right(areDown ? "FLUSHED" : "ERR_FLUSH"))
+        expect(yield* retried(db.flush)).toEqual(Result.succeed(areDown ? "FLUSHED" : "ERR_FLUSH"))
       })
     )
   }
@@ -149,11 +150,11 @@ describe(`failover: "whenDown"`, () => {
           yield* TestClock.adjust("2 seconds")
           yield* nodes.a.stop
           other.way.fault = "Refused"
-          expect(yield* retried(other.db.put(key, "new"))).toEqual(Either.right("STORED"))
+          expect(yield* retried(other.db.put(key, "new"))).toEqual(Result.succeed("STORED"))
           one.way.faultOfB = later
           yield* TestClock.adjust("2 seconds")
           yield* nodes.a.start({ keep: true })
-          expect(yield* retried(one.db.get(key))).toEqual(Either.right(Option.none()))
+          expect(yield* retried(one.db.get(key))).toEqual(Result.succeed(Option.none()))
         })
       )
     }
@@ -182,9 +183,9 @@ describe(`failover: "whenDown"`, () => {
         one.way.faultOfB = "ConnectTimeout"
         yield* TestClock.adjust("2 seconds")
         yield* nodes.a.start({ keep: true })
-        expect(yield* run(store.get(key))).toEqual(Either.right(Option.none()))
+        expect(yield* run(store.get(key))).toEqual(Result.succeed(Option.none()))
         yield* run(write(effect))
-        expect([yield* run(store.getOrElse(key, effect)), state.runs]).toEqual([Either.right(1), 1])
+        expect([yield* run(store.getOrElse(key, effect)), state.runs]).toEqual([Result.succeed(1), 1])
       })
     )
   }
@@ -198,7 +199,7 @@ describe(`failover: "whenDown"`, () => {
       yield* TestClock.adjust("2 seconds")
       yield* nodes.a.stop
       yield* nodes.a.start({ keep: true })
-      expect(yield* retried(one.db.get(key))).toEqual(Either.right(Option.some("kept")))
+      expect(yield* retried(one.db.get(key))).toEqual(Result.succeed(Option.some("kept")))
     })
   )
 
@@ -211,7 +212,7 @@ describe(`failover: "whenDown"`, () => {
       yield* nodes.a.start({ keep: true })
       one.way.fault = "ConnectTimeout"
       yield* other.db.put(key, "after")
-      expect(Either.isLeft(yield* Effect.either(one.db.get(key)))).toBe(true)
+      expect(Result.isFailure(yield* Effect.result(one.db.get(key)))).toBe(true)
     })
   )
 })

@@ -38,7 +38,7 @@ it.scopedLive(
           const owner = servers.find(({ address }) => address === Ring.owner(without, key))
           const stored = Effect.map(owner!.node.entries, (entries) => entries.find((entry) => entry.key === key)?.value)
           // A node whose process was held up drops what it holds for others, so the key may have to be written again.
-          const found = yield* Effect.repeat(Effect.zipRight(GhostDB.put(key, "elsewhere"), stored), {
+          const found = yield* Effect.repeat(Effect.andThen(GhostDB.put(key, "elsewhere"), stored), {
             until: (value) => value !== undefined,
             times: 5
           })
@@ -78,18 +78,18 @@ it.effect("a success clears suspect failures that occurred while it was in fligh
     yield* Effect.gen(function* () {
       const fail = Effect.flip(GhostDB.get("bad"))
       yield* GhostDB.get("first")
-      const success = yield* Effect.fork(GhostDB.get("slow"))
-      yield* Effect.yieldNow()
-      yield* Effect.repeatN(fail, 1)
+      const success = yield* Effect.forkChild(GhostDB.get("slow"))
+      yield* Effect.yieldNow
+      yield* Effect.repeat(fail, { times: 1 })
       yield* Deferred.succeed(slow, undefined)
       expect(yield* Fiber.join(success)).toEqual(Option.some(1))
-      yield* Effect.repeatN(fail, 1)
+      yield* Effect.repeat(fail, { times: 1 })
       expect((yield* topologyWhere(() => true)).dead).toEqual([])
       yield* fail
       expect((yield* topologyWhere(() => true)).dead).toHaveLength(1)
     }).pipe(
       Effect.provide(
-        Layer.provide(Client.layer({ nodes: ["node"], retry: Schedule.stop, failureThreshold: 3 }), transport)
+        Layer.provide(Client.layer({ nodes: ["node"], retry: Schedule.recurs(0), failureThreshold: 3 }), transport)
       )
     )
   })
@@ -110,7 +110,7 @@ it.scopedLive("a node stopped under 1,000 concurrent commands: every one ends wi
             if (Option.isSome(found)) expect(found.value).toEqual({ key })
           }
         })
-      const running = yield* Effect.fork(Effect.forEach(keys, use, { concurrency: "unbounded", discard: true }))
+      const running = yield* Effect.forkChild(Effect.forEach(keys, use, { concurrency: "unbounded", discard: true }))
       yield* Effect.repeat(victim!.node.commandCounts, {
         until: (counts) => counts.get > 0,
         schedule: Schedule.spaced("1 millis")

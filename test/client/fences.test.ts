@@ -1,5 +1,5 @@
 import { describe, expect, layer } from "@effect/vitest"
-import { Effect, Either, type Layer, Option } from "effect"
+import { Effect, Result, type Layer, Option } from "effect"
 import { type Dialect, GhostDB, Ring, TestCluster } from "effect-ghostdb"
 import { backendOf } from "../../src/core/backend/Service.js"
 import type { Read } from "../../src/core/model/Answer.js"
@@ -19,7 +19,7 @@ const own = Effect.map(GhostDB, (db) => {
     )
   const store = (value: string, fences: ReadonlyArray<Fence.Fence | undefined>) =>
     Effect.map(many.put(keys.map((key, i) => ({ key, value, ttl: Ttl.forever, fence: fences[i] }))), (results) =>
-      results.map((result) => (Either.isRight(result) ? result.right : result.left._tag))
+      results.map((result) => (Result.isSuccess(result) ? result.success : result.failure._tag))
     )
   const values = Effect.forEach(keys, GhostDB.get)
   return { ask, many, store, values }
@@ -41,12 +41,12 @@ const contract = (name: string, nodes: Layer.Layer<GhostDB>) =>
     for (const [from, ask] of [
       [
         "misses",
-        ({ many }: Effect.Effect.Success<typeof own>) =>
+        ({ many }: Effect.Success<typeof own>) =>
           Effect.map(many.getMany(keys), (found) =>
-            found.map((one) => (Either.isRight(one) ? fenceOf(one.right) : undefined))
+            found.map((one) => (Result.isSuccess(one) ? fenceOf(one.success) : undefined))
           )
       ],
-      ["one question", ({ ask }: Effect.Effect.Success<typeof own>) => ask(keys, true)]
+      ["one question", ({ ask }: Effect.Success<typeof own>) => ask(keys, true)]
     ] as const) {
       it.effect(`what was loaded before a write is not stored: fences of ${from}`, () =>
         Effect.gen(function* () {

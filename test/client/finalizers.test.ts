@@ -1,9 +1,10 @@
 /** Clients that are made, used and closed by finalizers, and the writes that are under way when one closes. */
 import { once } from "node:events"
 import * as Net from "node:net"
-import { FileSystem, HttpClient } from "@effect/platform"
+import * as TestClock from "../support/TestClock.js"
+import { FileSystem, Effect, Exit, Fiber, Layer, Logger, Option, Schema, Stream, Latch } from "effect"
+import { HttpClient } from "effect/http"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Layer, Logger, Option, Schema, Stream, TestClock } from "effect"
 import {
   GhostDB,
   Invalidations,
@@ -26,14 +27,14 @@ import { despiteInterruptions, regions } from "../support/regions.js"
 import { standalone } from "../support/standalone.js"
 
 const store = GhostDB.forSchema(Schema.String, { prefix: "name:", ttl: 600 })
-const quiet = Logger.remove(Logger.defaultLogger)
+const quiet = Logger.layer([])
 const inCluster = Effect.provide(Layer.merge(TestCluster.layer({ nodes: ["node"] }), quiet))
 const newClient = Effect.flatMap(TestCluster, ({ client }) => client())
 const slow = Effect.flatMap(TestCluster, ({ inject }) => inject("node", { latency: "200 millis" }))
 
 for (const [where, region] of Object.entries(regions)) {
   describe(`in ${where}`, () => {
-    const client = Layer.scoped(GhostDB, newClient)
+    const client = Layer.effect(GhostDB, newClient)
     const layers: Readonly<Record<string, Layer.Layer<GhostDB, never, GhostDB | TestCluster>>> = {
       "a client": client,
       "a near cache": NearCache.layer({ capacity: 10, ttl: 600, invalidations: Invalidations.inProcess }),
@@ -46,7 +47,7 @@ for (const [where, region] of Object.entries(regions)) {
     for (const [name, layer] of Object.entries(layers)) {
       it.effect(`${name} is made, deletes a key, and is closed without leaving a fiber or timer`, () =>
         Effect.gen(function* () {
-          yield* Effect.zipRight(store.put("a", "old"), slow)
+          yield* Effect.andThen(store.put("a", "old"), slow)
           const fibers = new FiberCount()
           const exit = yield* despiteInterruptions(region, fibers.within(Effect.provide(store.delete("a"), layer)))
           expect(exit).toEqual(Exit.succeed("REMOVED"))
@@ -113,10 +114,10 @@ describe("closing", () => {
   const releasesLock = <E, R>(client: Layer.Layer<GhostDB, E, R>, timeout: { readonly hard?: "1 hour" }) =>
     Effect.gen(function* () {
       const lock = { lease: "1 hour", wait: "1 hour" } as const
-      const loading = yield* Effect.makeLatch(false)
-      const load = store.getOrElse("a", Effect.zipRight(loading.open, Effect.never), { lock, timeout })
-      const holder = yield* Effect.fork(Effect.provide(load, client))
-      yield* Effect.zipRight(loading.await, Fiber.interrupt(holder))
+      const loading = yield* Latch.make(false)
+      const load = store.getOrElse("a", Effect.andThen(loading.open, Effect.never), { lock, timeout })
+      const holder = yield* Effect.forkChild(Effect.provide(load, client))
+      yield* Effect.andThen(loading.await, Effect.andThen(Fiber.interrupt(holder), Fiber.await(holder)))
       const sizes = Effect.flatMap(GhostDB, (db) => Effect.flatMap(db.ping, Effect.forEach(GhostDB.nodeSize)))
       expect(yield* Effect.provide(sizes, client)).toEqual([Option.some(0)])
     })
@@ -138,13 +139,13 @@ describe("closing", () => {
   const publishing = (publish: Effect.Effect<void>) =>
     Layer.provide(
       NearCache.layer({ capacity: 10, ttl: 600, invalidations: { publish: () => publish, stream: Stream.never } }),
-      Layer.scoped(GhostDB, newClient)
+      Layer.effect(GhostDB, newClient)
     )
 
   it.effect("a near cache publishes its last write", () =>
     Effect.gen(function* () {
       let published = 0
-      const publish = Effect.zipRight(
+      const publish = Effect.andThen(
         Effect.promise(() => new Promise((resolve) => setImmediate(resolve))),
         Effect.sync(() => void published++)
       )
@@ -157,7 +158,7 @@ describe("closing", () => {
     Effect.gen(function* () {
       let interrupted = 0
       const publish = Effect.onInterrupt(Effect.never, () => Effect.sync(() => interrupted++))
-      yield* Effect.provide(Effect.zipRight(store.delete("a"), settle), publishing(publish))
+      yield* Effect.provide(Effect.andThen(store.delete("a"), settle), publishing(publish))
       expect(interrupted).toBe(1)
     }).pipe(inCluster)
   )

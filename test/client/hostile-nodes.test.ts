@@ -1,5 +1,5 @@
 import { assert, describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Option, Record, Schedule } from "effect"
+import { Effect, Result, Option, Record, Schedule } from "effect"
 import { type FailureReason, GhostDB } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import type * as HostileServer from "../support/HostileServer.js"
@@ -131,22 +131,22 @@ ${table([columns, widest, ...rows])}
 }
 
 const observe = Effect.fnUntraced(function* (hostile: Node, key: string) {
-  const answer = yield* Effect.either(GhostDB.get(key))
+  const answer = yield* Effect.result(GhostDB.get(key))
   const topology = yield* topologyNow
   const live = isLive(hostile)(topology)
   const death = topology.dead.map(({ failure }) => failure)
-  const failures = Either.match(answer, {
-    onLeft: (error) => (error._tag === "NoMoreServers" ? error.failures : []),
-    onRight: () => death
+  const failures = Result.match(answer, {
+    onFailure: (error) => (error._tag === "NoMoreServers" ? error.failures : []),
+    onSuccess: () => death
   })
-  if (Either.isRight(answer)) assert.deepStrictEqual(answer.right, live ? Option.some(key) : Option.none())
+  if (Result.isSuccess(answer)) assert.deepStrictEqual(answer.success, live ? Option.some(key) : Option.none())
   const [first] = failures
   const failureClass =
     first?.status !== undefined ? "refusal" : first?.reason === "ReplyTooLarge" ? "too large" : "suspect"
   return {
     failure: failures[0],
     node: live ? ("live" as const) : ("dead" as const),
-    class: !live ? "down" : Either.isRight(answer) ? "ok" : failureClass
+    class: !live ? "down" : Result.isSuccess(answer) ? "ok" : failureClass
   }
 })
 
@@ -181,7 +181,7 @@ describe.concurrent("a node that", () => {
         const silent = yield* scene(options)
         const alike = yield* unharmed(
           silent,
-          Effect.zipRight(turn(silent.hostile, "badly"), observe(silent.hostile, silent.keys[0]))
+          Effect.andThen(turn(silent.hostile, "badly"), observe(silent.hostile, silent.keys[0]))
         )
 
         assert.strictEqual(one?.class, expected.class)

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Either, Layer, Option, Schedule } from "effect"
+import { Effect, Result, Layer, Option, Schedule } from "effect"
 import { type ClientOptions, GhostDB, type KeyError, type NoMoreServers } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
@@ -21,7 +21,7 @@ const dying = (node: Node, end: HostileServer.Behaviour): HostileServer.Behaviou
   return (exchange) =>
     exchange.request.connection > 1
       ? soundly(exchange)
-      : Effect.zipRight(
+      : Effect.andThen(
           until("all commands are in flight", () => node.requests.length >= from + inFlight),
           Effect.suspend(() => (served++ === answeredBefore ? end(exchange) : soundly(exchange)))
         )
@@ -64,7 +64,7 @@ const volley = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     (key, at) =>
       command(key, at).pipe(
         Effect.onExit(() => Effect.sync(() => ends.set(key, (ends.get(key) ?? 0) + 1))),
-        Effect.either
+        Effect.result
       ),
     { concurrency: "unbounded" }
   )
@@ -95,10 +95,10 @@ describe.concurrent("200 commands in flight on a connection, and then", () => {
         const ends = yield* Effect.provide(volley(keys), context)
         ends.forEach((end, at) => {
           const key = keys[at] ?? ""
-          if (Either.isRight(end)) assert.deepStrictEqual(end.right, own(key, at))
-          else assert.match(end.left.message, / (Reset|BadReply) /)
+          if (Result.isSuccess(end)) assert.deepStrictEqual(end.success, own(key, at))
+          else assert.match(end.failure.message, / (Reset|BadReply) /)
         })
-        const failures = ends.filter(Either.isLeft).length
+        const failures = ends.filter(Result.isFailure).length
         if (failed === undefined) assert.isAtLeast(failures, inFlight - answeredBefore)
         else assert.strictEqual(failures, failed)
         assert.isTrue(isLive(node)(yield* Effect.provide(topologyNow, context)))
@@ -111,7 +111,7 @@ describe.concurrent("200 commands in flight on a connection, and then", () => {
         const ends = yield* Effect.provide(volley(keys), context)
         assert.deepStrictEqual(
           ends,
-          keys.map((key, at) => Either.right(own(key, at)))
+          keys.map((key, at) => Result.succeed(own(key, at)))
         )
         assert.deepStrictEqual(
           keys.map((key) => node.values.get(key)),

@@ -1,22 +1,7 @@
 import { setMaxListeners } from "node:events"
 import { getActiveResourcesInfo } from "node:process"
 import { assert, describe, it } from "@effect/vitest"
-import {
-  Array as Arr,
-  Cause,
-  Context,
-  Deferred,
-  Effect,
-  Exit,
-  Fiber,
-  Layer,
-  Logger,
-  ManagedRuntime,
-  Option,
-  Schedule,
-  Scope,
-  Stream
-} from "effect"
+import { Array as Arr, Cause, Context, Deferred, Effect, Exit, Fiber, Layer, Logger, ManagedRuntime, Option, Schedule, Scope, Stream } from "effect"
 import { Client, type ClientOptions, GhostDB, type KeyError, NoMoreServers, SocketTransport } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
@@ -36,23 +21,20 @@ const client = (nodes: ReadonlyArray<Node>, options: Partial<ClientOptions> = {}
     revive: Schedule.spaced("1 hour"),
     nodes: nodes.map(({ address }) => address),
     ...options
-  }).pipe(Layer.provide(SocketTransport.layer), Layer.provide(Logger.remove(Logger.defaultLogger)))
+  }).pipe(Layer.provide(SocketTransport.layer), Layer.provide(Logger.layer([])))
 
 const soundly = HostileServer.hostilities["answers as it should"]
 const unsoundly = HostileServer.hostilities["answers HTTP 500"]
 
 /** A behaviour that holds back every reply until it is released. */
 const holding = Effect.map(Deferred.make<void>(), (gate) => ({
-  behaviour: (exchange: HostileServer.Exchange) => Effect.zipRight(Deferred.await(gate), soundly(exchange)),
+  behaviour: (exchange: HostileServer.Exchange) => Effect.andThen(Deferred.await(gate), soundly(exchange)),
   letGo: Deferred.succeed(gate, undefined)
 }))
 
 /** Dies unless the effect ends long before the client's timeouts, which are hours. */
 const atOnce = <A, E, R>(what: string, self: Effect.Effect<A, E, R>) =>
-  Effect.timeoutFailCause(self, {
-    duration: "1 minute",
-    onTimeout: () => Cause.die(new Error(`${what}: not ended within a minute`))
-  })
+  Effect.timeoutOrElse(self, { duration: "1 minute", orElse: () => Effect.failCause(Cause.die(new Error(`${what}: not ended within a minute`))) })
 
 const asked = (node: Node, command: string) => node.requests.filter((request) => request.command === command).length
 
@@ -72,10 +54,10 @@ const ways: Record<
   (commands: ReadonlyArray<Command>, arrived: Effect.Effect<void>) => Effect.Effect<void, never, GhostDB>
 > = {
   "their fibers": Effect.fnUntraced(function* (commands, arrived) {
-    const fibers = yield* Effect.forEach(commands, (command) => Effect.fork(command))
+    const fibers = yield* Effect.forEach(commands, (command) => Effect.forkChild(command))
     yield* arrived
-    for (const exit of yield* Effect.forEach(fibers, (fiber) => Fiber.interrupt(fiber)))
-      assert.isTrue(Exit.isInterrupted(exit))
+    for (const exit of yield* Effect.forEach(fibers, (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))
+      assert.isTrue(Exit.hasInterrupts(exit))
   }),
   "Effect.timeoutOption": Effect.fnUntraced(function* (commands, arrived) {
     const ends = yield* Effect.forEach(commands, (command) => Effect.timeoutOption(command, "50 millis"), {
@@ -90,7 +72,7 @@ const ways: Record<
   "Effect.race": Effect.fnUntraced(function* (commands, arrived) {
     const ends = yield* Effect.forEach(
       commands,
-      (command) => Effect.race(Effect.either(command), Effect.as(arrived, "lost")),
+      (command) => Effect.race(Effect.result(command), Effect.as(arrived, "lost")),
       {
         concurrency: "unbounded"
       }
@@ -109,7 +91,7 @@ const ways: Record<
     )
     yield* arrived
     abort.abort()
-    for (const exit of yield* Effect.promise(() => Promise.all(promises))) assert.isTrue(Exit.isInterrupted(exit))
+    for (const exit of yield* Effect.promise(() => Promise.all(promises))) assert.isTrue(Exit.hasInterrupts(exit))
   })
 }
 
@@ -126,7 +108,7 @@ describe.concurrent("of many commands in flight on a connection, some are interr
           yield* node.behave(behaviour)
           const from = node.requests.length
           const arrived = until("all have arrived", () => node.requests.length === from + count)
-          const others = yield* Effect.fork(getAll(keys.filter((_, at) => at % 3 === 1)))
+          const others = yield* Effect.forkChild(getAll(keys.filter((_, at) => at % 3 === 1)))
           const some = keys.filter((_, at) => at % 3 !== 1)
           yield* atOnce(
             way,
@@ -135,7 +117,7 @@ describe.concurrent("of many commands in flight on a connection, some are interr
               arrived
             )
           )
-          assert.isTrue(Option.isNone(yield* Fiber.poll(others)))
+          assert.isTrue(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(others.pollUnsafe()))))
           yield* letGo
           yield* Fiber.join(others)
           // These do not get the late replies to the interrupted commands.
@@ -203,11 +185,11 @@ describe.concurrent("a command that is interrupted during", () => {
           if (first !== true) yield* GhostDB.get("key")
           const before = { get: asked(node, "get"), ping: asked(node, "ping") }
           yield* node.behave(behaviour(held.behaviour), "badly")
-          const fiber = yield* Effect.fork(GhostDB.get("key"))
+          const fiber = yield* Effect.forkChild(GhostDB.get("key"))
           yield* until(name, () =>
             reached({ get: asked(node, "get") - before.get, ping: asked(node, "ping") - before.ping })
           )
-          assert.isTrue(Exit.isInterrupted(yield* atOnce(name, Fiber.interrupt(fiber))))
+          assert.isTrue(Exit.hasInterrupts(yield* atOnce(name, Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))))
           yield* node.behave("answers as it should")
           yield* held.letGo
           assert.strictEqual(yield* atOnce("the next command", GhostDB.put("key", 1)), "STORED")
@@ -229,12 +211,12 @@ describe.concurrent("a command that is interrupted during", () => {
         yield* GhostDB.get("key")
         yield* node.behave(pings(unsoundly, behaviour), "badly")
         const before = asked(node, "ping")
-        const fibers = yield* Effect.forEach(Arr.range(0, 9), (i) => Effect.fork(GhostDB.get(`key-${i}`)))
+        const fibers = yield* Effect.forEach(Arr.range(0, 9), (i) => Effect.forkChild(GhostDB.get(`key-${i}`)))
         yield* until("the probe of the dead nodes", () => asked(node, "ping") === before + 2)
         const [some, others] = Arr.splitAt(fibers, 5)
         yield* atOnce(
           "those who are interrupted",
-          Effect.forEach(some, (fiber) => Fiber.interrupt(fiber))
+          Effect.forEach(some, (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
         )
         yield* node.behave("answers as it should")
         yield* letGo
@@ -249,7 +231,7 @@ describe.concurrent("a command that is interrupted during", () => {
       const { behaviour, letGo } = yield* holding
       const live = Effect.map(topologyNow, (topology) => topology.live.length)
       yield* Effect.gen(function* () {
-        const fail = Effect.zipRight(node.behave("answers HTTP 500"), Effect.flip(GhostDB.get("key")))
+        const fail = Effect.andThen(node.behave("answers HTTP 500"), Effect.flip(GhostDB.get("key")))
         yield* GhostDB.get("key")
         yield* fail
         yield* fail
@@ -264,7 +246,7 @@ describe.concurrent("a command that is interrupted during", () => {
         assert.isTrue(ends.every(Option.isNone))
         assert.strictEqual(yield* live, 1)
         yield* letGo
-        yield* Effect.flip(Effect.zipRight(node.behave("answers HTTP 500", "badly"), GhostDB.get("key")))
+        yield* Effect.flip(Effect.andThen(node.behave("answers HTTP 500", "badly"), GhostDB.get("key")))
         assert.strictEqual(yield* live, 0)
       }).pipe(Effect.provide(client([node])))
     })
@@ -301,7 +283,7 @@ describe("the end of the scope", () => {
       )
       const from = nodes.map((node) => asked(node, "get"))
       const keys = nodes.flatMap((node) => HostileServer.keysOf(nodes, node, 50))
-      const fibers = yield* Effect.forEach(keys, (key) => Effect.fork(db.get(key)))
+      const fibers = yield* Effect.forEach(keys, (key) => Effect.forkChild(db.get(key)))
       yield* until("all have arrived", () => nodes.every((node, at) => asked(node, "get") === (from[at] ?? 0) + 50))
       yield* atOnce("the close", close)
       for (const exit of yield* atOnce("the commands", Effect.forEach(fibers, Fiber.await))) {
@@ -339,7 +321,7 @@ describe("the end of the scope", () => {
       const node = yield* HostileServer.make()
       const { close, db } = yield* scoped([node])
       yield* db.put("key", 1)
-      const watcher = yield* Effect.fork(Stream.runCollect(db.topology))
+      const watcher = yield* Effect.forkChild(Stream.runCollect(db.topology))
       yield* close
       yield* atOnce("the topology", Fiber.join(watcher))
       const { accepted } = node.connections()

@@ -5,7 +5,8 @@
 import { AsyncLocalStorage } from "node:async_hooks"
 import { setImmediate } from "node:timers/promises"
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber, Layer, ManagedRuntime, Option, Schedule, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Deferred, Effect, Fiber, Layer, ManagedRuntime, Option, Schedule, Schema } from "effect"
 import { Client, type ClientOptions, FetchTransport, GhostDB, Ring, type Transport } from "effect-ghostdb"
 import * as RetryDelays from "../../src/client/cluster/RetryDelays.js"
 import { topologyNow } from "../support/clients.js"
@@ -62,16 +63,16 @@ describe("isolated callers", () => {
     Effect.gen(function* () {
       const store = GhostDB.forSchema(Schema.Number, { ttl: 60 })
       const loaded = yield* Deferred.make<number>()
-      yield* Effect.fork(store.getOrElse("gone", Effect.never))
-      const first = yield* Effect.fork(store.getOrElse("slow", Deferred.await(loaded)))
-      yield* Effect.yieldNow()
-      const joined = yield* Effect.fork(store.getOrElse("slow", Effect.die("the value is being loaded")))
-      const alone = yield* Effect.fork(store.getOrElse("gone", Effect.succeed(2)))
+      yield* Effect.forkChild(store.getOrElse("gone", Effect.never))
+      const first = yield* Effect.forkChild(store.getOrElse("slow", Deferred.await(loaded)))
+      yield* Effect.yieldNow
+      const joined = yield* Effect.forkChild(store.getOrElse("slow", Effect.die("the value is being loaded")))
+      const alone = yield* Effect.forkChild(store.getOrElse("gone", Effect.succeed(2)))
       yield* TestClock.adjust("4900 millis")
       yield* Deferred.succeed(loaded, 1)
       expect(yield* Fiber.join(first)).toBe(1)
       expect(yield* Fiber.join(joined)).toBe(1)
-      expect(Option.isNone(yield* Fiber.poll(alone))).toBe(true)
+      expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(alone.pollUnsafe())))).toBe(true)
       yield* TestClock.adjust("5 seconds")
       expect(yield* Fiber.join(alone)).toBe(2)
     }).pipe(
@@ -110,7 +111,7 @@ describe("isolated callers", () => {
         yield* GhostDB.get(ofA)
         yield* TestClock.adjust(1)
         expect(sent.slice(-2).sort()).toEqual(["delete b", "get a"])
-      }).pipe(Effect.provide(client({ retry: Schedule.stop }, FakeTransport.layer(post, shared))))
+      }).pipe(Effect.provide(client({ retry: Schedule.recurs(0) }, FakeTransport.layer(post, shared))))
     })
   )
 
@@ -118,11 +119,11 @@ describe("isolated callers", () => {
     Effect.gen(function* () {
       const connections = { post: () => refused, interrupt: () => Effect.void, release: () => Effect.void, ...shared }
       const delays = yield* RetryDelays.make(connections)
-      const waiting = yield* Effect.fork(delays.delay("a", 1000))
-      yield* Effect.yieldNow()
+      const waiting = yield* Effect.forkChild(delays.delay("a", 1000))
+      yield* Effect.yieldNow
       yield* delays.connections.interrupt("a")
       yield* TestClock.adjust(999)
-      expect(Option.isNone(yield* Fiber.poll(waiting))).toBe(true)
+      expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(waiting.pollUnsafe())))).toBe(true)
       yield* TestClock.adjust(1)
       yield* Fiber.join(waiting)
     })

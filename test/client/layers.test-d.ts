@@ -1,7 +1,7 @@
 // Nothing here runs: the test is whether it compiles.
 // @effect-diagnostics floatingEffect:off
 import { describe, expectTypeOf, it } from "@effect/vitest"
-import { Config, type ConfigError, type Effect, type Layer, type Redacted, Schedule, type Scope } from "effect"
+import { Config, type Effect, type Layer, type Redacted, Schedule, type Scope, Schema } from "effect"
 import {
   Client,
   type ClientOptions,
@@ -45,23 +45,23 @@ describe("the layers", () => {
   })
 
   it("from the configuration fail with ConfigError as well", () => {
-    expectTypeOf(Client.layerConfig({ nodes: Config.array(Config.string(), "NODES") })).toEqualTypeOf<
-      Layer.Layer<GhostDB, ConfigError.ConfigError | NodesFileError, Transport.Transport>
+    expectTypeOf(Client.layerConfig({ nodes: Config.Array(Schema.String, "NODES") })).toEqualTypeOf<
+      Layer.Layer<GhostDB, Config.ConfigError | NodesFileError, Transport.Transport>
     >()
-    Client.layerConfig(Config.map(Config.string("NODES"), (nodes): ClientOptions => ({ nodes: nodes.split(",") })))
+    Client.layerConfig(Config.map(Config.String("NODES"), (nodes): ClientOptions => ({ nodes: nodes.split(",") })))
     Client.layerConfig({
       nodes: Config.succeed(["10.0.0.1"]),
-      port: Config.integer("PORT"),
-      protocol: Config.literal("http", "https")("PROTOCOL"),
-      attemptTimeout: Config.duration("ATTEMPT_TIMEOUT"),
-      headers: { authorization: Config.redacted("TOKEN") },
-      tls: { ca: Config.string("CA"), key: Config.redacted("KEY"), rejectUnauthorized: Config.boolean("VERIFY") },
+      port: Config.Int("PORT"),
+      protocol: Config.Literals(["http", "https"], "PROTOCOL"),
+      attemptTimeout: Config.Duration("ATTEMPT_TIMEOUT"),
+      headers: { authorization: Config.Redacted("TOKEN") },
+      tls: { ca: Config.String("CA"), key: Config.Redacted("KEY"), rejectUnauthorized: Config.Boolean("VERIFY") },
       retry: Config.succeed(Schedule.recurs(1))
     })
     // @ts-expect-error
-    Client.layerConfig({ port: Config.integer("PORT") })
+    Client.layerConfig({ port: Config.Int("PORT") })
     // @ts-expect-error
-    Client.layerConfig({ nodes: Config.succeed(["10.0.0.1"]), port: Config.string("PORT") })
+    Client.layerConfig({ nodes: Config.succeed(["10.0.0.1"]), port: Config.String("PORT") })
   })
 
   it("in memory cannot fail", () => {

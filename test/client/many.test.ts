@@ -1,21 +1,8 @@
 /** Many keys as one operation, in which each key has its own result, whatever happens to the others. */
 import { assert, describe, expect, it } from "@effect/vitest"
-import {
-  Array as Arr,
-  DateTime,
-  Deferred,
-  Effect,
-  Either,
-  Exit,
-  FastCheck,
-  Fiber,
-  Layer,
-  Metric,
-  Option,
-  Schedule,
-  Stream,
-  TestClock
-} from "effect"
+import * as FastCheck from "fast-check"
+import * as TestClock from "../support/TestClock.js"
+import { Array as Arr, DateTime, Deferred, Effect, Result, Exit, Fiber, Layer, Metric, Option, Schedule, Stream } from "effect"
 import {
   ClientMetrics,
   GhostDB,
@@ -39,7 +26,7 @@ const keysOf = (count: number) => Array.from({ length: count }, (_, i) => `key-$
 const valuesOf = (keys: ReadonlyArray<string>) => keys.map((key) => [key, `value of ${key}`] as const)
 
 const foundOf = (keys: ReadonlyArray<string>) =>
-  new Map(keys.map((key) => [key, Either.right(Option.some(`value of ${key}`))]))
+  new Map(keys.map((key) => [key, Result.succeed(Option.some(`value of ${key}`))]))
 
 const soundly = HostileServer.hostilities["answers as it should"]
 
@@ -52,7 +39,7 @@ describe.concurrent("each key has its own result", () => {
     "v2 nodes over HTTP": NodeServer.cluster({ host, nodes: 3 }).pipe(
       Effect.map((servers) => clientOf(servers, { ...client, replicas: 20 })),
       Effect.orDie,
-      Layer.unwrapScoped
+      Layer.unwrap
     )
   }
   for (const [name, layer] of Object.entries(layers)) {
@@ -60,7 +47,7 @@ describe.concurrent("each key has its own result", () => {
       Effect.gen(function* () {
         const lone = "\ud800"
         const keys = keysOf(200)
-        const refused = Either.left(new KeyError({ key: lone, reason: "NotWellFormed" }))
+        const refused = Result.fail(new KeyError({ key: lone, reason: "NotWellFormed" }))
 
         expect(yield* GhostDB.getMany([])).toEqual(new Map())
         expect(yield* GhostDB.putMany([])).toEqual(new Map())
@@ -68,7 +55,7 @@ describe.concurrent("each key has its own result", () => {
 
         const stored = yield* GhostDB.putMany([...valuesOf(keys), [lone, 1], ["key-7", "overwritten"]], { ttl: 60 })
         expect([...stored.keys()]).toEqual([...keys, lone])
-        expect(stored.get("key-0")).toEqual(Either.right("STORED"))
+        expect(stored.get("key-0")).toEqual(Result.succeed("STORED"))
         expect(stored.get(lone)).toEqual(refused)
 
         const added = yield* GhostDB.addMany([
@@ -76,25 +63,25 @@ describe.concurrent("each key has its own result", () => {
           ["new", 1]
         ])
         expect([...added]).toEqual([
-          ["key-0", Either.right("NOT_STORED")],
-          ["new", Either.right("STORED")]
+          ["key-0", Result.succeed("NOT_STORED")],
+          ["new", Result.succeed("STORED")]
         ])
 
         const reversed = [...keys].reverse()
         const found = yield* GhostDB.getMany([...reversed, "absent", lone, ...keys])
         const expected = foundOf(reversed) as Map<string, unknown>
-        expected.set("key-7", Either.right(Option.some("overwritten")))
-        expected.set("absent", Either.right(Option.none()))
+        expected.set("key-7", Result.succeed(Option.some("overwritten")))
+        expected.set("absent", Result.succeed(Option.none()))
         expected.set(lone, refused)
         expect([...found]).toEqual([...expected])
 
         expect([...(yield* GhostDB.getSomes(["absent", "key-7"]))]).toEqual([["key-7", "overwritten"]])
-        expect(yield* Effect.either(GhostDB.getSomes(["key-7", lone]))).toEqual(refused)
+        expect(yield* Effect.result(GhostDB.getSomes(["key-7", lone]))).toEqual(refused)
 
         expect([...(yield* GhostDB.deleteMany(["key-3", "absent", "key-1"]))]).toEqual([
-          ["key-3", Either.right("REMOVED")],
-          ["absent", Either.right("NOT_FOUND")],
-          ["key-1", Either.right("REMOVED")]
+          ["key-3", Result.succeed("REMOVED")],
+          ["absent", Result.succeed("NOT_FOUND")],
+          ["key-1", Result.succeed("REMOVED")]
         ])
       }).pipe(Effect.provide(layer))
     )
@@ -103,8 +90,8 @@ describe.concurrent("each key has its own result", () => {
   it.effect("only v1 nodes refuse the empty key", () =>
     Effect.gen(function* () {
       const results = yield* GhostDB.getMany(["", "a", "b"])
-      expect(results.get("")).toEqual(Either.left(new KeyError({ key: "", reason: "Empty" })))
-      expect(results.get("a")).toEqual(Either.right(Option.none()))
+      expect(results.get("")).toEqual(Result.fail(new KeyError({ key: "", reason: "Empty" })))
+      expect(results.get("a")).toEqual(Result.succeed(Option.none()))
     }).pipe(Effect.provide(TestCluster.layer({ dialect: "v1" })))
   )
 
@@ -118,7 +105,7 @@ describe.concurrent("each key has its own result", () => {
         ["b", long],
         ["c", 3]
       ])
-      expect([...results.values()].map(Either.merge)).toEqual(["STORED", "NOT_STORED", "STORED"])
+      expect([...results.values()].map(Result.merge)).toEqual(["STORED", "NOT_STORED", "STORED"])
       expect(lines.map(({ annotations }) => annotations.key)).toEqual(["b"])
     }).pipe(Effect.provide(Layer.merge(TestCluster.layer({ client: { maxRequestBytes: 1000 } }), layer)))
   })
@@ -159,13 +146,13 @@ describe.concurrent("under failures", () => {
         expect(dying.values.size + sound.values.size).toBe(keys.length)
         let answered = 0
         yield* dying.behave((exchange) =>
-          ++answered <= 1500 ? soundly(exchange) : Effect.zipRight(Effect.forkDaemon(dying.stop), Effect.never)
+          ++answered <= 1500 ? soundly(exchange) : Effect.andThen(Effect.forkDetach(dying.stop), Effect.never)
         )
         const results = yield* GhostDB.getMany(keys)
         expect([...results.keys()]).toEqual(keys)
         let lost = 0
         for (const [key, result] of results) {
-          const value = Either.getOrThrow(result)
+          const value = Result.getOrThrow(result)
           if (sound.values.has(key) || Option.isSome(value)) expect(value).toEqual(Option.some(`value of ${key}`))
           else lost++
         }
@@ -188,7 +175,7 @@ describe.concurrent("under failures", () => {
         const results = yield* GhostDB.getMany(keys)
         for (const [key, result] of results) {
           expect(result).toEqual(
-            Either.right(sound.values.has(key) ? Option.some(`value of ${key}`) : Option.none<string>())
+            Result.succeed(sound.values.has(key) ? Option.some(`value of ${key}`) : Option.none<string>())
           )
         }
       }).pipe(Effect.provide(client([frozen, sound], impatient)))
@@ -209,8 +196,8 @@ describe.concurrent("under failures", () => {
         )
         for (const [key, result] of yield* GhostDB.getMany(keys)) {
           if (isBad(key))
-            expect(Option.getOrThrow(Either.getLeft(result))).toMatchObject({ failures: [{ reason: "BadReply" }] })
-          else expect(result).toEqual(Either.right(Option.some(`value of ${key}`)))
+            expect(Option.getOrThrow(Result.getFailure(result))).toMatchObject({ failures: [{ reason: "BadReply" }] })
+          else expect(result).toEqual(Result.succeed(Option.some(`value of ${key}`)))
         }
         expect((yield* topologyNow).live.length).toBe(1)
       }).pipe(Effect.provide(client([node])))
@@ -237,13 +224,13 @@ describe.concurrent("under failures", () => {
       const results = yield* GhostDB.getMany(keys)
       expect(results.size).toBe(keys.length)
       for (const result of results.values()) {
-        assert(Either.isLeft(result) && result.left instanceof NoMoreServers)
-        expect(result.left.failures.length).toBe(3)
+        assert(Result.isFailure(result) && result.failure instanceof NoMoreServers)
+        expect(result.failure.failures.length).toBe(3)
       }
       yield* Effect.forEach(cluster.nodes, (node) => cluster.start(node, { keep: true }))
       yield* TestClock.adjust("2 seconds")
       const again = yield* GhostDB.getMany(keysOf(100))
-      expect([...again.values()].every(Either.isRight)).toBe(true)
+      expect([...again.values()].every(Result.isSuccess)).toBe(true)
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
@@ -255,10 +242,10 @@ describe.concurrent("under failures", () => {
       yield* cluster.stop("node-2")
       let failed = 0
       for (const [key, result] of yield* GhostDB.getMany(keys)) {
-        if (Either.isRight(result)) expect(result.right).toEqual(Option.some(`value of ${key}`))
+        if (Result.isSuccess(result)) expect(result.success).toEqual(Option.some(`value of ${key}`))
         else {
           failed++
-          expect(result.left).toMatchObject({ failures: [{ node: "node-2", reason: "Refused" }] })
+          expect(result.failure).toMatchObject({ failures: [{ node: "node-2", reason: "Refused" }] })
         }
       }
       expect(failed).toBeGreaterThan(10)
@@ -271,9 +258,9 @@ describe.concurrent("under failures", () => {
       const keys = keysOf(100)
       yield* GhostDB.putMany(valuesOf(keys.slice(0, 10)))
       yield* cluster.stepDown
-      const fiber = yield* Effect.fork(GhostDB.putMany(valuesOf(keys)))
+      const fiber = yield* Effect.forkChild(GhostDB.putMany(valuesOf(keys)))
       yield* TestClock.adjust("3 seconds")
-      expect([...(yield* Fiber.join(fiber)).values()].map(Either.merge).every((result) => result === "STORED")).toBe(
+      expect([...(yield* Fiber.join(fiber)).values()].map(Result.merge).every((result) => result === "STORED")).toBe(
         true
       )
       expect(yield* GhostDB.getMany(keys)).toEqual(foundOf(keys))
@@ -326,12 +313,12 @@ describe("compared with single gets, under faults", () => {
           })
         // More retries than there are faults.
         const client = { retry: Schedule.recurs(10) }
-        const batch = yield* scenario(client, (cluster) => Effect.zipRight(prepare(cluster), GhostDB.getMany(asked)))
+        const batch = yield* scenario(client, (cluster) => Effect.andThen(prepare(cluster), GhostDB.getMany(asked)))
         const single = yield* scenario(client, (cluster) =>
-          Effect.zipRight(
+          Effect.andThen(
             prepare(cluster),
             Effect.forEach(asked, (key) =>
-              Effect.map(Effect.either(GhostDB.get(key)), (result) => [key, result] as const)
+              Effect.map(Effect.result(GhostDB.get(key)), (result) => [key, result] as const)
             )
           )
         )
@@ -350,8 +337,8 @@ describe("compared with single gets, under faults", () => {
           const results = yield* GhostDB.getMany(keys)
           expect([...results.keys()]).toEqual(keys)
           for (const [key, result] of results) {
-            if (Either.isLeft(result)) expect(result.left._tag).toBe("NoMoreServers")
-            else if (Option.isSome(result.right)) expect(result.right.value).toBe(`value of ${key}`)
+            if (Result.isFailure(result)) expect(result.failure._tag).toBe("NoMoreServers")
+            else if (Option.isSome(result.success)) expect(result.success.value).toBe(`value of ${key}`)
           }
           yield* cluster.heal()
           yield* TestClock.adjust("1 minute")
@@ -369,8 +356,8 @@ describe.concurrent("time and interruption", () => {
       const arrived = yield* Deferred.make<void>()
       yield* Effect.gen(function* () {
         yield* GhostDB.get("warm")
-        yield* node.behave(() => Effect.zipRight(Deferred.succeed(arrived, undefined), Effect.never))
-        const fiber = yield* Effect.fork(GhostDB.getMany(keysOf(10_000)))
+        yield* node.behave(() => Effect.andThen(Deferred.succeed(arrived, undefined), Effect.never))
+        const fiber = yield* Effect.forkChild(GhostDB.getMany(keysOf(10_000)))
         yield* Deferred.await(arrived)
         yield* Fiber.interrupt(fiber)
         yield* node.behave("answers as it should")
@@ -390,13 +377,13 @@ describe.concurrent("time and interruption", () => {
       const keys = keysOf(60)
       yield* GhostDB.putMany(valuesOf(keys))
       yield* Effect.forEach(cluster.nodes, (node) => cluster.inject(node, "hang", { command: "get" }))
-      const fiber = yield* Effect.fork(GhostDB.getMany(keys))
+      const fiber = yield* Effect.forkChild(GhostDB.getMany(keys))
       yield* TestClock.adjust("5 seconds")
       const results = yield* Fiber.join(fiber)
       expect(results.size).toBe(60)
       for (const result of results.values()) {
-        assert(Either.isLeft(result) && result.left._tag === "NoMoreServers")
-        expect(result.left.failures.length).toBeGreaterThan(0)
+        assert(Result.isFailure(result) && result.failure._tag === "NoMoreServers")
+        expect(result.failure.failures.length).toBeGreaterThan(0)
       }
     }).pipe(Effect.provide(TestCluster.layer()))
   )
@@ -412,17 +399,17 @@ describe.concurrent("time and interruption", () => {
             for (const { node, since } of dead) deaths.add(`${node} ${DateTime.formatIso(since)}`)
           })
         ),
-        Effect.fork
+        Effect.forkChild
       )
       const { heal } = yield* inject(leader, "hang")
-      const fiber = yield* Effect.fork(GhostDB.putMany(valuesOf(keysOf(10))))
+      const fiber = yield* Effect.forkChild(GhostDB.putMany(valuesOf(keysOf(10))))
       yield* TestClock.adjust("500 millis")
       // Without a leader the keys wait until their deadline, by which time the node is back.
       for (const from of nodes) for (const to of nodes) if (from !== to) yield* cut(from, to)
       yield* TestClock.adjust("2 seconds")
       yield* heal
       yield* TestClock.adjust("10 seconds")
-      expect([...(yield* Fiber.join(fiber)).values()].every(Either.isLeft)).toBe(true)
+      expect([...(yield* Fiber.join(fiber)).values()].every(Result.isFailure)).toBe(true)
       expect(deaths.size).toBe(1)
     }).pipe(
       Effect.provide(
@@ -442,14 +429,14 @@ describe.concurrent("time and interruption", () => {
         Effect.gen(function* () {
           const context = yield* Layer.build(client([node], { attemptTimeout: "1 hour", deadline: "1 hour" }))
           yield* Effect.provide(GhostDB.get("warm"), context)
-          yield* node.behave(() => Effect.zipRight(Deferred.succeed(arrived, undefined), Effect.never))
-          const fiber = yield* Effect.forkDaemon(Effect.provide(GhostDB.getMany(keysOf(1000)), context))
+          yield* node.behave(() => Effect.andThen(Deferred.succeed(arrived, undefined), Effect.never))
+          const fiber = yield* Effect.forkDetach(Effect.provide(GhostDB.getMany(keysOf(1000)), context))
           yield* Deferred.await(arrived)
           return fiber
         })
       )
       const results = yield* Fiber.join(fiber)
-      expect([...results.values()].every(Either.isLeft)).toBe(true)
+      expect([...results.values()].every(Result.isFailure)).toBe(true)
     })
   )
 })

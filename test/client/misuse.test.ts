@@ -2,9 +2,9 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
+import { FetchHttpClient } from "effect/http"
+import { Cause, Effect, Exit, Layer, Option, Schema, Result } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Cause, Effect, Exit, Layer, Option, Schema } from "effect"
 import {
   Client,
   FetchTransport,
@@ -36,7 +36,7 @@ const loggedWith = (options: object, transport = FakeTransport.layer(FakeTranspo
 /** The message of the defect that the effect dies with. */
 const defectOf = <R>(effect: Effect.Effect<unknown, unknown, R>) =>
   Effect.map(Effect.exit(effect), (exit) => {
-    const defect = Exit.isFailure(exit) ? Option.getOrUndefined(Cause.dieOption(exit.cause)) : undefined
+    const defect = Exit.isFailure(exit) ? Option.getOrUndefined(Result.getSuccess(Cause.findDefect(exit.cause))) : undefined
     return defect instanceof Error ? defect.message : `no defect: ${exit}`
   })
 
@@ -52,7 +52,7 @@ describe("misuse", () => {
       Effect.gen(function* () {
         const live: ReturnType<typeof GhostDBLive> = Reflect.apply(GhostDBLive, undefined, [argument])
         const exit = yield* Effect.exit(Effect.provide(GhostDB.ping, live))
-        assert.isTrue(Exit.isFailure(exit) && Cause.isDie(exit.cause))
+        assert.isTrue(Exit.isFailure(exit) && Cause.hasDies(exit.cause))
         const text = Exit.isFailure(exit) ? Cause.pretty(exit.cause) : ""
         assert.match(text, /GhostDBLive takes the path or the URL of a nodes file, as a string/)
         assert.match(text, /Client\.layer\(\{ nodes \}\)/)

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Layer, Schedule } from "effect"
+import { Array as Arr, Effect, Layer, Schedule, Clock } from "effect"
 import { type ClientOptions, GhostDB, GhostDBConfig } from "effect-ghostdb"
 import * as Clocks from "../support/Clocks.js"
 import { topologyNow } from "../support/clients.js"
@@ -47,10 +47,10 @@ describe.concurrent("with no live node", () => {
   it.scopedLive("one probe serves all that wait, and there is at most one a second", () =>
     Effect.gen(function* () {
       // The client's time passes only when the test says so, since the volleys may take longer than a second.
-      const live = yield* Effect.clock
+      const live = yield* Clock.Clock
       let nanos = 0n
       const clock = Clocks.make({ wall: Date.now, monotonic: () => nanos, sleep: (duration) => live.sleep(duration) })
-      const { context, nodes } = yield* cluster().pipe(Effect.withClock(clock))
+      const { context, nodes } = yield* cluster().pipe(Effect.provideService(Clock.Clock, clock))
       yield* Effect.gen(function* () {
         yield* Effect.forEach(nodes, ({ behave }) => behave("answers HTTP 500", "badly"))
         const volley = Effect.all(
@@ -71,7 +71,7 @@ describe.concurrent("with no live node", () => {
           probed.map((count) => count + 1)
         )
         assert.strictEqual((yield* topologyNow).live.length, 0)
-      }).pipe(Effect.provide(context), Effect.withClock(clock))
+      }).pipe(Effect.provide(context), Effect.provideService(Clock.Clock, clock))
     })
   )
 

@@ -3,9 +3,9 @@
  * client does not ask the nodes whether they replace entries, and takes them for published servers.
  */
 
-import { FetchHttpClient } from "@effect/platform"
-import { assert, describe, it } from "@effect/vitest"
+import { FetchHttpClient } from "effect/http"
 import { Array as Arr, Effect, Layer, Option, Schema } from "effect"
+import { assert, describe, it } from "@effect/vitest"
 import { Client, type ClientOptions, FetchTransport, GhostDB, HttpClientTransport, NodeServer } from "effect-ghostdb"
 import { clientOf } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
@@ -35,7 +35,7 @@ const insists =
         ({ command, connection, key }) => command === "put" && key === request.key && connection === request.connection
       )
     const arrival = request.command === "delete" ? until(`the put of ${request.key}`, hasArrived) : Effect.void
-    return Effect.zipRight(arrival, write(HostileServer.http(body)))
+    return Effect.andThen(arrival, write(HostileServer.http(body)))
   }
 
 describe.concurrent("a put on a published server", () => {

@@ -3,8 +3,8 @@ import { once } from "node:events"
 import * as Http from "node:http"
 import type { AddressInfo } from "node:net"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
+import { Array as Arr, Effect, Result, Fiber, Layer, Option, Schedule, Schema } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import { Array as Arr, Effect, Either, Fiber, Layer, Option, Schedule, Schema } from "effect"
 import {
   Client,
   FetchTransport,
@@ -23,7 +23,7 @@ const large = "x".repeat(4_300_000)
 const texts = GhostDB.store("text", Schema.String, { ttl: "1 hour", readTimeout: "1 minute" })
 
 /** With these options, the first failure that counts makes a node dead. */
-const strict = { ...patient, maxRequestBytes: 16_000_000, failureThreshold: 1, retry: Schedule.stop }
+const strict = { ...patient, maxRequestBytes: 16_000_000, failureThreshold: 1, retry: Schedule.recurs(0) }
 
 const clientOf = (nodes: ReadonlyArray<string>, transport = SocketTransport.layer, options: GhostDBOptions = {}) =>
   Layer.provide(Client.layer({ ...strict, ...options, nodes }), transport)
@@ -51,7 +51,7 @@ const cutOff = (response: Http.ServerResponse) => response.req.socket.destroy()
 describe.each([
   ["sockets", SocketTransport.layer],
   ["fetch", FetchTransport.layer],
-  ["an HttpClient", Layer.provide(HttpClientTransport.layer, NodeHttpClient.layer)]
+  ["an HttpClient", Layer.provide(HttpClientTransport.layer, NodeHttpClient.layerNodeHttp)]
 ])("a request over the nodes' limit, over %s", (_, transport) => {
   it.scopedLive("is not stored, names that limit, and counts against no node", () =>
     Effect.gen(function* () {
@@ -61,7 +61,7 @@ describe.each([
         expect(yield* GhostDB.put("a", large)).toBe("NOT_STORED")
         expect(yield* GhostDB.add("a", large)).toBe("NOT_STORED")
         const answers = yield* GhostDB.putMany(Object.entries({ a: 1, b: large, c: 3 }))
-        expect([...answers.values()]).toEqual(["STORED", "NOT_STORED", "STORED"].map(Either.right))
+        expect([...answers.values()]).toEqual(["STORED", "NOT_STORED", "STORED"].map(Result.succeed))
         yield* texts.put("key", "old")
         expect(yield* texts.put("key", large)).toBe("NOT_STORED")
         expect(yield* texts.get("key")).toEqual(Option.none())
@@ -96,14 +96,14 @@ it.scopedLive("a request over the limit of a raft leader is not stored, although
 describe("a request over 4 MiB to another server", () => {
   const put = (...nodes: Array<string>) =>
     Effect.provide(
-      Effect.zip(Effect.either(GhostDB.put("key", large)), topologyNow),
+      Effect.zip(Effect.result(GhostDB.put("key", large)), topologyNow),
       Layer.provideMerge(clientOf(nodes), recorder().layer)
     )
 
   it.scopedLive("is not stored if the server answers with status 400, as the Go servers may", () =>
     Effect.gen(function* () {
       const node = yield* lenient((response) => !!response.writeHead(400).end("Error when parsing request"))
-      expect((yield* put(node))[0]).toEqual(Either.right("NOT_STORED"))
+      expect((yield* put(node))[0]).toEqual(Result.succeed("NOT_STORED"))
     })
   )
 
@@ -111,7 +111,7 @@ describe("a request over 4 MiB to another server", () => {
     Effect.gen(function* () {
       let count = 0
       const node = yield* lenient((response) => ++count === 1 && !!cutOff(response))
-      expect((yield* put(node))[0]).toEqual(Either.right("STORED"))
+      expect((yield* put(node))[0]).toEqual(Result.succeed("STORED"))
     })
   )
 
@@ -124,7 +124,7 @@ describe("a request over 4 MiB to another server", () => {
         () => void probes++
       )
       yield* Effect.gen(function* () {
-        const caller = yield* Effect.fork(GhostDB.put("key", large))
+        const caller = yield* Effect.forkChild(GhostDB.put("key", large))
         yield* until("the request has arrived", () => held.length > 0)
         yield* Fiber.interrupt(caller)
         held[0]?.destroy()
@@ -143,7 +143,7 @@ describe("a request over 4 MiB to another server", () => {
           return !!cutOff(response)
         })
         const [answer, { dead }] = yield* put(node)
-        expect(Either.isLeft(answer)).toBe(true)
+        expect(Result.isFailure(answer)).toBe(true)
         expect(dead.map(({ node }) => node)).toEqual([node])
       })
     )

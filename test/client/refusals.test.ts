@@ -1,9 +1,8 @@
 /** A reply that refuses one request, from a node or from a proxy in front of it, proves that the node lives. */
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
-import * as HttpClient from "@effect/platform/HttpClient"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
+import { FetchHttpClient, HttpClient } from "effect/http"
+import { Array as Arr, Cause, Effect, Result, Layer, Option, Schedule } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Cause, Effect, Either, Layer, Option, Schedule } from "effect"
 import {
   Client,
   type ClientOptions,
@@ -70,7 +69,7 @@ describe.concurrent.each(Object.entries(transports))("over %s", (_, transport) =
           ["page-6", large],
           ["also small", 2]
         ])
-        assert.deepStrictEqual([...many.values()], [Either.right("NOT_STORED"), Either.right("STORED")])
+        assert.deepStrictEqual([...many.values()], [Result.succeed("NOT_STORED"), Result.succeed("STORED")])
         assert.deepStrictEqual(yield* GhostDB.get("small"), Option.some(1))
         assert.isTrue(isLive(node)(yield* topologyNow))
       }).pipe(Effect.provide(clientOver(transport, { nodes: [node.address] })), Effect.provide(log.layer))
@@ -98,7 +97,7 @@ describe.concurrent.each(Object.entries(transports))("over %s", (_, transport) =
             assert.strictEqual(error.failures[0]?.status, 401)
           }
           for (const result of (yield* GhostDB.getMany(["k", "l", "m"])).values()) {
-            assert.include(String(Either.getLeft(result)), "HTTP status 401")
+            assert.include(String(Result.getFailure(result)), "HTTP status 401")
           }
         }
         assert.strictEqual((yield* topologyNow).dead.length, 0)
@@ -190,7 +189,7 @@ describe.concurrent("a refused request", () => {
       const context = yield* Layer.build(client([node], { retry: Schedule.recurs(0) }))
       for (const reply of [`${head}Connection: close\r\n\r\n`, `${head}Content-Length: 9\r\n\r\nhalf`]) {
         yield* node.behave(({ socket, write }) =>
-          Effect.zipRight(
+          Effect.andThen(
             write(reply),
             Effect.sync(() => void socket.resetAndDestroy())
           )

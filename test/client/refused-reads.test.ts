@@ -34,12 +34,12 @@ for (const [trouble, outcome, calls] of troubles) {
         return Effect.gen(function* () {
           yield* prices.get("connect")
           isWell = false
-          yield* inTime(Effect.either(call))
+          yield* inTime(Effect.result(call))
           // The clock stands still from here on, so a call can only end by being refused.
-          for (let again = 0; again < 3; again++) expect((yield* takesTurn(Effect.either(call))).hadTurn).toBe(true)
+          for (let again = 0; again < 3; again++) expect((yield* takesTurn(Effect.result(call))).hadTurn).toBe(true)
         }).pipe(
           Effect.provide(clientOf([{ address: "node:7991" }], {}, transport)),
-          Effect.provide(Logger.remove(Logger.defaultLogger))
+          Effect.provide(Logger.layer([]))
         )
       })
     }

@@ -5,24 +5,12 @@
 import { AsyncLocalStorage } from "node:async_hooks"
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
+import * as TestClock from "../support/TestClock.js"
+import * as Requests from "../support/Requests.js"
+import { FetchHttpClient } from "effect/http"
+import { Deferred, Effect, Exit, Fiber, Layer, ManagedRuntime, Request, Schema, Scope, Stream } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import {
-  Deferred,
-  Effect,
-  Exit,
-  Fiber,
-  Layer,
-  ManagedRuntime,
-  Request,
-  RequestResolver,
-  Runtime,
-  Schema,
-  Scope,
-  Stream,
-  TestClock
-} from "effect"
 import {
   FetchTransport,
   GhostDB,
@@ -75,7 +63,7 @@ const requests = <A, E, R>(runtime: ManagedRuntime.ManagedRuntime<R, never>, pro
   Promise.all(
     Array.from({ length: 8 }, async (_, number) => {
       const name = `user ${number}`
-      const seen = await users.run(name, () => runtime.runPromise(Effect.zipRight(Effect.either(program), user)))
+      const seen = await users.run(name, () => runtime.runPromise(Effect.andThen(Effect.result(program), user)))
       return seen === name
     })
   )
@@ -108,19 +96,19 @@ describe.each(Object.entries(clients))("over %s, a request goes on as its own us
   )
 })
 
-class NumberOf extends Request.TaggedClass("NumberOf")<number, never, { readonly id: string }> {}
+class NumberOf extends Request.TaggedClass("NumberOf")<{ readonly id: string }, number, never> {}
 
 /** Starts a program as a request of this user. */
 const as = <A, E>(name: string, program: Effect.Effect<A, E, GhostDB>) =>
-  Effect.flatMap(Effect.runtime<GhostDB>(), (runtime) =>
-    Effect.async<A, E>((resume) => users.run(name, () => Runtime.runFork(runtime)(program).addObserver(resume)))
+  Effect.flatMap(Effect.context<GhostDB>(), (runtime) =>
+    Effect.callback<A, E>((resume) => users.run(name, () => Effect.runForkWith(runtime)(program).addObserver(resume)))
   )
 
 describe("work that requests share", () => {
   it.effect("runs as the user who leads, and each caller goes on as its own", () =>
     Effect.gen(function* () {
       const loaders: Array<string | undefined> = []
-      const load = Effect.zipRight(
+      const load = Effect.andThen(
         settle,
         Effect.map(user, (name) => loaders.push(name))
       )
@@ -139,7 +127,7 @@ describe("work that requests share", () => {
       }
       for (const [name, lookup] of Object.entries(lookups)) {
         loaders.length = 0
-        const after = Effect.zipRight(lookup, user)
+        const after = Effect.andThen(lookup, user)
         expect([name, yield* Effect.all([as("ann", after), as("bob", after)], all)]).toEqual([name, ["ann", "bob"]])
         expect([name, loaders]).toEqual([name, ["ann"]])
       }
@@ -148,9 +136,9 @@ describe("work that requests share", () => {
 
   it.effect("requests that a cached resolver answers together go on as their own users", () =>
     Effect.gen(function* () {
-      const source = RequestResolver.fromEffect((_: NumberOf) => Effect.as(settle, 1))
+      const source = Requests.fromEffect((_: NumberOf) => Effect.as(settle, 1))
       const resolver = yield* Resolver.cached(source, { store: numbers, key: ({ id }) => id })
-      const ask = Effect.zipRight(Effect.request(new NumberOf({ id: "a" }), resolver), user)
+      const ask = Effect.andThen(Effect.request(new NumberOf({ id: "a" }), resolver), user)
       expect(yield* Effect.all([as("ann", ask), as("bob", ask)], all)).toEqual(["ann", "bob"])
     }).pipe(Effect.provide(GhostDBTest))
   )
@@ -160,8 +148,8 @@ describe("work that requests share", () => {
       const seen: Array<string | undefined> = []
       const note = Effect.map(user, (name) => void seen.push(name))
       const gate = yield* Deferred.make<void>()
-      const hanging = Effect.onInterrupt(Effect.zipRight(note, Effect.never), () =>
-        Effect.zipRight(note, Deferred.succeed(gate, undefined))
+      const hanging = Effect.onInterrupt(Effect.andThen(note, Effect.never), () =>
+        Effect.andThen(note, Deferred.succeed(gate, undefined))
       )
       const scope = yield* Scope.make()
       const db = yield* Layer.buildWithScope(GhostDBTest, scope)
@@ -184,7 +172,7 @@ describe("work that requests share", () => {
       const put = (name: string) =>
         as(
           name,
-          Effect.zipRight(
+          Effect.andThen(
             GhostDB.put(name, owned as never),
             GhostDB.putMany([
               [`${name} 2`, owned],
@@ -208,11 +196,11 @@ describe("work that requests share", () => {
           Stream.runCollect,
           Effect.map((seen) => [...seen])
         )
-      const read = yield* Effect.fork(
+      const read = yield* Effect.forkChild(
         Effect.all([as("ann", names(GhostDB.topology)), as("bob", names(GhostDB.cacheEvents))], all)
       )
       yield* settle
-      yield* as("carl", Effect.zipRight(stop("node-1"), numbers.getOrElse("a", one)))
+      yield* as("carl", Effect.andThen(stop("node-1"), numbers.getOrElse("a", one)))
       yield* as(
         "carl",
         Effect.forEach(

@@ -1,7 +1,7 @@
 /** A message about a value that is too large names the option by which its client's user can raise the limit. */
-import { KeyValueStore } from "@effect/platform"
-import { describe, expect, it } from "@effect/vitest"
+import { KeyValueStore } from "effect/persistence"
 import { Effect, Layer, Schema } from "effect"
+import { describe, expect, it } from "@effect/vitest"
 import { GhostDB, GhostDBMemory, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as GhostKeyValueStore from "effect-ghostdb/KeyValueStore"
 import { recorder } from "../support/recorder.js"
@@ -14,7 +14,7 @@ const writes: Record<string, (value: string) => Effect.Effect<unknown, unknown, 
   "a load": (value) => texts.getOrElse("key", Effect.succeed(value)),
   "an adapter": (value) =>
     Effect.flatMap(KeyValueStore.KeyValueStore, (store) => store.set("key", value)).pipe(
-      Effect.catchAll((error) => Effect.logWarning(error.message)),
+      Effect.catch((error) => Effect.logWarning(error.message)),
       Effect.provide(GhostKeyValueStore.layer({ prefix: "kv:" }))
     )
 }

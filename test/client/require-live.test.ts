@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Either, Layer, Option } from "effect"
+import { Effect, Result, Layer, Option } from "effect"
 import { GhostDB, type GhostDBOptions, NoMoreServers } from "effect-ghostdb"
 import * as HostileServer from "../support/HostileServer.js"
 import { inTime } from "../support/inTime.js"
@@ -13,7 +13,7 @@ describe.concurrent("requireLive", () => {
       (layer) => (requireLive ? GhostDB.requireLive(layer) : layer),
       Layer.build,
       Effect.scoped,
-      Effect.either,
+      Effect.result,
       inTime
     )
 
@@ -22,7 +22,7 @@ describe.concurrent("requireLive", () => {
       const [silent, refusing] = yield* nodes
       yield* silent.behave("accepts and never answers", "badly")
       yield* refusing.stop
-      const failure = Option.getOrThrow(Either.getLeft(yield* built([silent, refusing], true)))
+      const failure = Option.getOrThrow(Result.getFailure(yield* built([silent, refusing], true)))
       assert.instanceOf(failure, NoMoreServers)
       assert.deepStrictEqual(failure instanceof NoMoreServers ? reasonsOf(failure) : [], [
         `${silent.address} AttemptTimeout`,
@@ -36,7 +36,7 @@ describe.concurrent("requireLive", () => {
     Effect.gen(function* () {
       const [refusing] = yield* nodes
       yield* refusing.stop
-      const failure = Option.getOrThrow(Either.getLeft(yield* built([refusing], true, { failOpen: true })))
+      const failure = Option.getOrThrow(Result.getFailure(yield* built([refusing], true, { failOpen: true })))
       assert.deepStrictEqual(failure instanceof NoMoreServers ? reasonsOf(failure) : [], [
         `${refusing.address} Refused`
       ])
@@ -48,7 +48,7 @@ describe.concurrent("requireLive", () => {
       const members = yield* nodes
       yield* Effect.forEach(members, ({ behave }) => behave("accepts and never answers", "badly"))
       const result = yield* built(members, true, { dialect: "raft", deadline: "1 hour" })
-      const failure = Option.getOrThrow(Either.getLeft(result))
+      const failure = Option.getOrThrow(Result.getFailure(result))
       assert.deepStrictEqual(
         failure instanceof NoMoreServers ? reasonsOf(failure) : [],
         members.map(({ address }) => `${address} AttemptTimeout`)
@@ -60,7 +60,7 @@ describe.concurrent("requireLive", () => {
     Effect.gen(function* () {
       const [sound, refusing] = yield* nodes
       yield* refusing.stop
-      assert.isTrue(Either.isRight(yield* built([sound, refusing], true)))
+      assert.isTrue(Result.isSuccess(yield* built([sound, refusing], true)))
     })
   )
 
@@ -68,8 +68,8 @@ describe.concurrent("requireLive", () => {
     Effect.gen(function* () {
       const [sound, refusing] = yield* nodes
       yield* refusing.stop
-      assert.isTrue(Either.isRight(yield* built([sound, refusing], false)))
-      assert.isTrue(Either.isRight(yield* Effect.either(Effect.scoped(Layer.build(client([sound, refusing]))))))
+      assert.isTrue(Result.isSuccess(yield* built([sound, refusing], false)))
+      assert.isTrue(Result.isSuccess(yield* Effect.result(Effect.scoped(Layer.build(client([sound, refusing]))))))
       assert.strictEqual(sound.connections().accepted, 0)
     })
   )

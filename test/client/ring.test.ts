@@ -18,7 +18,7 @@ test("GhostDB.ring names the node that has a key, also while its owner is dead",
     const inOutage = yield* GhostDB.ring
     expect(yield* GhostDB.nodeSize(yield* nodeOf("key"))).toEqual(Option.some(1))
 
-    yield* Effect.zipRight(heal, pass(60_000))
+    yield* Effect.andThen(heal, pass(60_000))
     expect(yield* nodeOf("key")).toBe(owner)
     expect(Ring.nodes(inOutage)).toEqual(cluster.nodes.filter((node) => node !== owner))
   }))

@@ -1,6 +1,7 @@
 /** The options `retry` and `revive` with schedules that never end. */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Effect, Either, Fiber, Layer, Option, Schedule, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Clock, Effect, Result, Fiber, Layer, Option, Schedule } from "effect"
 import { Client, type FailureReason, GhostDB, type GhostDBOptions, Ring, type Transport } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as FakeTransport from "../support/FakeTransport.js"
@@ -37,9 +38,9 @@ const clientWith = (
 
 const succeeds = (call: Effect.Effect<unknown, unknown, GhostDB>) =>
   Effect.gen(function* () {
-    const fiber = yield* Effect.fork(Effect.either(call))
+    const fiber = yield* Effect.forkChild(Effect.result(call))
     yield* TestClock.adjust("5 seconds")
-    return Either.isRight(yield* Fiber.join(fiber))
+    return Result.isSuccess(yield* Fiber.join(fiber))
   })
 
 describe.each([
@@ -78,7 +79,7 @@ it.effect.each([
     expect([yield* succeeds(GhostDB.get("key")), yield* dead]).toEqual([true, []])
   }).pipe(
     clientWith(
-      { retry: Schedule.spaced("100 millis"), revive: Schedule.stop, ...options },
+      { retry: Schedule.spaced("100 millis"), revive: Schedule.recurs(0), ...options },
       (node, time, command) => node === first && command === "get" && time < 4850 && outcome
     )
   )
@@ -89,7 +90,7 @@ describe.each([
   ["in passing", true]
 ] as const)("when nodes are revived %s,", (_, isolatesCallers) => {
   const readFor = (seconds: number) =>
-    Effect.replicateEffect(Effect.zipRight(GhostDB.get("key"), TestClock.adjust(100)), 10 * seconds)
+    Effect.replicateEffect(Effect.andThen(GhostDB.get("key"), TestClock.adjust(100)), 10 * seconds)
 
   it.effect("a node that has just died does not inherit another's long delay", () =>
     Effect.gen(function* () {
@@ -99,7 +100,7 @@ describe.each([
       expect(yield* dead).toEqual([first])
     }).pipe(
       clientWith(
-        { retry: Schedule.stop, revive: Schedule.exponential("100 millis") },
+        { retry: Schedule.recurs(0), revive: Schedule.exponential("100 millis") },
         (node, time) => (node === first || (node === second && time >= 14_000 && time < 14_600)) && failing("Refused"),
         isolatesCallers
       )
@@ -112,7 +113,7 @@ describe.each([
       expect(yield* dead).toEqual([second])
     }).pipe(
       clientWith(
-        { retry: Schedule.stop, revive: Schedule.spaced("2 seconds") },
+        { retry: Schedule.recurs(0), revive: Schedule.spaced("2 seconds") },
         (node, time) => node === (time < 1500 ? first : second) && failing("Refused"),
         isolatesCallers
       )

@@ -1,8 +1,8 @@
 import { inspect } from "node:util"
-import * as HttpClient from "@effect/platform/HttpClient"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import { assert, describe, it } from "@effect/vitest"
+import { HttpClient } from "effect/http"
 import { Effect, Inspectable, Layer, Redacted } from "effect"
+import { assert, describe, it } from "@effect/vitest"
 import { Client, type ClientOptions, GhostDB, HttpClientTransport } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import * as HostileServer from "../support/HostileServer.js"
@@ -51,7 +51,7 @@ describe.concurrent("secrets", () => {
             ({ request, write }) => write(HostileServer.http(request.head))
           ] satisfies ReadonlyArray<HostileServer.Hostility | HostileServer.Behaviour>,
           (behaviour) =>
-            Effect.zipRight(
+            Effect.andThen(
               node.behave(behaviour),
               Effect.map(Effect.exit(inTime(GhostDB.put("key", secret))), (exit) => errors.push(exit))
             )

@@ -1,5 +1,5 @@
 /** The contract of the service in the other dialects, and over sockets. */
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
+import { FetchHttpClient } from "effect/http"
 import { Layer } from "effect"
 import { Dialect, HttpClientTransport, TestCluster } from "effect-ghostdb"
 import { embeddedLayer } from "../support/clients.js"

@@ -2,9 +2,10 @@
  * From the start of a trouble until the client has noticed it, every call here has an `Effect.timeout` that is shorter
  * than the client's own time limits. No reply has to arrive within that timeout, which a busy machine might not manage.
  */
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
+import * as TestClock from "../support/TestClock.js"
+import { FetchHttpClient } from "effect/http"
+import { Effect, Exit, Fiber, Layer, Option, Schedule, Schema, Scope } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Layer, Option, Schedule, Schema, Scope, TestClock } from "effect"
 import {
   FetchTransport,
   GhostDB,
@@ -31,7 +32,7 @@ const brisk = { attemptTimeout: "400 millis", deadline: "2 seconds" } as const
 /** A link to a server, which refuses connections once it is killed. */
 const linkTo = Effect.fnUntraced(function* (port: number) {
   const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
-  return { ...(yield* Scope.extend(Link.make(port), scope)), kill: Scope.close(scope, Exit.void) }
+  return { ...(yield* Scope.provide(Link.make(port), scope)), kill: Scope.close(scope, Exit.void) }
 })
 
 /** With `isAlone`, the client knows only the server behind the link. */
@@ -46,7 +47,7 @@ const nodesOver = (transport: Layer.Layer<Transport.Transport>) =>
     const keys = Array.from({ length: 500 }, (_, at) => `${at * 7919}`).filter((key) =>
       [key, `price:${key}`].every((one) => Option.contains(Ring.lookup(ring, one), link.address))
     )
-    const retry = Schedule.intersect(Schedule.spaced(2 * timeout), Schedule.recurs(2))
+    const retry = Schedule.max([Schedule.spaced(2 * timeout), Schedule.recurs(2)])
     return {
       link,
       keys: keys.slice(0, 3),
@@ -103,7 +104,7 @@ for (const [name, start] of Object.entries(backEnds)) {
   const test = (
     title: string,
     options: Options,
-    body: (scene: Effect.Effect.Success<ReturnType<typeof redis>>) => ReturnType<Call>
+    body: (scene: Effect.Success<ReturnType<typeof redis>>) => ReturnType<Call>
   ) =>
     it.scopedLive(title, () =>
       Effect.flatMap(start(options), (scene) => Effect.provide(body(scene), scene.layer)).pipe(
@@ -121,16 +122,16 @@ for (const [name, start] of Object.entries(backEnds)) {
           Effect.gen(function* () {
             // The circuit breaker's own probe must not be what finds the trouble.
             const one = call(keys, 3_600_000)
-            yield* Effect.zipRight(untilSuccess(one), link[cause])
-            const deadAfterCall = Effect.zipRight(Effect.exit(Effect.timeout(one, timeout)), dead)
+            yield* Effect.andThen(untilSuccess(one), link[cause])
+            const deadAfterCall = Effect.andThen(Effect.exit(Effect.timeout(one, timeout)), dead)
             yield* poll(deadAfterCall, (all) => all.join().includes(link.address))
             // The only Redis has no other server to fail over to, so its commands fail at once instead.
-            yield* untilSuccess(name === "Redis" ? Effect.timeout(Effect.either(one), timeout) : one)
+            yield* untilSuccess(name === "Redis" ? Effect.timeout(Effect.result(one), timeout) : one)
           })
         )
       }
 
-      const touchy = { ...patient, failureThreshold: 1, retry: Schedule.stop, revive: Schedule.stop }
+      const touchy = { ...patient, failureThreshold: 1, retry: Schedule.recurs(0), revive: Schedule.recurs(0) }
       test(`${what} leaves a healthy server live`, touchy, ({ keys, link }) =>
         Effect.gen(function* () {
           const one = call(keys, 3_600_000)
@@ -139,7 +140,7 @@ for (const [name, start] of Object.entries(backEnds)) {
           // The replies are held, so that these calls are interrupted on any machine.
           yield* link.freeze
           expect((yield* hurried).filter(Option.isSome)).toEqual([])
-          yield* Effect.zipRight(link.thaw, one)
+          yield* Effect.andThen(link.thaw, one)
           expect(yield* dead).toEqual([])
         })
       )
@@ -182,9 +183,9 @@ for (const between of ["a pause", "writes"])
       const server = yield* Servers.start(yield* Servers.freePort, "--min-replicas-to-write", "1")
       const db = yield* Redis.make({ url: Servers.urlOf(server), ...patient, attemptTimeout: "1 second" })
       /** Starts a put, and waits for its refusal, which comes before the answer to a later command. */
-      const refusedPut = Effect.tap(Effect.fork(db.put("key", 1)), () => Effect.repeatN(db.get("key"), 1))
-      const abandonPut = Effect.zipRight(
-        Effect.flatMap(refusedPut, (fiber) => Fiber.interrupt(fiber)),
+      const refusedPut = Effect.tap(Effect.forkChild(db.put("key", 1)), () => Effect.repeat(db.get("key"), { times: 1 }))
+      const abandonPut = Effect.andThen(
+        Effect.flatMap(refusedPut, (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))),
         TestClock.adjust(20)
       )
       const needReplicas = (count: number) => Servers.call(server, "config", "set", "min-replicas-to-write", count)
@@ -194,7 +195,7 @@ for (const between of ["a pause", "writes"])
           : Effect.asVoid(Effect.all([needReplicas(0), db.put("key", 1), TestClock.adjust(700), needReplicas(1)]))
       yield* Effect.all([db.get("key"), abandonPut, gap, abandonPut, gap, abandonPut])
       const waiting = yield* refusedPut
-      yield* Effect.zipRight(needReplicas(0), TestClock.adjust(20))
+      yield* Effect.andThen(needReplicas(0), TestClock.adjust(20))
       expect(yield* Fiber.join(waiting)).toBe("STORED")
     }).pipe(Effect.provide(recorder().layer))
   )

@@ -1,8 +1,8 @@
 /** The example of a caching `HttpClient` stays within the limits of an API. */
 import { readFileSync } from "node:fs"
-import { FetchHttpClient, HttpClient } from "@effect/platform"
-import { expect } from "@effect/vitest"
+import { FetchHttpClient, HttpClient } from "effect/http"
 import { Effect, Fiber, Layer } from "effect"
+import { expect } from "@effect/vitest"
 import type { GhostDB } from "effect-ghostdb"
 import { start } from "../cache/tables/scenes.js"
 import { all, settle } from "../support/cache.js"
@@ -24,7 +24,7 @@ const setUp = Effect.gen(function* () {
   const get = (ids: ReadonlyArray<number>) =>
     start(Effect.forEach(ids, (id) => Effect.provide(HttpClient.get(`http://api.invalid/${id}`), services), all))
   const answer = (init: ResponseInit) =>
-    Effect.zipRight(
+    Effect.andThen(
       Effect.sync(() => open.splice(0).forEach((resolve) => resolve(new Response("text", init)))),
       settle
     )
@@ -57,7 +57,7 @@ test("downloads that hang give their places up", () =>
   Effect.gen(function* () {
     const { get, open } = yield* setUp
     const hanging = yield* get([1, 2, 3])
-    yield* Effect.zipRight(get([4]), pass(10_000))
+    yield* Effect.andThen(get([4]), pass(10_000))
     expect(open).toHaveLength(4)
     expect((yield* Fiber.join(hanging)).map(({ status }) => status)).toEqual([504, 504, 504])
   }))

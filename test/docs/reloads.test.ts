@@ -29,7 +29,7 @@ describe.each(Object.entries(loaders))("with %s", (_, load) => {
         Effect.sync(() => open.add(layer)),
         () => Effect.sync(() => open.delete(layer))
       )
-      return Layer.scopedDiscard(opening)
+      return Layer.effectDiscard(opening)
     })
     const folder = mkdtempSync(join(root, "build", "reloads-"))
     const server = await createViteServer({

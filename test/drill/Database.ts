@@ -55,4 +55,4 @@ export const start = (limits: Readonly<Record<string, string>>, onWarning: (line
     return { adminUrl, counts, end, pid, query, start: serve, untilApplied, url, urlWith }
   })
 
-export type Database = Effect.Effect.Success<ReturnType<typeof start>>
+export type Database = Effect.Success<ReturnType<typeof start>>

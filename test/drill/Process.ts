@@ -60,7 +60,7 @@ export const start = <R extends string = Route>({
 
     let sent = 0
     const ask = (route: R, key = 0) =>
-      Effect.async<Answer>((resume) => {
+      Effect.callback<Answer>((resume) => {
         const request: Request<R> = { id: sent++, route, key }
         const timer = setTimeout(fail, 1000 * limitSeconds, `${name} does not answer a request to ${route} ${key}`)
         open.set(request.id, (answer) => {

@@ -34,5 +34,5 @@ export const nodes = (cwd: string, command: string, ...limits: ReadonlyArray<str
     return { ...all, dataOf, list, env: {} }
   })
 
-export type Redis = Effect.Effect.Success<ReturnType<typeof redis>>
-export type Nodes = Effect.Effect.Success<ReturnType<typeof nodes>>
+export type Redis = Effect.Success<ReturnType<typeof redis>>
+export type Nodes = Effect.Success<ReturnType<typeof nodes>>

@@ -1,5 +1,5 @@
 /** What the drill adds to a taught set-up: a declared table that nobody writes, and a count of the layer's queries. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
 import { Effect, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -33,7 +33,7 @@ const record = (open: number) => {
 const countReservations = Effect.map(SqlClient.SqlClient, (sql) => {
   const add = (count: number) => Effect.sync(() => record(queries.open + count))
   const counted = Effect.acquireRelease(add(1), () => add(-1))
-  Object.assign(sql, { reserve: Effect.zipRight(counted, sql.reserve) })
+  Object.assign(sql, { reserve: Effect.andThen(counted, sql.reserve) })
 })
 
 /** Takes the place of `Outbox.migration`. */

@@ -41,7 +41,7 @@ const drill = ({ backEnd, hold, incident, setUp }: Case, built: string, log: Tel
     const start = (changed: Cache["env"] = {}, own = cwd) => {
       const env = { DATABASE_URL: database.url, ...cache.env, ...changed }
       const name = `process ${++started}`
-      return Scope.extend(Process.start({ name, file, cwd: own, env, print: printBy(name), fail }), scope)
+      return Scope.provide(Process.start({ name, file, cwd: own, env, print: printBy(name), fail }), scope)
     }
     const processes = [...(yield* Effect.all([start(), start()], { concurrency: 2 }))]
     const replace: Scene<Cache>["replace"] = (at, env, meanwhile = Effect.void) =>

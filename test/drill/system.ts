@@ -22,7 +22,7 @@ export const childrenOf = (pid: number): ReadonlyArray<number> =>
   (readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").match(/\d+/g) ?? []).map(Number)
 
 const suspend = (pid: number) =>
-  Effect.zipRight(
+  Effect.andThen(
     send(pid, "SIGSTOP"),
     until(() => stateOf(pid) === "T" || stateOf(pid) === "Z")
   )
@@ -56,7 +56,7 @@ export const frozen = <E, R>(
       isAnswered = true
     })
     const whileFrozen = Effect.gen(function* () {
-      const probing = yield* Effect.fork(asked)
+      const probing = yield* Effect.forkChild(asked)
       yield* meanwhile
       expect(isAnswered, "whether the frozen server has answered").toBe(false)
       return probing

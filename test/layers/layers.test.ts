@@ -3,9 +3,9 @@
  * give each later service what the first has provided to it.
  */
 import { basename } from "node:path"
-import { FetchHttpClient } from "@effect/platform"
-import { describe, expect, it } from "@effect/vitest"
+import { FetchHttpClient } from "effect/http"
 import { Effect, Layer } from "effect"
+import { describe, expect, it } from "@effect/vitest"
 import { type GhostDB, GhostDBLive, TestCluster } from "effect-ghostdb"
 import { publicDeclarations } from "../docs/public.js"
 import { patient } from "../support/patient.js"
@@ -76,7 +76,7 @@ describe("what a program provides on purpose applies", () => {
         const seen: Array<string> = []
         const client = TestCluster.layer()
         const serviceOf = (value: string) =>
-          Layer.scopedDiscard(Effect.map(cachedName(value), (found) => seen.push(found))).pipe(
+          Layer.effectDiscard(Effect.map(cachedName(value), (found) => seen.push(found))).pipe(
             Layer.provide(layer({ prefix: "shop" })),
             Layer.provide(client)
           )

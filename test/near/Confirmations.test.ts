@@ -14,7 +14,7 @@ const beforeFirstMessage = Effect.gen(function* () {
   const { db } = yield* (yield* makeServer()).connect()
   const rounds: Array<Parameters<Confirm>> = []
   const confirmations = yield* Confirmations.make(Service.backendOf(db).context, (...round) => rounds.push(round))
-  const step = (run: () => void) => Effect.zipRight(Effect.sync(run), settle)
+  const step = (run: () => void) => Effect.andThen(Effect.sync(run), settle)
   const receive = (message: Timed) => step(() => confirmations.receive(message))
   const confirmed = Fibers.withCaller((caller) => confirmations.confirm(caller, undefined))
   /** Whether memory may answer, for each read that has been started. */
@@ -32,10 +32,7 @@ const beforeFirstMessage = Effect.gen(function* () {
     rounds,
     step,
     /** Sends a round for which no read waits yet, and gives that wait. */
-    ahead: Effect.zipLeft(
-      Fibers.withCaller((caller) => Effect.succeed(Effect.suspend(confirmations.ahead(caller, undefined)!))),
-      settle
-    ),
+    ahead: Effect.tap(Fibers.withCaller((caller) => Effect.succeed(Effect.suspend(confirmations.ahead(caller, undefined)!))), () => settle),
     answer: (at: number) => Effect.suspend(() => receive({ _tag: "Keys", keys: [], confirms: rounds[at]![0] })),
     refuse: (at: number, reason?: string) => step(() => rounds[at]![1](reason))
   }

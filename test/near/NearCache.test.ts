@@ -1,5 +1,6 @@
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import { Duration, Effect, Fiber, Layer, Metric, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Duration, Effect, Fiber, Layer, Metric, Option, Schema } from "effect"
 import { ClientMetrics, GhostDB, KeyError, NearCache, type NearCacheOptions, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import { observedOnRedis } from "../redis/observed.js"
@@ -35,7 +36,7 @@ describe("NearCache: races", () => {
     const slowly = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
       cluster
         .inject(cluster.nodes[0]!, { latency: "100 millis" })
-        .pipe(Effect.zipRight(effect), Effect.zipLeft(cluster.heal()), Effect.zipLeft(TestClock.adjust("100 millis")))
+        .pipe(Effect.andThen(effect), Effect.tap(() => cluster.heal()), Effect.tap(() => TestClock.adjust("100 millis")))
     return { db: yield* GhostDB, through, slowly, read: through(GhostDB.get("race")) }
   })
 
@@ -43,8 +44,8 @@ describe("NearCache: races", () => {
     Effect.gen(function* () {
       const { db, read, slowly, through } = yield* withLatency
       yield* db.put("race", 1)
-      const get = Effect.tap(Effect.fork(read), () => settle)
-      const fibers = yield* slowly(Effect.tap(Effect.all([get, get, get]), ([first]) => Fiber.interrupt(first)))
+      const get = Effect.tap(Effect.forkChild(read), () => settle)
+      const fibers = yield* slowly(Effect.tap(Effect.all([get, get, get]), ([first]) => Effect.andThen(Fiber.interrupt(first), Fiber.await(first))))
       expect(yield* Fiber.join(fibers[1])).toEqual(Option.some(1))
       yield* db.put("race", 2)
       expect(yield* read).toEqual(Option.some(1))
@@ -58,8 +59,8 @@ describe("NearCache: races", () => {
       const { db, read, slowly, through } = yield* withLatency
       yield* db.put("race", 1)
       yield* read
-      const write = Effect.tap(Effect.fork(through(GhostDB.put("race", 2))), () => settle)
-      yield* slowly(Effect.flatMap(write, (fiber) => Fiber.interrupt(fiber)))
+      const write = Effect.tap(Effect.forkChild(through(GhostDB.put("race", 2))), () => settle)
+      yield* slowly(Effect.flatMap(write, (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))
       yield* db.put("race", 2)
       expect(yield* read).toEqual(Option.some(2))
       yield* TestClock.adjust("10 seconds")

@@ -1,6 +1,7 @@
 /** Concurrent gets through a near cache. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Layer, Option, Schema, Scope, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Exit, Fiber, Layer, Option, Schema, Scope, Latch } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Service from "../../src/core/backend/Service.js"
 import { Hit } from "../../src/core/model/Answer.js"
@@ -46,20 +47,20 @@ describe("concurrent gets through a near cache", () => {
         const [slow, fast] = yield* keyOfEach
         yield* cluster.inject(slow!.node, { latency: "500 millis" })
         yield* cluster.inject(fast!.node, { latency: "100 millis" })
-        const many = yield* Effect.fork(GhostDB.getMany(keys))
+        const many = yield* Effect.forkChild(GhostDB.getMany(keys))
         yield* settle
         yield* TestClock.adjust("50 millis")
-        const joined = yield* Effect.fork(GhostDB.get(fast!.key))
+        const joined = yield* Effect.forkChild(GhostDB.get(fast!.key))
         yield* settle
         yield* TestClock.adjust("60 millis")
-        expect(Option.isSome(yield* Fiber.poll(joined))).toBe(true)
+        expect(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(joined.pollUnsafe())))).toBe(true)
         expect(yield* Fiber.join(joined)).toEqual(Option.some("old"))
         const other = yield* cluster.client({ replicas: 10 })
-        const put = yield* Effect.fork(other.put(fast!.key, "new"))
+        const put = yield* Effect.forkChild(other.put(fast!.key, "new"))
         yield* settle
         yield* TestClock.adjust("200 millis")
         yield* Fiber.join(put)
-        const later = yield* Effect.fork(GhostDB.get(fast!.key))
+        const later = yield* Effect.forkChild(GhostDB.get(fast!.key))
         yield* settle
         yield* TestClock.adjust("500 millis")
         expect(yield* Fiber.join(later)).toEqual(Option.some("new"))
@@ -76,17 +77,17 @@ describe("concurrent gets through a near cache", () => {
         for (const node of cluster.nodes) yield* cluster.inject(node, "hang", { command: "get" })
         const ask: Effect.Effect<unknown, unknown, GhostDB> =
           name === "get" ? GhostDB.get(key) : GhostDB.getMany([key, "other"])
-        const first = yield* Effect.fork(Effect.exit(ask))
+        const first = yield* Effect.forkChild(Effect.exit(ask))
         yield* settle
         yield* TestClock.adjust("900 millis")
-        const second = yield* Effect.fork(Effect.exit(GhostDB.get(key)))
+        const second = yield* Effect.forkChild(Effect.exit(GhostDB.get(key)))
         yield* settle
         yield* TestClock.adjust("50 millis")
         yield* Fiber.interrupt(first)
         yield* settle
         yield* TestClock.adjust("960 millis")
         yield* settle
-        const exit = Option.getOrThrow(yield* Fiber.poll(second))
+        const exit = Option.getOrThrow(yield* Effect.sync(() => Option.fromNullishOr(second.pollUnsafe())))
         expect(Exit.isSuccess(exit) && Exit.isFailure(exit.value)).toBe(true)
       }).pipe(Effect.provide(behind))
     )
@@ -98,7 +99,7 @@ describe("concurrent gets through a near cache", () => {
       yield* db.put("key", 1)
       let asked = 0
       let ended = 0
-      const gate = yield* Effect.makeLatch(false)
+      const gate = yield* Latch.make(false)
       const observed = aroundReads(db, (effect) =>
         Effect.suspend(() => {
           asked++
@@ -111,14 +112,14 @@ describe("concurrent gets through a near cache", () => {
         observed
       )
       const get = Effect.provide(GhostDB.get("key"), near)
-      const waiting = yield* Effect.forEach([1, 2, 3], () => Effect.fork(get))
+      const waiting = yield* Effect.forEach([1, 2, 3], () => Effect.forkChild(get))
       yield* settle
-      yield* Effect.forEach(waiting.slice(0, 2), (fiber) => Fiber.interrupt(fiber))
+      yield* Effect.forEach(waiting.slice(0, 2), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
       expect([asked, ended]).toEqual([1, 0])
       yield* Fiber.interrupt(waiting[2]!)
       yield* settle
       expect([asked, ended]).toEqual([1, 1])
-      const again = yield* Effect.forEach([1, 2], () => Effect.fork(get))
+      const again = yield* Effect.forEach([1, 2], () => Effect.forkChild(get))
       yield* settle
       yield* Fiber.interrupt(again[0]!)
       yield* gate.open
@@ -132,7 +133,7 @@ describe("concurrent gets through a near cache", () => {
   it.scoped("the end of a request for an overwritten key leaves the next one joinable", () =>
     Effect.gen(function* () {
       let asked = 0
-      const gate = yield* Effect.makeLatch(false)
+      const gate = yield* Latch.make(false)
       const slow = aroundReads(yield* GhostDB, (effect) =>
         Effect.suspend(() => {
           asked++
@@ -140,7 +141,7 @@ describe("concurrent gets through a near cache", () => {
         })
       )
       const near = yield* Effect.provideService(Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })), GhostDB, slow)
-      const get = Effect.fork(Effect.provide(GhostDB.get("key"), near))
+      const get = Effect.forkChild(Effect.provide(GhostDB.get("key"), near))
       const before = yield* get
       yield* settle
       yield* Effect.provide(GhostDB.put("key", 2), near)
@@ -164,7 +165,7 @@ describe("a later get sends a request of its own", () => {
   /** Requests that give their number when `reply` is called, and that take long to end if they are interrupted. */
   const setUp = Effect.fnUntraced(function* (isolatesCallers = false) {
     const requests = new NearRequests({ ...Service.backendOf(yield* GhostDB).context, isolatesCallers })
-    const [replies, ended] = [Array.of<() => void>(), yield* Effect.makeLatch()]
+    const [replies, ended] = [Array.of<() => void>(), yield* Latch.make()]
     const get = (variant = "usual") =>
       start(
         requests.get(["key"], {
@@ -181,19 +182,19 @@ describe("a later get sends a request of its own", () => {
     const next = Effect.gen(function* () {
       const later = yield* get()
       for (const reply of replies) reply()
-      const [result] = yield* Effect.zipRight(ended.open, Fiber.join(later))
+      const [result] = yield* Effect.andThen(ended.open, Fiber.join(later))
       return yield* result!
     })
     return { get, next, replies, requests }
   })
-  type Scene = Effect.Effect.Success<ReturnType<typeof setUp>>
+  type Scene = Effect.Success<ReturnType<typeof setUp>>
 
   const cases: Record<string, (scene: Scene) => Effect.Effect<unknown>> = {
     "has been answered, while one of another kind is still open": ({ get, replies }) =>
       Effect.map(Effect.all([get(), get("strict")]), () => replies[0]?.()),
     "has lost its last caller, and is still ending": ({ get }) =>
-      Effect.zipRight(
-        Effect.flatMap(get(), (fiber) => Fiber.interrupt(fiber)),
+      Effect.andThen(
+        Effect.flatMap(get(), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))),
         get("strict")
       ),
     "was sent before a write": ({ get, requests }) =>
@@ -203,7 +204,7 @@ describe("a later get sends a request of its own", () => {
     it.scoped(`if the earlier one ${state}`, () =>
       Effect.gen(function* () {
         const scene = yield* setUp()
-        expect(yield* Effect.zipRight(before(scene), scene.next)).toMatchObject({ value: 3 })
+        expect(yield* Effect.andThen(before(scene), scene.next)).toMatchObject({ value: 3 })
       }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
     )
   }
@@ -211,7 +212,7 @@ describe("a later get sends a request of its own", () => {
   it.scoped("where the runtime may drop the earlier caller's work", () =>
     Effect.gen(function* () {
       const { get, next } = yield* setUp(true)
-      expect(yield* Effect.zipRight(get(), next)).toMatchObject({ value: 2 })
+      expect(yield* Effect.andThen(get(), next)).toMatchObject({ value: 2 })
     }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
   )
 })
@@ -231,7 +232,7 @@ describe("a client that is closed", () => {
         const context = yield* Layer.buildWithScope(behind, scope)
         yield* Scope.close(scope, Exit.void)
         const exit = yield* Effect.exit(Effect.uninterruptible(Effect.provide(command, context)))
-        expect(Exit.isInterrupted(exit)).toBe(false)
+        expect(Exit.hasInterrupts(exit)).toBe(false)
       })
     )
   }

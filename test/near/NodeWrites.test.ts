@@ -1,6 +1,7 @@
 /** The polls and confirmations of one node through its failures. The test plays the node. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Fiber, Queue, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Queue, Clock } from "effect"
 import type { Reply } from "../../src/core/model/Wire.js"
 import * as NodeWrites from "../../src/near/NodeWrites.js"
 import { start } from "../cache/tables/scenes.js"
@@ -20,7 +21,7 @@ const line = Effect.map(Queue.unbounded<Reply>(), (replies) => {
   return {
     positions,
     released,
-    answer: (...some: ReadonlyArray<Reply>) => Effect.zipRight(Queue.offerAll(replies, some), settle),
+    answer: (...some: ReadonlyArray<Reply>) => Effect.andThen(Queue.offerAll(replies, some), settle),
     release: (node: string) => Effect.sync(() => void released.push(node)),
     post: (_node: string, _command: string, body: string) => {
       positions.push(JSON.parse(body).After)
@@ -36,12 +37,12 @@ const following = Effect.gen(function* () {
   const checks = { count: 0 }
   const check = Effect.sync(() => void checks.count++)
   const follower = { report: reports.push.bind(reports), check, allConfirm: () => true }
-  const { confirm, listen } = NodeWrites.make(lines, "node", yield* Effect.clock, follower)
+  const { confirm, listen } = NodeWrites.make(lines, "node", yield* Clock.Clock, follower)
   const poll = (reply: Reply) => Effect.all([lines.polls.answer(reply), TestClock.adjust(500), settle])
-  yield* Effect.zipRight(start(listen), poll(news("0", null)))
+  yield* Effect.andThen(start(listen), poll(news("0", null)))
   reports.length = 0
   const confirmBy = (...replies: ReadonlyArray<Reply>) =>
-    Effect.zipRight(lines.confirmations.answer(...replies), confirm)
+    Effect.andThen(lines.confirmations.answer(...replies), confirm)
   return { ...lines, checks, confirm, confirmBy, poll, reports }
 })
 
@@ -70,7 +71,7 @@ it.scoped("after each failed poll, nothing is confirmed until a poll has begun a
     const { confirm, confirmBy, confirmations, poll, polls, reports } = yield* following
     for (const life of ["second", "third"]) {
       const earlier = yield* start(confirm)
-      yield* Effect.zipRight(poll(failure), confirmations.answer(news("late", ["a"])))
+      yield* Effect.andThen(poll(failure), confirmations.answer(news("late", ["a"])))
       expect([yield* Fiber.join(earlier), yield* confirm]).toEqual(["Silent", "Silent"])
       yield* poll(news(life, null))
       expect(yield* confirmBy(news(life, []))).toBe("Confirmed")
@@ -84,7 +85,7 @@ it.scoped("a node that cannot confirm is asked again once another has taken its 
   Effect.gen(function* () {
     const { confirm, confirmBy, poll } = yield* following
     expect(yield* confirmBy(ofOlderNode)).toBe("Unable")
-    expect(yield* Effect.zipRight(poll(news("1", ["a"])), confirm)).toBe("Unable")
+    expect(yield* Effect.andThen(poll(news("1", ["a"])), confirm)).toBe("Unable")
     yield* poll(news("new", null))
     expect(yield* confirmBy(news("new", []))).toBe("Confirmed")
   })
@@ -93,7 +94,7 @@ it.scoped("a node that cannot confirm is asked again once another has taken its 
 it.scoped("a write that both a confirmation and a poll bring drops its key once", () =>
   Effect.gen(function* () {
     const { confirmBy, poll, reports } = yield* following
-    yield* Effect.zipRight(confirmBy(news("1", ["a"])), poll(news("1", ["a"])))
+    yield* Effect.andThen(confirmBy(news("1", ["a"])), poll(news("1", ["a"])))
     expect(reports).toMatchObject([{ keys: ["a"] }, { keys: [] }])
   })
 )
@@ -108,7 +109,7 @@ it.scoped("the next poll does not wait while the node has more writes, or long w
       confirmBy(news("2", [], { Owed: ["x"] })),
       polls.answer(news("3", []))
     ])
-    yield* Effect.zipRight(TestClock.adjust(25), settle)
+    yield* Effect.andThen(TestClock.adjust(25), settle)
     expect(polls.positions.at(-1)).toBe("3")
   })
 )

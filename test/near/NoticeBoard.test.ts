@@ -1,6 +1,7 @@
 /** Two processes on the notice board, whose visits the test orders. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Option, Clock, Latch } from "effect"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
 import * as Service from "../../src/core/backend/Service.js"
 import { type Report, trustTime } from "../../src/near/NodeWrites.js"
@@ -14,8 +15,8 @@ const processOn = Effect.fnUntraced(function* (server: Server) {
   const reports: Array<Report> = []
   // A channel may be made on a client with a near cache, which must not answer for the board.
   const { db } = yield* nearCacheOn(network.db)
-  const board = new NoticeBoard(Service.backendOf(db), yield* Effect.clock, (report) => reports.push(report))
-  const visit = Effect.flatMap(start(board.run()), (fiber) => Fiber.interrupt(fiber))
+  const board = new NoticeBoard(Service.backendOf(db), yield* Clock.Clock, (report) => reports.push(report))
+  const visit = Effect.flatMap(start(board.run()), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
   yield* visit
   return {
     ...network,
@@ -37,7 +38,7 @@ const setUp = Effect.gen(function* () {
   return {
     reader,
     writer,
-    post: (keys: ReadonlyArray<string> | null) => Effect.zipRight(writer.add(keys), writer.visit),
+    post: (keys: ReadonlyArray<string> | null) => Effect.andThen(writer.add(keys), writer.visit),
     /** Empties the board, as a process does that has read it before the last notices. */
     overwrite: Effect.orDie(reader.db.put(ReservedKeys.notices, []))
   }
@@ -57,8 +58,8 @@ describe("a reader", () => {
   it.scoped("hears of single keys again after more than the board holds", () =>
     Effect.gen(function* () {
       const { post, reader, writer } = yield* setUp
-      expect(yield* Effect.zipRight(post(["k".repeat(70_000)]), reader.news)).toBe(null)
-      expect(yield* Effect.zipRight(Effect.all([writer.visit, post(["a"])]), reader.news)).toEqual(["a"])
+      expect(yield* Effect.andThen(post(["k".repeat(70_000)]), reader.news)).toBe(null)
+      expect(yield* Effect.andThen(Effect.all([writer.visit, post(["a"])]), reader.news)).toEqual(["a"])
     })
   )
 
@@ -67,7 +68,7 @@ describe("a reader", () => {
       const { overwrite, post, reader, writer } = yield* setUp
       yield* Effect.all([post(["a"]), writer.visit, reader.visit, overwrite, reader.visit, writer.visit])
       const readOnly = onWrites(() => Effect.succeed({ status: 200, body: "" }))
-      const later = Effect.zipLeft(Effect.zipRight(TestClock.adjust(500), reader.visit), settle)
+      const later = Effect.tap(Effect.andThen(TestClock.adjust(500), reader.visit), () => settle)
       yield* reader.during(readOnly, Effect.replicateEffect(later, 10))
       expect(reader.reports.flatMap((report) => (report._tag === "Told" ? (report.keys ?? []) : []))).toEqual(["a"])
     })
@@ -76,7 +77,7 @@ describe("a reader", () => {
   it.scoped("drops everything after a pause in which a notice may have come and gone", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp
-      const after = (millis: number) => Effect.zipRight(TestClock.adjust(millis), reader.news)
+      const after = (millis: number) => Effect.andThen(TestClock.adjust(millis), reader.news)
       expect(yield* Effect.forEach([500, trustTime, 500], after)).toEqual([[], null, []])
     })
   )
@@ -84,8 +85,8 @@ describe("a reader", () => {
   it.scoped("answers no longer because the board's reply was slow", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp
-      const gate = yield* Effect.makeLatch()
-      yield* reader.during((send) => Effect.zipLeft(send, gate.await), start(reader.board.run()))
+      const gate = yield* Latch.make()
+      yield* reader.during((send) => Effect.tap(send, () => gate.await), start(reader.board.run()))
       yield* Effect.all([TestClock.adjust(500), gate.open, settle])
       const [first, slow] = reader.reports
       expect(slow).toEqual({ ...first, keys: [] })
@@ -112,7 +113,7 @@ describe("a write reaches the reader", () => {
   it.scoped("if it is made while the previous notice is on its way", () =>
     Effect.gen(function* () {
       const { post, reader, writer } = yield* setUp
-      const writing = onWrites((send) => Effect.zipLeft(send, writer.add(["b"])))
+      const writing = onWrites((send) => Effect.tap(send, () => writer.add(["b"])))
       yield* Effect.all([writer.during(writing, post(["a"])), writer.visit])
       expect(yield* reader.news).toEqual(["a", "b"])
     })
@@ -130,10 +131,10 @@ describe("a write reaches the reader", () => {
 it.scoped("a process ends after five visits, and at once if the board has been out of reach", () =>
   Effect.gen(function* () {
     const { overwrite, writer } = yield* setUp
-    const overwriting = onWrites((send) => Effect.zipLeft(send, overwrite))
+    const overwriting = onWrites((send) => Effect.tap(send, () => overwrite))
     const visits = writer.readsOf(writer.during(overwriting, writer.board.leave()))
-    expect(yield* Effect.all([visits, Effect.zipRight(writer.add(["a"]), visits)])).toEqual([0, 5])
-    expect(yield* Effect.zipRight(TestClock.adjust(trustTime), visits)).toBe(0)
+    expect(yield* Effect.all([visits, Effect.andThen(writer.add(["a"]), visits)])).toEqual([0, 5])
+    expect(yield* Effect.andThen(TestClock.adjust(trustTime), visits)).toBe(0)
   })
 )
 

@@ -1,6 +1,7 @@
-import { FetchHttpClient } from "@effect/platform"
+import * as TestClock from "../support/TestClock.js"
+import { FetchHttpClient } from "effect/http"
+import { Context, Effect, Layer, Option, Queue, Schedule, Schema, Stream, Clock } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Layer, Option, Queue, Schedule, Schema, Stream, TestClock } from "effect"
 import {
   Client,
   FetchTransport,
@@ -50,7 +51,7 @@ const turn = Effect.promise(() => new Promise((resolve) => setTimeout(resolve, 1
 /** Lets time pass in steps, and whatever is due run. */
 const pass = (millis: number) =>
   Effect.gen(function* () {
-    for (let left = millis; left > 0; left -= 100) yield* Effect.zipRight(turn, TestClock.adjust(Math.min(left, 100)))
+    for (let left = millis; left > 0; left -= 100) yield* Effect.andThen(turn, TestClock.adjust(Math.min(left, 100)))
     yield* turn
   })
 
@@ -119,7 +120,7 @@ describe("a near cache that hears of writes from the nodes", () => {
       const { heal } = yield* cluster.inject("node-2", "refuse", { command: ["put", "ping"] })
       yield* putAll(writer, 2)
       yield* heal
-      for (let i = 0; i < 9; i++) yield* Effect.zipRight(pass(100), near.values)
+      for (let i = 0; i < 9; i++) yield* Effect.andThen(pass(100), near.values)
       expect(yield* near.values).not.toContain(1)
       expect(yield* near.size).toBe(keys.length)
     }).pipe(Effect.provide(TestCluster.layer()))
@@ -144,7 +145,7 @@ describe("a near cache that hears of writes from the nodes", () => {
           for (const value of [added, -added]) {
             yield* putAll(plain, value)
             yield* until(Effect.map(near.values, (values) => values.join() === `${value}`))
-            yield* until(Effect.map(Effect.zipRight(near.values, near.size), (size) => size === keys.length))
+            yield* until(Effect.map(Effect.andThen(near.values, near.size), (size) => size === keys.length))
           }
         }
       }).pipe(Effect.provide(transport))
@@ -157,11 +158,11 @@ describe("a near cache that hears of writes from the nodes", () => {
     return Effect.gen(function* () {
       const { address, node } = yield* NodeServer.make()
       const near = yield* nearOf(yield* Client.make({ nodes: [address] }))
-      yield* until(Effect.map(Effect.zipRight(near.read("a"), near.stats), ({ hits }) => hits > 0))
+      yield* until(Effect.map(Effect.andThen(near.read("a"), near.stats), ({ hits }) => hits > 0))
       yield* node.handle("put", '{"Gobj":{"Key":"a","Value":1,"TTL":-1}}')
       millis = 1000
       expect(yield* near.read("a")).toBe(1)
-    }).pipe(Effect.provide(SocketTransport.layer), Effect.withClock(clock))
+    }).pipe(Effect.provide(SocketTransport.layer), Effect.provideService(Clock.Clock, clock))
   })
 })
 
@@ -222,7 +223,7 @@ describe("near caches on nodes that cannot tell", () => {
   it.scoped("replace notices that together outgrow the board by one for all keys", () =>
     Effect.gen(function* () {
       const { near, plain } = yield* start
-      for (const letter of "abc") yield* Effect.zipRight(near.db.put(letter.repeat(25_000), 1), pass(200))
+      for (const letter of "abc") yield* Effect.andThen(near.db.put(letter.repeat(25_000), 1), pass(200))
       expect(Option.getOrNull(yield* plain.get(ReservedKeys.notices))).toMatchObject([{ keys: null }])
     }).pipe(Effect.provide(published))
   )
@@ -244,7 +245,7 @@ describe("near caches on nodes that cannot tell", () => {
       const { address } = yield* Gateway.make()
       const process = Effect.flatMap(Client.make({ nodes: [address] }), nearOf)
       const [near, other] = [yield* process, yield* process]
-      yield* until(Effect.map(Effect.zipRight(near.read("a"), near.size), (size) => size === 1))
+      yield* until(Effect.map(Effect.andThen(near.read("a"), near.size), (size) => size === 1))
       yield* other.db.put("a", 1)
       yield* until(Effect.map(near.read("a"), (value) => value === 1))
     }).pipe(Effect.scoped, Effect.provide([SocketTransport.layer, TestCluster.layer()]))

@@ -1,6 +1,7 @@
 /** A near cache that has room for a fifth of the lists that are read, each of which has 50 tags of its own. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Service from "../../src/core/backend/Service.js"
 import { Hit, Miss } from "../../src/core/model/Answer.js"

@@ -43,10 +43,10 @@ export const expectConsistent = (reader: GhostDBService, writer: GhostDBService)
       )
       const held = until("a read from memory", isFromMemory)
 
-      yield* Effect.zipRight(write(prices.put("tea", 1)), held)
-      expect(yield* Effect.zipRight(write(prices.put("tea", 2)), read)).toBe(2)
+      yield* Effect.andThen(write(prices.put("tea", 1)), held)
+      expect(yield* Effect.andThen(write(prices.put("tea", 2)), read)).toBe(2)
       yield* held
-      expect(yield* Effect.zipRight(write(prices.expireTags("prices")), read)).toBe(null)
+      expect(yield* Effect.andThen(write(prices.expireTags("prices")), read)).toBe(null)
       expect((yield* stats).hits).toBeGreaterThan(0)
     }).pipe(Effect.scoped)
   )

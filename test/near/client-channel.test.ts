@@ -1,6 +1,7 @@
 /** A consistent near cache with its defaults. `test/redis/client-channel.test.ts` has the forms of Redis. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Layer, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Layer } from "effect"
 import {
   CacheNode,
   Client,
@@ -38,7 +39,7 @@ describe("a consistent near cache without further options", () => {
 
   it.effect("reads a value from its server again after a minute", () =>
     Effect.gen(function* () {
-      yield* Effect.zipRight(hold, TestClock.adjust("59 seconds"))
+      yield* Effect.andThen(hold, TestClock.adjust("59 seconds"))
       expect(yield* counted("misses", price)).toBe(0)
       yield* TestClock.adjust("2 seconds")
       expect(yield* counted("misses", price)).toBeGreaterThan(0)
@@ -60,7 +61,7 @@ describe("a consistent near cache without further options", () => {
       // @ts-expect-error
       const layer = NearCache.layer({ capacity: 10 })
       const built = Effect.provide(Effect.void, Layer.provide(layer, GhostDBTest))
-      expect(yield* Effect.catchAllDefect(built, (defect) => Effect.succeed(String(defect)))).toContain("needs a ttl")
+      expect(yield* Effect.catchDefect(built, (defect) => Effect.succeed(String(defect)))).toContain("needs a ttl")
     })
   )
 })

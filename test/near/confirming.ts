@@ -36,7 +36,7 @@ export const twoProcesses = Effect.fnUntraced(function* (
         if (isConfirmation(command, body)) sent.confirmations++
         return send
       }
-      return Effect.as(network.during(count, Effect.zipRight(near.run(effect), settle)), sent)
+      return Effect.as(network.during(count, Effect.andThen(near.run(effect), settle)), sent)
     })
   return { near, network, reader: near.run, requestsOf, writer: inProcess(other.db) }
 })

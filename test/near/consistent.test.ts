@@ -1,9 +1,10 @@
 /** A consistent near cache on a node in memory. `test/redis/consistent.test.ts` has what needs Redis. */
 import { createServer, get, type IncomingMessage } from "node:http"
-import { HttpLayerRouter, HttpServer, HttpServerRequest, HttpServerResponse } from "@effect/platform"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import * as TestClock from "../support/TestClock.js"
+import { HttpRouter, HttpServer, HttpServerRequest, HttpServerResponse } from "effect/http"
+import { Deferred, Effect, Fiber, Layer, Option, Queue, Schema, Stream, Latch, SchemaGetter } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber, Layer, Option, Queue, Schema, Stream, TestClock } from "effect"
 import { GhostDB, type GhostDBService, GhostDBTest, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
 import { start, within } from "../cache/tables/scenes.js"
 import { table } from "../cache/tables/table.js"
@@ -20,7 +21,7 @@ const { together } = NearCache
 const serve = Effect.fnUntraced(function* (
   handler: Effect.Effect<HttpServerResponse.HttpServerResponse, never, HttpServerRequest.HttpServerRequest>
 ) {
-  const server = HttpLayerRouter.serve(HttpLayerRouter.add("GET", "/", handler), {
+  const server = HttpRouter.serve(HttpRouter.add("GET", "/", handler), {
     middleware: together,
     disableLogger: true,
     disableListenLog: true
@@ -71,11 +72,11 @@ describe("another process's write", () => {
       // Only confirmed reads share requests, and a read of a held key waits for a confirmation.
       const confirmed = GhostDB.get("held")
       yield* reader(Effect.all([confirmed, confirmed]))
-      const request = reader(together(Effect.zipRight(confirmed, way.state)))
+      const request = reader(together(Effect.andThen(confirmed, way.state)))
       const earlier = yield* network.inFlight(request)
       yield* writer(way.write)
       const later = yield* start(request)
-      return yield* Effect.zipRight(earlier.finish, Fiber.join(later))
+      return yield* Effect.andThen(earlier.finish, Fiber.join(later))
     })
   )
 
@@ -94,7 +95,7 @@ describe("another process's write", () => {
       const above = yield* nearCacheOn(near.db, consistent)
       const wrapped = yield* nearCacheOn({ ...near.db, get: (key) => near.db.get(key) }, consistent)
       const reads = Effect.all([above.run(price), wrapped.run(price)])
-      expect(yield* Effect.zipRight(reads, reads)).toEqual([1, 1])
+      expect(yield* Effect.andThen(reads, reads)).toEqual([1, 1])
       yield* raise
       expect(yield* reads).toEqual([2, 2])
     })
@@ -125,7 +126,7 @@ describe("another process's write", () => {
         }
         expect((yield* near.stats).hits - hits).toBeGreaterThanOrEqual(20)
       })
-      const untilNoticed = Effect.replicateEffect(Effect.zipRight(TestClock.adjust(500), settle), 6)
+      const untilNoticed = Effect.replicateEffect(Effect.andThen(TestClock.adjust(500), settle), 6)
       yield* expectNewValues
       for (const node of ["node-3", "node-1"]) {
         yield* Effect.all([cluster.stop(node), untilNoticed, expectNewValues])
@@ -166,7 +167,7 @@ it.scoped("nor does a batch that has waited for the slow lookup of another key",
       Effect.succeed(keys.map((key) => [key, 1] as const))
     )
     const slow = yield* network.inFlight(reader(Effect.all([price, batch], concurrently)), "price:tea")
-    yield* Effect.zipRight(settle, reader(prices.getOrElse("coffee", Effect.succeed(2))))
+    yield* Effect.andThen(settle, reader(prices.getOrElse("coffee", Effect.succeed(2))))
     expect((yield* slow.finish)[1].get("coffee")).toBe(2)
   })
 )
@@ -185,7 +186,7 @@ describe("round trips", () => {
     ["a request that writes", together(Effect.all([five, GhostDB.put("other", 1), five])), 2],
     ["a request that waits", together(Effect.all([five, settle, five])), 2],
     ["a request in a request", together(Effect.all([together(five), five])), 1],
-    ["a request with a fork that goes on", together(Effect.zipRight(Effect.fork(Effect.never), five)), 1],
+    ["a request with a fork that goes on", together(Effect.andThen(Effect.forkChild(Effect.never), five)), 1],
     ["a write", prices.put("coffee", 1), 0]
   ] as const)("%s", ([name, effect, confirmations]) =>
     Effect.gen(function* () {
@@ -210,7 +211,7 @@ describe("round trips", () => {
       const { raise, reader, requestsOf } = yield* withPrice()
       const url = yield* serve(Effect.map(Effect.orDie(reader(five)), (read) => HttpServerResponse.text(read.join(""))))
       expect(yield* requestsOf(textOf(url))).toEqual({ confirmations: 1, gets: 0 })
-      expect(yield* Effect.zipRight(raise, textOf(url))).toBe("22222")
+      expect(yield* Effect.andThen(raise, textOf(url))).toBe("22222")
     })
   )
 
@@ -222,8 +223,8 @@ describe("round trips", () => {
         onConfirmations(() => Effect.never),
         five
       )
-      const request = yield* network.inFlight(reader(together(Effect.zipRight(GhostDB.get("newer"), rest))), "newer")
-      expect(yield* Effect.zipRight(settle, request.finish)).toEqual([1, 1, 1, 1, 1])
+      const request = yield* network.inFlight(reader(together(Effect.andThen(GhostDB.get("newer"), rest))), "newer")
+      expect(yield* Effect.andThen(settle, request.finish)).toEqual([1, 1, 1, 1, 1])
     })
   )
 })
@@ -239,8 +240,8 @@ describe("the confirmation beside a fill", () => {
         price
       )
       const request = yield* network.heldUp(
-        (wait) => (send, command) => (command === "put" ? Effect.zipLeft(send, wait) : send),
-        reader(together(Effect.zipRight(miss(Effect.void), next)))
+        (wait) => (send, command) => (command === "put" ? Effect.tap(send, () => wait) : send),
+        reader(together(Effect.andThen(miss(Effect.void), next)))
       )
       expect(yield* within(0, request.finish)).toBe(1)
     })
@@ -249,15 +250,15 @@ describe("the confirmation beside a fill", () => {
   it.scoped.each(["load", "encoding"])("covers a write that the %s has waited for", (step) =>
     Effect.gen(function* () {
       const { raise, reader } = yield* withPrice()
-      const [isWaiting, gate] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+      const [isWaiting, gate] = [yield* Latch.make(), yield* Latch.make()]
       const waitIn = (name: string) =>
-        Effect.as(name === step ? Effect.zipRight(isWaiting.open, gate.await) : Effect.void, 0)
-      const slow = Schema.transformOrFail(Schema.Number, Schema.Number, {
-        decode: (n) => Effect.succeed(n),
-        encode: () => waitIn("encoding")
-      })
+        Effect.as(name === step ? Effect.andThen(isWaiting.open, gate.await) : Effect.void, 0)
+      const slow = Schema.Number.pipe(Schema.decodeTo(Schema.Number, {
+  decode: SchemaGetter.transformEffect((n) => Effect.succeed(n)),
+  encode: SchemaGetter.transformEffect(() => waitIn("encoding"))
+}))
       const first = GhostDB.store("slow", slow, { ttl: "1 hour" }).getOrElse("new", waitIn("load"))
-      const request = yield* start(reader(together(Effect.zipRight(first, price))))
+      const request = yield* start(reader(together(Effect.andThen(first, price))))
       yield* Effect.all([isWaiting.await, settle, raise, gate.open])
       expect(yield* Fiber.join(request)).toBe(2)
     })
@@ -265,8 +266,8 @@ describe("the confirmation beside a fill", () => {
 
   it.scoped.each([
     ["outside a request", miss(settle), 0],
-    ["for an inner load", together(miss(Effect.zipRight(miss(settle, "inner"), settle))), 2],
-    ["for a load that stores nothing", together(Effect.exit(miss(Effect.zipRight(settle, Effect.die("no"))))), 1]
+    ["for an inner load", together(miss(Effect.andThen(miss(settle, "inner"), settle))), 2],
+    ["for a load that stores nothing", together(Effect.exit(miss(Effect.andThen(settle, Effect.die("no"))))), 1]
   ] as const)("is not sent %s", ([, effect, confirmations]) =>
     Effect.gen(function* () {
       expect(yield* (yield* withPrice()).requestsOf(effect)).toMatchObject({ confirmations })
@@ -282,36 +283,36 @@ describe("a confirmation of a request", () => {
   const afterWrite = <A>(then: Call<A>, meanwhile: Effect.Effect<void> = Effect.void) =>
     Effect.gen(function* () {
       const { network, raise, reader } = yield* withPrice()
-      const request = together(Effect.zipRight(Effect.all([price, GhostDB.get("absent")]), then))
+      const request = together(Effect.andThen(Effect.all([price, GhostDB.get("absent")]), then))
       const slow = yield* network.inFlight(reader(request), "absent")
-      return yield* Effect.zipRight(Effect.zipRight(raise, meanwhile), slow.finish)
+      return yield* Effect.andThen(Effect.andThen(raise, meanwhile), slow.finish)
     })
-  const readAfter = (wait: Effect.Effect<unknown>) => Effect.zipRight(wait, price)
-  const turn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
+  const readAfter = (wait: Effect.Effect<unknown>) => Effect.andThen(wait, price)
+  const turn = Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
   it.scoped.each([
     ["serves its later reads", price, 1],
     ["outlasts a step that does not wait", readAfter(Effect.sync(() => {})), 1],
     ["ends with a wait for a callback", readAfter(turn), 2],
     ["ends with a wait for a promise", readAfter(Effect.promise(async () => {})), 2],
-    ["ends with a wait for another fiber", readAfter(Effect.flatMap(Effect.fork(Effect.void), Fiber.join)), 2],
-    ["ends with a load that waits", Effect.zipRight(prices.getOrElse("new", Effect.as(turn, 0)), price), 2],
-    ["ends with a wait in a nested request", Effect.zipRight(together(turn), price), 2],
+    ["ends with a wait for another fiber", readAfter(Effect.flatMap(Effect.forkChild(Effect.void), Fiber.join)), 2],
+    ["ends with a load that waits", Effect.andThen(prices.getOrElse("new", Effect.as(turn, 0)), price), 2],
+    ["ends with a wait in a nested request", Effect.andThen(together(turn), price), 2],
     [
       "does not come back with a read from the node",
-      Effect.zipRight(turn, Effect.zipRight(GhostDB.get("other"), price)),
+      Effect.andThen(turn, Effect.andThen(GhostDB.get("other"), price)),
       2
     ],
-    ["does not serve its forks", Effect.flatMap(Effect.forkDaemon(price), Fiber.join), 2],
+    ["does not serve its forks", Effect.flatMap(Effect.forkDetach(price), Fiber.join), 2],
     ["does not serve a nested request", together(price), 2]
   ] as const)("%s", ([, then, expected]) => Effect.map(afterWrite(then), (read) => expect(read).toBe(expected)))
 
   it.scoped("ends with a fork that has ended while the request waited for its near cache", () =>
     Effect.gen(function* () {
       const { network, raise, reader } = yield* withPrice()
-      const hasReplied = yield* Effect.makeLatch()
+      const hasReplied = yield* Latch.make()
       const request = Effect.gen(function* () {
-        const call = yield* Effect.fork(hasReplied.await)
+        const call = yield* Effect.forkChild(hasReplied.await)
         yield* Effect.all([price, GhostDB.get("absent"), Fiber.join(call)])
         return yield* price
       })
@@ -326,7 +327,7 @@ describe("a confirmation of a request", () => {
       const { reader, requestsOf } = yield* withPrice()
       const done = yield* Deferred.make<void>()
       const waiting = together(Effect.all([price, Deferred.await(done), price]))
-      const other = together(Effect.zipRight(price, Deferred.succeed(done, undefined)))
+      const other = together(Effect.andThen(price, Deferred.succeed(done, undefined)))
       expect(yield* requestsOf(reader(Effect.all([waiting, other], concurrently)))).toEqual({
         confirmations: 2,
         gets: 0
@@ -351,7 +352,7 @@ describe("a confirmation of a request", () => {
   it.scoped("ends with the request, even if its context is used again", () =>
     Effect.gen(function* () {
       const { raise, reader } = yield* withPrice()
-      const context = yield* together(Effect.zipRight(reader(price), Effect.context<never>()))
+      const context = yield* together(Effect.andThen(reader(price), Effect.context<never>()))
       yield* raise
       expect(yield* Effect.provide(reader(price), context)).toBe(2)
     })
@@ -367,8 +368,8 @@ describe("a confirmation of a request", () => {
   it.scoped.each(["a stream", "an upgrade"])("ends when the response begins, as %s", (kind) =>
     Effect.gen(function* () {
       const { raise, reader } = yield* withPrice()
-      const [isAnswering, isWritten] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-      yield* Effect.fork(Effect.all([isAnswering.await, raise, isWritten.open]))
+      const [isAnswering, isWritten] = [yield* Latch.make(), yield* Latch.make()]
+      yield* Effect.forkChild(Effect.all([isAnswering.await, raise, isWritten.open]))
       const reads = yield* Queue.unbounded<number>()
       const read = Effect.flatMap(Effect.orDie(reader(price)), (value) => Queue.offer(reads, value))
       const later = Effect.as(Effect.all([isAnswering.open, isWritten.await, read]), new Uint8Array(1))
@@ -379,7 +380,7 @@ describe("a confirmation of a request", () => {
         socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n")
         return Effect.as(later, HttpServerResponse.empty())
       })
-      const url = yield* serve(Effect.zipRight(read, kind === "a stream" ? stream : upgrade))
+      const url = yield* serve(Effect.andThen(read, kind === "a stream" ? stream : upgrade))
       const headers = kind === "a stream" ? {} : { connection: "upgrade", upgrade: "echo" }
       const request = get(url, { headers, agent: false }).on("error", () => {})
       const sockets: Array<{ destroy: () => void }> = [request]
@@ -421,8 +422,8 @@ describe("a channel that does not confirm", () => {
   it.scoped("costs one readTimeout while it is silent, and serves again when it answers", () =>
     Effect.gen(function* () {
       const { network, raise, reader, requestsOf, writer } = yield* withPrice()
-      const gate = yield* Effect.makeLatch()
-      const silent = onConfirmations((send) => Effect.zipRight(gate.await, send))
+      const gate = yield* Latch.make()
+      const silent = onConfirmations((send) => Effect.andThen(gate.await, send))
       const reads = Effect.gen(function* () {
         yield* raise
         const first = yield* start(reader(price))
@@ -474,7 +475,7 @@ describe("a channel that does not confirm", () => {
       const read = yield* Effect.scoped(
         Effect.gen(function* () {
           const near = yield* nearCacheOn(network.db, consistent)
-          yield* Effect.zipRight(near.run(price), raise)
+          yield* Effect.andThen(near.run(price), raise)
           const silent = onConfirmations(() => Effect.never)
           return yield* network.during(silent, start(near.run(price)))
         })
@@ -488,7 +489,7 @@ describe("a channel that does not confirm", () => {
     return Effect.gen(function* () {
       const { network, raise, reader, requestsOf } = yield* withPrice()
       const older = onConfirmations(() => Effect.succeed({ status: 200, body: '{"Message":"Pong!"}' }))
-      expect(yield* network.during(older, Effect.zipRight(raise, reader(price)))).toBe(2)
+      expect(yield* network.during(older, Effect.andThen(raise, reader(price)))).toBe(2)
       expect(yield* requestsOf(price)).toEqual({ confirmations: 0, gets: 2 })
       expect(lines.map(({ text }) => text)).toEqual([expect.stringContaining("reads from the servers")])
     }).pipe(Effect.provide(layer))
@@ -510,7 +511,7 @@ describe("a channel that does not confirm", () => {
   it.scoped("is refused if it never could", () =>
     Effect.gen(function* () {
       const defectOf = (options: NearOptions) =>
-        Effect.catchAllDefect(
+        Effect.catchDefect(
           Effect.flatMap(GhostDB, (db) => nearCacheOn(db, options)),
           (defect) => Effect.succeed(String(defect))
         )

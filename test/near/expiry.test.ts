@@ -4,7 +4,8 @@ import { setImmediate } from "node:timers/promises"
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { afterEach, describe, expect, it, vi } from "@effect/vitest"
-import { Effect, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { Hit } from "../../src/core/model/Answer.js"
 import * as NearEntries from "../../src/near/NearEntries.js"
@@ -19,9 +20,9 @@ const start = Effect.fnUntraced(function* (options: NearOptions) {
 const lists = GhostDB.store("list", Schema.Array(Schema.Number), { ttl: "1 day", tags: () => ["a", "b"] })
 
 /** The last of these reads gets the shared value, by a kept verdict. */
-const readList = Effect.repeatN(lists.getOrElse("1", Effect.succeed([1, 2])), 3)
+const readList = Effect.repeat(lists.getOrElse("1", Effect.succeed([1, 2])), { times: 3 })
 
-const putAndGet = (key: string, ttl: number) => Effect.zipRight(GhostDB.put(key, [key], ttl), GhostDB.get(key))
+const putAndGet = (key: string, ttl: number) => Effect.andThen(GhostDB.put(key, [key], ttl), GhostDB.get(key))
 
 afterEach(() => {
   vi.useRealTimers()

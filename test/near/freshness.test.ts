@@ -1,6 +1,7 @@
 /** A near cache holds nothing past its expiry, and blocks no one. */
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import { Duration, Effect, Equal, Fiber, Layer, Option, Queue, Schema, Stream, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Duration, Effect, Equal, Fiber, Layer, Option, Queue, Schema, Stream, Clock } from "effect"
 import { GhostDB, type GhostDBService, Invalidations, NearCache, type NearCacheOptions } from "effect-ghostdb"
 import * as Clocks from "../support/Clocks.js"
 import { counter, settle } from "../support/cache.js"
@@ -29,7 +30,7 @@ describe("near cache", () => {
       Effect.gen(function* () {
         const db = yield* GhostDB
         const { clock, step } = yield* Clocks.settable
-        const near = yield* Effect.withClock(process(db, { ttl: 2 }), clock)
+        const near = yield* Effect.provideService(process(db, { ttl: 2 }), Clock.Clock, clock)
         yield* GhostDB.put("set back", 1)
         const read = near(GhostDB.get("set back"))
         expect(yield* read).toEqual(Option.some(1))
@@ -45,13 +46,13 @@ describe("near cache", () => {
       Effect.gen(function* () {
         const db = yield* GhostDB
         const { effect, state } = yield* counter
-        const slow = Effect.zipLeft(effect, Effect.sleep("1 second"))
+        const slow = Effect.tap(effect, () => Effect.sleep("1 second"))
         const processes = yield* Effect.forEach(Array.from({ length: 8 }), () => process(db))
         const options = { lock: true, staleFor: "1 minute" } as const
         const ask = Effect.forEach(processes, (near) => near(exact.getOrElse("refreshed", slow, options)), {
           concurrency: "unbounded"
         })
-        const first = yield* Effect.fork(ask)
+        const first = yield* Effect.forkChild(ask)
         yield* settle
         yield* TestClock.adjust("2 seconds")
         expect(yield* Fiber.join(first)).toEqual(Array.from({ length: 8 }, () => 1))
@@ -73,14 +74,14 @@ describe("near cache", () => {
         const late = {
           ...db,
           put: ((key, value, ttl) =>
-            Effect.zipRight(
-              Effect.forkDaemon(Effect.delay(db.put(key, value, ttl), "3 seconds")),
+            Effect.andThen(
+              Effect.forkDetach(Effect.delay(db.put(key, value, ttl), "3 seconds")),
               Effect.never
             )) as typeof db.put
         }
         const near = yield* process(late)
         yield* db.put("late", "old")
-        const put = yield* Effect.fork(near(GhostDB.put("late", "new")))
+        const put = yield* Effect.forkChild(near(GhostDB.put("late", "new")))
         yield* settle
         yield* Fiber.interrupt(put)
         expect(yield* near(GhostDB.get("late"))).toEqual(Option.some("old"))
@@ -198,15 +199,15 @@ it.effect("with slow nodes, a lock blocks no caller beyond `wait`, nor one that 
   Effect.gen(function* () {
     const db = yield* GhostDB
     const late = anotherProcess(db, (_, __, command) => Effect.delay(command, "2 seconds"))
-    const started = yield* TestClock.currentTimeMillis
-    const lookup = yield* Effect.fork(
+    const started = yield* Clock.currentTimeMillis
+    const lookup = yield* Effect.forkChild(
       inProcess(late)(server.getOrElse("late", Effect.succeed(1), { lock: { wait: "5 seconds" } }))
     )
     let ended = 0
-    yield* Effect.fork(
-      Effect.zipRight(
+    yield* Effect.forkChild(
+      Effect.andThen(
         Fiber.join(lookup),
-        Effect.flatMap(TestClock.currentTimeMillis, (now) =>
+        Effect.flatMap(Clock.currentTimeMillis, (now) =>
           Effect.sync(() => {
             ended = now - started
           })
@@ -222,7 +223,7 @@ it.effect("with slow nodes, a lock blocks no caller beyond `wait`, nor one that 
     expect(ended).toBeLessThanOrEqual(2000 + 5000 + 2000 + 500)
     expect(ended).toBeGreaterThan(0)
 
-    const leaver = yield* Effect.fork(
+    const leaver = yield* Effect.forkChild(
       inProcess(late)(server.getOrElse("leaver", Effect.never, { lock: { wait: "5 seconds" } }))
     )
     for (let i = 0; i < 20; i++) {

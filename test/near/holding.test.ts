@@ -1,6 +1,7 @@
 /** What a near cache holds and for how long, and which callers share a request. `../cache/tables/table.ts` explains a row. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Layer, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { Miss } from "../../src/core/model/Answer.js"
 import * as NearEntries from "../../src/near/NearEntries.js"
@@ -62,7 +63,7 @@ describe("an entry that has five seconds to live", () => {
         // The end also applies when the entry is read a second time.
         yield* Effect.all([lower.clear, lower.run(read), TestClock.adjust(delay)])
         yield* Effect.all([run(read), TestClock.adjust(4999 - delay)])
-        return [yield* readsOf(run(read)), yield* Effect.zipRight(TestClock.adjust(1), readsOf(run(read)))]
+        return [yield* readsOf(run(read)), yield* Effect.andThen(TestClock.adjust(1), readsOf(run(read)))]
       })
     )
   }
@@ -72,7 +73,7 @@ describe("an entry that has five seconds to live", () => {
       const { nodeTells = false, read = GhostDB.get("1"), theirs = Effect.void } = source
       const { db, inFlight, readsOf } = yield* (yield* makeServer({ emulateQuirks: !nodeTells })).connect()
       const { run } = yield* nearCacheOn(db)
-      const { finish } = yield* Effect.zipRight(inProcess(db)(theirs), inFlight(run(read)))
+      const { finish } = yield* Effect.andThen(inProcess(db)(theirs), inFlight(run(read)))
       yield* Effect.all([TestClock.adjust(1000), finish, TestClock.adjust(4000)])
       return yield* readsOf(run(read))
     })
@@ -125,9 +126,9 @@ describe("a read", () => {
           const results: Array<unknown> = []
           const joining = start(Effect.tap(run(read), (value) => Effect.sync(() => results.push(value))))
           const requests = yield* readsOf(
-            Effect.flatMap(joining, (fiber) => Effect.zipRight(finish, Fiber.join(fiber)))
+            Effect.flatMap(joining, (fiber) => Effect.andThen(finish, Fiber.join(fiber)))
           )
-          return [requests, ...results, yield* Effect.zipRight(replace, run(read))]
+          return [requests, ...results, yield* Effect.andThen(replace, run(read))]
         })
       )
 
@@ -135,7 +136,7 @@ describe("a read", () => {
 
       rule("inside a load does not get what is held", { gives: 2 }, (read) =>
         Effect.flatMap(scene(), ({ replace, run }) =>
-          Effect.zipRight(Effect.all([run(read), replace]), run(inLoad(read)))
+          Effect.andThen(Effect.all([run(read), replace]), run(inLoad(read)))
         )
       )
 
@@ -144,7 +145,7 @@ describe("a read", () => {
           const { inFlight, replace, run } = yield* scene()
           const inAnother = exact.getOrElse("another", Effect.map(reads.getSomes, Number))
           const earlier = [yield* inFlight(run(read), "plain:"), yield* inFlight(run(inAnother), "plain:")]
-          const later = yield* Effect.zipRight(replace, start(run(inLoad(read))))
+          const later = yield* Effect.andThen(replace, start(run(inLoad(read))))
           yield* Effect.all(earlier.map(({ finish }) => finish))
           return yield* Fiber.join(later)
         })
@@ -154,7 +155,7 @@ describe("a read", () => {
         Effect.gen(function* () {
           const { clear, inFlight, replace, run } = yield* scene()
           const { finish } = yield* inFlight(run(read))
-          return yield* Effect.zipRight(Effect.all([replace, clear, finish]), run(read))
+          return yield* Effect.andThen(Effect.all([replace, clear, finish]), run(read))
         })
       )
 
@@ -185,10 +186,10 @@ describe("a caller with other needs than the get in flight", () => {
       const { db, heldUp } = yield* (yield* makeServer()).connect({ failOpen: true })
       const { run } = yield* nearCacheOn(db)
       yield* inProcess(db)(store.put("1", 1))
-      const { finish } = yield* heldUp((wait) => () => Effect.zipRight(wait, noAnswer), run(GhostDB.get("plain:1")))
+      const { finish } = yield* heldUp((wait) => () => Effect.andThen(wait, noAnswer), run(GhostDB.get("plain:1")))
       const later = yield* start(run(store.get("1")))
-      const hasEnded = Option.isSome(yield* Fiber.poll(later))
-      return [hasEnded, Option.getOrNull(yield* Effect.zipRight(finish, Fiber.join(later)))]
+      const hasEnded = Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(later.pollUnsafe())))
+      return [hasEnded, Option.getOrNull(yield* Effect.andThen(finish, Fiber.join(later)))]
     })
   )
 })

@@ -1,6 +1,7 @@
 /** What a near cache does with a reply or a message when something has changed since its request. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Fiber, Option, Queue, Stream, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Result, Fiber, Option, Queue, Stream, Latch } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import type { Backend, KeyResult, Read } from "../../src/core/backend/Backend.js"
 import type { Invalidations, Timed } from "../../src/core/backend/Channel.js"
@@ -25,7 +26,7 @@ it.scoped.each(["put", "flush"] as const)("nothing is held for two deadlines aft
     const failing = onWrites(() => noAnswer)
     yield* Effect.all([db.put("key", 1), during(failing, Effect.exit(run(write)))])
     const twice = readsOf(run(Effect.all([valueOf("key"), valueOf("key")])))
-    const after = (millis: number) => Effect.zipRight(TestClock.adjust(millis), twice)
+    const after = (millis: number) => Effect.andThen(TestClock.adjust(millis), twice)
     expect(yield* Effect.forEach([1999, 1], after)).toEqual([2, 1])
   })
 )
@@ -43,7 +44,7 @@ it.scoped("a writer learns that a client which fails open has dropped its write,
 /** A near cache on a server that answers each key with `reply`, which gets whether the time left is asked for. */
 const onServer = Effect.fnUntraced(function* (reply: (asksTimeLeft: boolean) => KeyResult<Read>) {
   const plain = Service.backendOf((yield* (yield* makeServer()).connect()).db)
-  const gate = yield* Effect.makeLatch(true)
+  const gate = yield* Latch.make(true)
   const getMany: Backend["getMany"] = (keys, options) =>
     gate.whenOpen(Effect.sync(() => keys.map((key) => reply(options?.knowsTimeLeft?.(key) !== true))))
   const { db, stats } = yield* nearCacheOn(Service.make({ ...plain, getMany }))
@@ -54,7 +55,7 @@ describe("a tag's version that is read again, on a server that says its end only
   const key = ReservedKeys.tag("tag")
   const holding = Effect.gen(function* () {
     const server = { version: "old" }
-    const reply = (asksTimeLeft: boolean) => Either.right(new Hit(server.version, asksTimeLeft ? 5000 : undefined))
+    const reply = (asksTimeLeft: boolean) => Result.succeed(new Hit(server.version, asksTimeLeft ? 5000 : undefined))
     const scene = yield* onServer(reply)
     yield* scene.near.get(key)
     return { ...scene, server, readAgain: scene.near.get(key, { fresh: true }) }
@@ -63,8 +64,8 @@ describe("a tag's version that is read again, on a server that says its end only
   it.scoped("is held until its known end if it is unchanged", () =>
     Effect.gen(function* () {
       const { readAgain, size } = yield* holding
-      const after = (millis: number) => Effect.zipRight(TestClock.adjust(millis), size)
-      expect(yield* Effect.zipRight(readAgain, Effect.forEach([4000, 1000], after))).toEqual([1, 0])
+      const after = (millis: number) => Effect.andThen(TestClock.adjust(millis), size)
+      expect(yield* Effect.andThen(readAgain, Effect.forEach([4000, 1000], after))).toEqual([1, 0])
     })
   )
 
@@ -72,14 +73,14 @@ describe("a tag's version that is read again, on a server that says its end only
     Effect.gen(function* () {
       const { readAgain, server, size } = yield* holding
       server.version = "new"
-      expect(yield* Effect.zipRight(readAgain, size)).toBe(0)
+      expect(yield* Effect.andThen(readAgain, size)).toBe(0)
     })
   )
 
   it.scoped("is not held if its end has passed while the reply was on its way", () =>
     Effect.gen(function* () {
       const { gate, readAgain, size } = yield* holding
-      const read = yield* Effect.zipRight(gate.close, start(readAgain))
+      const read = yield* Effect.andThen(gate.close, start(readAgain))
       yield* Effect.all([TestClock.adjust(5000), gate.open])
       expect([yield* Fiber.join(read), yield* size]).toMatchObject([{ value: "old" }, 0])
     })
@@ -96,7 +97,7 @@ describe("a tag's version that is read again, on a server that says its end only
 it.scoped("a key that a read has not waited for is not held as absent", () =>
   Effect.gen(function* () {
     const { near, size } = yield* onServer(() => Guesses.unread)
-    expect(yield* Effect.zipRight(near.get("key"), size)).toBe(0)
+    expect(yield* Effect.andThen(near.get("key"), size)).toBe(0)
   })
 )
 
@@ -127,7 +128,7 @@ it.scoped("an early failure of a key is not final, since a client that fails ope
     const plain = Service.backendOf((yield* (yield* makeServer()).connect()).db)
     const getMany: Backend["getMany"] = (keys, options) =>
       Effect.suspend(() => {
-        options?.onResult?.(0, Either.left(new NoMoreServers({ failures: [] })))
+        options?.onResult?.(0, Result.fail(new NoMoreServers({ failures: [] })))
         return plain.getMany(keys)
       })
     const { run } = yield* nearCacheOn(Service.make({ ...plain, getMany }))
@@ -143,11 +144,11 @@ describe("a consistent near cache", () => {
     const invalidations: Invalidations = {
       publish: () => Effect.void,
       stream: Stream.fromQueue(messages),
-      confirm: (confirms) => Queue.unsafeOffer(messages, { _tag: "Keys", keys: written.splice(0), confirms }),
+      confirm: (confirms) => Queue.offerUnsafe(messages, { _tag: "Keys", keys: written.splice(0), confirms }),
       ...own
     }
     const near = yield* nearCacheOn(network.db, { ...options, invalidations, consistent: true })
-    const tell = (message: Timed) => Effect.zipRight(Queue.offer(messages, message), settle)
+    const tell = (message: Timed) => Effect.andThen(Queue.offer(messages, message), settle)
     yield* Effect.all([tell({ _tag: "All" }), network.db.put("key", 1), near.run(valueOf("key"))])
     return { ...network, near, tell, written }
   })
@@ -184,9 +185,9 @@ describe("a consistent near cache", () => {
       const upper = yield* nearCacheOn(lower.db, { capacity: 1, consistent: true })
       yield* Effect.all([db.put("key", 1), lower.db.get("key"), db.put("key", 2), settle])
       const near = Service.backendOf(upper.db)
-      const batch = Effect.zipRight(near.peek!.memory!.confirm(500), near.getMany(["key", ReservedKeys.tag("tag")]))
+      const batch = Effect.andThen(near.peek!.memory!.confirm(500), near.getMany(["key", ReservedKeys.tag("tag")]))
       const [read] = yield* NearCache.together(batch)
-      expect(Either.getOrThrow(read!)).toMatchObject({ value: 2 })
+      expect(Result.getOrThrow(read!)).toMatchObject({ value: 2 })
     })
   )
 
@@ -203,7 +204,7 @@ describe("a consistent near cache", () => {
     Effect.gen(function* () {
       const { db, near } = yield* setUp({ missesNewKeys: true })
       const read = near.run(valueOf("new"))
-      expect(yield* Effect.all([read, Effect.zipRight(db.put("new", 1), read)])).toEqual([null, 1])
+      expect(yield* Effect.all([read, Effect.andThen(db.put("new", 1), read)])).toEqual([null, 1])
     })
   )
 
@@ -224,8 +225,8 @@ describe("a consistent near cache", () => {
   it.scoped("ends its local values when the marker is reported", () =>
     Effect.gen(function* () {
       const { near, tell } = yield* setUp()
-      const { read } = yield* Effect.zipRight(watch(near.db), counted(near.db))
-      const afterReport = Effect.zipRight(tell({ _tag: "Keys", keys: [ReservedKeys.localMarker] }), read(1))
+      const { read } = yield* Effect.andThen(watch(near.db), counted(near.db))
+      const afterReport = Effect.andThen(tell({ _tag: "Keys", keys: [ReservedKeys.localMarker] }), read(1))
       expect(yield* Effect.all([read(1), read(1), afterReport, read(1)])).toEqual([1, 1, 2, 2])
     })
   )

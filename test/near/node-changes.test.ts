@@ -1,6 +1,7 @@
 /** What the channel through nodes tells near caches while its nodes come, go and fail. The test plays the nodes. */
 import { describe, expect, it } from "@effect/vitest"
-import { DateTime, Effect, Fiber, Option, Queue, Stream, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { DateTime, Effect, Fiber, Option, Queue, Stream, Latch } from "effect"
 import type { Backend, Line } from "../../src/core/backend/Backend.js"
 import type { Timed } from "../../src/core/backend/Channel.js"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
@@ -24,7 +25,7 @@ const failure: Reply = { status: 502, body: "" }
 const ofOlderNode: Reply = { status: 200, body: '{"Message":"Pong!"}' }
 
 const topologyOf = (live: string, { dead = "", since = 0 } = {}): Topology => {
-  const state = { dialect: Option.none(), since: DateTime.unsafeMake(since) }
+  const state = { dialect: Option.none(), since: DateTime.makeUnsafe(since) }
   return {
     live: Array.from(live, (node) => ({ ...state, node })),
     dead: Array.from(dead, (node) => ({ ...state, node, failure: { node, reason: "Reset", detail: "" } })),
@@ -38,7 +39,7 @@ const beginningWith = Effect.fnUntraced(function* (first: Topology) {
   const network = yield* (yield* makeServer()).connect()
   const queue = Queue.unbounded<Reply>()
   const polls: Record<string, Queue.Queue<Reply>> = yield* Effect.all({ a: queue, b: queue, c: queue })
-  const [topologies, releases] = [yield* Queue.unbounded<Topology>(), yield* Effect.makeLatch(true)]
+  const [topologies, releases] = [yield* Queue.unbounded<Topology>(), yield* Latch.make(true)]
   const line: Line = {
     release: () => releases.await,
     post: (node, command, body) =>
@@ -47,8 +48,8 @@ const beginningWith = Effect.fnUntraced(function* (first: Topology) {
   const plain = Service.backendOf(network.db)
   const admin = { ...plain.admin, topology: Stream.fromQueue(topologies) }
   const backend: Backend = { ...plain, admin, connect: () => Effect.succeed(line) }
-  const answer = (node: string, reply: Reply) => Effect.zipRight(Queue.offer(polls[node]!, reply), settle)
-  const change = (topology: Topology) => Effect.zipRight(Queue.offer(topologies, topology), settle)
+  const answer = (node: string, reply: Reply) => Effect.andThen(Queue.offer(polls[node]!, reply), settle)
+  const change = (topology: Topology) => Effect.andThen(Queue.offer(topologies, topology), settle)
   const making = yield* start(ThroughNodes.make(backend))
   yield* Effect.all([change(first), answer("a", news(null)), answer("b", news(null))])
   const channel = yield* Fiber.join(making)
@@ -114,7 +115,7 @@ describe("near caches drop everything", () => {
     Effect.gen(function* () {
       const { answer, subscribe } = yield* setUp
       const first = (...replies: ReadonlyArray<Reply>) =>
-        Effect.zipRight(
+        Effect.andThen(
           Effect.forEach(replies, (reply) => answer("a", reply)),
           Effect.map(subscribe, ([message]) => message?._tag)
         )
@@ -161,8 +162,8 @@ describe("near caches hold nothing, and get no confirmation,", () => {
 it.scoped("no confirmation leaves a node out before the near caches know that it has gone", () =>
   Effect.gen(function* () {
     const { change, confirms, heard, releases } = yield* setUp
-    const meanwhile = yield* Effect.zipRight(Effect.all([releases.close, change(topologyOf("a"))]), confirms)
-    const messages = yield* heard(Effect.zipRight(releases.open, settle))
+    const meanwhile = yield* Effect.andThen(Effect.all([releases.close, change(topologyOf("a"))]), confirms)
+    const messages = yield* heard(Effect.andThen(releases.open, settle))
     expect([meanwhile, messages, yield* confirms]).toEqual(["refused", [afresh], true])
   })
 )
@@ -170,7 +171,7 @@ it.scoped("no confirmation leaves a node out before the near caches know that it
 it.scoped("a late reply of a node that has gone does not bring it back", () =>
   Effect.gen(function* () {
     const { answer, change, heard } = yield* setUp
-    expect(yield* Effect.zipRight(change(topologyOf("a")), heard(answer("b", failure)))).toEqual([])
+    expect(yield* Effect.andThen(change(topologyOf("a")), heard(answer("b", failure)))).toEqual([])
   })
 )
 
@@ -183,9 +184,9 @@ it.scoped("a busy node does not let near caches answer for the keys of one that 
 )
 
 describe("other processes learn from the notice board", () => {
-  const noticesIn = ({ db }: Effect.Effect.Success<typeof setUp>) =>
-    Effect.zipRight(
-      Effect.zipRight(TestClock.adjust(150), settle),
+  const noticesIn = ({ db }: Effect.Success<typeof setUp>) =>
+    Effect.andThen(
+      Effect.andThen(TestClock.adjust(150), settle),
       Effect.map(db.get(ReservedKeys.notices), Option.getOrNull)
     )
 
@@ -213,6 +214,6 @@ it.scoped("near caches that share a channel hear at once of each other's writes 
     const { answer, channel, heard } = yield* setUp
     yield* Effect.all([answer("a", failure), answer("a", ofOlderNode)])
     const write = { _tag: "Keys", keys: ["key"], from: "one" } as const
-    expect(yield* heard(Effect.zipRight(channel.publish(write), settle))).toMatchObject([write])
+    expect(yield* heard(Effect.andThen(channel.publish(write), settle))).toMatchObject([write])
   })
 )

@@ -1,6 +1,7 @@
 /** A read of which a consistent near cache has only some keys. Only confirmations tell these readers of writes. */
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Either, Fiber, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Deferred, Effect, Result, Fiber, Option, Schema } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Service from "../../src/core/backend/Service.js"
 import { start } from "../cache/tables/scenes.js"
@@ -35,9 +36,9 @@ const holding = Effect.fnUntraced(function* (options: NearOptions = consistent) 
   /** Runs a request whose confirmation is older than another process's write, and which then makes the call. */
   const overtaken = <A>(write: Call<unknown>, call: Call<A>) =>
     Effect.gen(function* () {
-      const request = NearCache.together(Effect.zipRight(GhostDB.get("slow"), call))
+      const request = NearCache.together(Effect.andThen(GhostDB.get("slow"), call))
       const { finish } = yield* processes.network.inFlight(processes.reader(request), "slow")
-      return yield* Effect.zipRight(processes.writer(write), finish)
+      return yield* Effect.andThen(processes.writer(write), finish)
     })
   return { ...processes, counted, overtaken }
 })
@@ -71,7 +72,7 @@ describe("a miss with 50 tags, of which one has changed", () => {
   it.scoped("reads none if memory has the new version, and the next read takes only the entry", () =>
     Effect.gen(function* () {
       const { counted, reader, writer } = yield* holding()
-      yield* Effect.zipRight(writer(renameAuthor), reader(list("a", 2)))
+      yield* Effect.andThen(writer(renameAuthor), reader(list("a", 2)))
       expect(yield* counted(list("b", 2))).toEqual({ value: 2, keys: 0 })
       expect(yield* counted(list("b", 3))).toEqual({ value: 2, keys: 1 })
     })
@@ -114,7 +115,7 @@ describe("a batch of three lists, each with ten tags of its own", () => {
         const { reader, writer } = yield* twoProcesses(consistent, roomy)
         yield* writer(batch("old"))
         yield* reader(Effect.replicateEffect(batch("needless", held.split(" ")), 3))
-        yield* Effect.zipRight(TestClock.adjust(10), writer(expire))
+        yield* Effect.andThen(TestClock.adjust(10), writer(expire))
         expect([yield* reader(batch("new")), yield* writer(batch("needless"))]).toEqual([expected, expected])
       })
     )
@@ -125,7 +126,7 @@ describe("a batch of three lists, each with ten tags of its own", () => {
         const ofAllTags = lists.getOrElse("all", Effect.succeed(1), { tags: keys.flatMap(tagsOf) })
         yield* Effect.all([writer(batch("old")), Effect.replicateEffect(counted(ofAllTags), 4), TestClock.adjust(10)])
         expect(yield* counted(ofAllTags)).toEqual({ value: 1, keys: 0 })
-        const found = yield* overtaken(Effect.zipRight(expire, batch("new")), pages.getSomes(keys))
+        const found = yield* overtaken(Effect.andThen(expire, batch("new")), pages.getSomes(keys))
         expect([...found.values()]).toEqual(expected)
       })
     )
@@ -140,7 +141,7 @@ it.scoped("each key gets its own value, whether it was held, fetched, or dropped
     yield* reader(Effect.replicateEffect(GhostDB.getMany(keys.slice(1, -1)), 3))
     yield* writer(Effect.all([GhostDB.put("c", "C"), GhostDB.put("j", "J")]))
     const reads = yield* Service.backendOf(near.db).getMany(keys, { trustsMemory: true })
-    expect(Either.getOrThrow(Either.all(reads))).toMatchObject([..."abCdefghiJkl"].map((value) => ({ value })))
+    expect(Result.getOrThrow(Result.all(reads))).toMatchObject([..."abCdefghiJkl"].map((value) => ({ value })))
   })
 )
 
@@ -148,7 +149,7 @@ describe("an entry from the server", () => {
   it.scoped("is ended by a write that only the confirmation beside its read reports", () =>
     Effect.gen(function* () {
       const { counted, writer } = yield* holding()
-      yield* writer(Effect.zipRight(list("c", 1), renameAuthor))
+      yield* writer(Effect.andThen(list("c", 1), renameAuthor))
       expect((yield* counted(list("c", 2))).value).toBe(2)
     })
   )
@@ -156,7 +157,7 @@ describe("an entry from the server", () => {
   it.scoped("is not compared with memory if it has too few tags to be worth a confirmation", () =>
     Effect.gen(function* () {
       const { reader, writer } = yield* withPrice()
-      yield* writer(Effect.zipRight(prices.put("coffee", 1), GhostDB.expireTags(["prices"])))
+      yield* writer(Effect.andThen(prices.put("coffee", 1), GhostDB.expireTags(["prices"])))
       expect(yield* reader(prices.get("coffee"))).toEqual(Option.none())
     })
   )
@@ -165,8 +166,8 @@ describe("an entry from the server", () => {
     Effect.gen(function* () {
       const { network, reader, writer } = yield* withPrice()
       const read = reader(prices.getOrElse("coffee", Effect.succeed(0)))
-      const earlier = yield* Effect.zipRight(writer(prices.put("coffee", 1)), network.inFlight(read))
-      const later = yield* Effect.zipRight(writer(prices.put("coffee", 2)), start(read))
+      const earlier = yield* Effect.andThen(writer(prices.put("coffee", 1)), network.inFlight(read))
+      const later = yield* Effect.andThen(writer(prices.put("coffee", 2)), start(read))
       expect([yield* earlier.finish, yield* Fiber.join(later)]).toEqual([1, 2])
     })
   )
@@ -174,7 +175,7 @@ describe("an entry from the server", () => {
   it.scoped("is not compared with memory if the confirmation fails", () =>
     Effect.gen(function* () {
       const { network, reader, writer } = yield* holding()
-      yield* writer(Effect.zipRight(list("c", 1), renameAuthor))
+      yield* writer(Effect.andThen(list("c", 1), renameAuthor))
       const failing = onConfirmations(() => noAnswer)
       expect(yield* network.during(failing, reader(list("c", 2)))).toBe(2)
     })
@@ -183,9 +184,9 @@ describe("an entry from the server", () => {
   it.scoped("waits far less than a readTimeout for a confirmation that does not come", () =>
     Effect.gen(function* () {
       const { network, reader, writer } = yield* holding()
-      yield* writer(Effect.zipRight(list("c", 1), renameAuthor))
+      yield* writer(Effect.andThen(list("c", 1), renameAuthor))
       const { fiber } = yield* network.heldUp(
-        (wait) => onConfirmations((send) => Effect.zipRight(wait, send)),
+        (wait) => onConfirmations((send) => Effect.andThen(wait, send)),
         reader(list("c", 2))
       )
       yield* TestClock.adjust(150)
@@ -204,7 +205,7 @@ describe("an entry from the server", () => {
   it.scoped("that is newer than a held version is judged by the server's version", () =>
     Effect.gen(function* () {
       const { overtaken } = yield* holding()
-      expect(yield* overtaken(Effect.zipRight(renameAuthor, list("c", 2)), list("c", 3))).toBe(2)
+      expect(yield* overtaken(Effect.andThen(renameAuthor, list("c", 2)), list("c", 3))).toBe(2)
     })
   )
 })
@@ -232,7 +233,7 @@ describe("a load under a version that was replaced after the confirmation", () =
       const row = yield* Deferred.make<number>()
       const slow = lists.getOrElse("c", Effect.flatMap(Deferred.await(row), loading))
       const first = yield* start(reader(NearCache.together(slow)))
-      const late = yield* Effect.zipRight(writer(renameAuthor), start(reader(list("c", 2))))
+      const late = yield* Effect.andThen(writer(renameAuthor), start(reader(list("c", 2))))
       yield* Deferred.succeed(row, 1)
       expect([yield* Fiber.join(first), yield* Fiber.join(late)]).toEqual([1, 2])
     })
@@ -256,7 +257,7 @@ describe("shareValues", () => {
   it.scoped("keeps the value that the first hit has decoded", () =>
     Effect.gen(function* () {
       const { reader, requestsOf, writer } = yield* twoProcesses({ ...consistent, shareValues: true })
-      yield* Effect.zipRight(writer(read), requestsOf(NearCache.together(GhostDB.get("other"))))
+      yield* Effect.andThen(writer(read), requestsOf(NearCache.together(GhostDB.get("other"))))
       const [first, second] = yield* reader(Effect.all([read, read]))
       expect(second).toBe(first)
     })
@@ -265,10 +266,10 @@ describe("shareValues", () => {
   it.scoped("does not keep the value of a late reply for a newer entry", () =>
     Effect.gen(function* () {
       const { network, reader, requestsOf, writer } = yield* twoProcesses({ ...consistent, shareValues: true })
-      const late = yield* Effect.zipRight(writer(read), network.inFlight(reader(rows.getSomes(["a"]))))
-      yield* Effect.zipRight(writer(rows.put("a", [2])), requestsOf(NearCache.together(GhostDB.get("other"))))
+      const late = yield* Effect.andThen(writer(read), network.inFlight(reader(rows.getSomes(["a"]))))
+      yield* Effect.andThen(writer(rows.put("a", [2])), requestsOf(NearCache.together(GhostDB.get("other"))))
       // A plain read holds the new entry, and decodes nothing.
-      yield* Effect.zipRight(reader(GhostDB.get("rows:a")), late.finish)
+      yield* Effect.andThen(reader(GhostDB.get("rows:a")), late.finish)
       expect(yield* reader(read)).toEqual([2])
     })
   )
@@ -277,7 +278,7 @@ describe("shareValues", () => {
     Effect.gen(function* () {
       const { reader, writer } = yield* twoProcesses({ ...consistent, shareValues: true })
       const frozen = Effect.map(read, (value) => Number(Object.isFrozen(value)))
-      expect(yield* Effect.zipRight(writer(read), reader(lists.getOrElse("outer", frozen)))).toBe(0)
+      expect(yield* Effect.andThen(writer(read), reader(lists.getOrElse("outer", frozen)))).toBe(0)
     })
   )
 })

@@ -1,6 +1,7 @@
 /** How often a channel polls a busy node, by the test's clock. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Option, Stream, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Option, Stream } from "effect"
 import { CacheNode, Client, Invalidations } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
 import { inProcess } from "../support/clusters.js"

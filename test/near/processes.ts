@@ -2,7 +2,7 @@
  * Processes on one node in memory, each with a network that a test can disturb. A near cache runs beneath any wrapper
  * around the service, so only a transport can keep one of its requests in flight.
  */
-import { Context, Effect, Fiber, Layer, Schedule } from "effect"
+import { Context, Effect, Fiber, Layer, Schedule, Clock, Latch } from "effect"
 import {
   CacheNode,
   Client,
@@ -38,12 +38,12 @@ export const keyspaceSize = 10
 const inMemory = { isInProcess: true, answersAtOnce: () => true }
 
 export const makeServer = Effect.fnUntraced(function* (options: CacheNode.CacheNodeOptions = {}) {
-  const [node, clock] = [yield* CacheNode.make({ keyspaceSize, maxMemory, ...options }), yield* Effect.clock]
+  const [node, clock] = [yield* CacheNode.make({ keyspaceSize, maxMemory, ...options }), yield* Clock.Clock]
   let ahead = 0
   const handle = (command: string, body: string): Send =>
-    Effect.zipRight(
+    Effect.andThen(
       command === "writes" ? node.writes.news(body) : Effect.void,
-      Effect.sync(() => node.unsafeHandle(command, body, clock.unsafeCurrentTimeMillis() + ahead))
+      Effect.sync(() => node.unsafeHandle(command, body, clock.currentTimeMillisUnsafe() + ahead))
     )
 
   const connect = Effect.fnUntraced(function* (options: GhostDBOptions = {}) {
@@ -52,7 +52,7 @@ export const makeServer = Effect.fnUntraced(function* (options: CacheNode.CacheN
       (_, command, body) => [...troubles].reduce((send, next) => next(send, command, body), handle(command, body)),
       inMemory
     )
-    const client = Client.make({ nodes: ["node"], replicas: 1, metrics: false, retry: Schedule.stop, ...options })
+    const client = Client.make({ nodes: ["node"], replicas: 1, metrics: false, retry: Schedule.recurs(0), ...options })
     const db = yield* Effect.provide(client, transport)
     // Until a client knows its node, the first key of a batch goes ahead alone.
     yield* db.get("greeting")
@@ -70,15 +70,15 @@ export const makeServer = Effect.fnUntraced(function* (options: CacheNode.CacheN
     /** Starts a call, and holds up its requests where `at` waits. `finish` lets them go on, and gives its result. */
     const heldUp = <A, E, R>(at: (wait: Effect.Effect<void>) => Trouble, call: Effect.Effect<A, E, R>) =>
       Effect.gen(function* () {
-        const gate = yield* Effect.makeLatch()
+        const gate = yield* Latch.make()
         let isWaiting = false
         const wait = Effect.suspend(() => {
           isWaiting = true
           return gate.await
         })
         const fiber = yield* during(at(wait), start(call))
-        if (!isWaiting) return yield* Effect.dieMessage("the call has sent nothing that could be held up")
-        return { fiber, finish: Effect.zipRight(gate.open, Fiber.join(fiber)) }
+        if (!isWaiting) return yield* Effect.die(new Error("the call has sent nothing that could be held up"))
+        return { fiber, finish: Effect.andThen(gate.open, Fiber.join(fiber)) }
       })
 
     return {
@@ -89,7 +89,7 @@ export const makeServer = Effect.fnUntraced(function* (options: CacheNode.CacheN
       inFlight: <A, E, R>(read: Effect.Effect<A, E, R>, text = "") =>
         heldUp(
           (wait) => (send, command, body) =>
-            command === "get" && body.includes(text) ? Effect.zipLeft(send, wait) : send,
+            command === "get" && body.includes(text) ? Effect.tap(send, () => wait) : send,
           read
         ),
       /** How many keys an effect reads from the node. */
@@ -115,7 +115,7 @@ export const makeServer = Effect.fnUntraced(function* (options: CacheNode.CacheN
   }
 })
 
-export type Server = Effect.Effect.Success<ReturnType<typeof makeServer>>
+export type Server = Effect.Success<ReturnType<typeof makeServer>>
 
 export type NearOptions = Partial<Parameters<typeof NearCache.layer>[0]>
 

@@ -1,7 +1,7 @@
 /** When a consistent near cache sends its confirmations, and which reads each of them serves. */
 import { setImmediate as turn } from "node:timers/promises"
 import { afterEach, describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber } from "effect"
+import { Effect, Fiber, Latch } from "effect"
 import { Client, GhostDB, NearCache, NodeServer, SocketTransport, TestCluster } from "effect-ghostdb"
 import { vi } from "vitest"
 import { Rounds } from "../../src/near/Rounds.js"
@@ -19,14 +19,14 @@ it.scoped.each([1, 3])("16 concurrent requests share their confirmations on %i n
 )
 
 describe("a round in flight", () => {
-  const lateReply = (wait: Effect.Effect<void>) => onConfirmations((send) => Effect.zipLeft(send, wait))
+  const lateReply = (wait: Effect.Effect<void>) => onConfirmations((send) => Effect.tap(send, () => wait))
 
   it.scoped("holds later reads back, which share the next round", () =>
     Effect.gen(function* () {
       const { network, reader, requestsOf } = yield* withPrice()
       const first = yield* network.heldUp(lateReply, reader(price))
       const later = yield* Effect.replicateEffect(start(reader(price)), 5)
-      const all = Effect.zipRight(first.finish, Effect.forEach(later, Fiber.join))
+      const all = Effect.andThen(first.finish, Effect.forEach(later, Fiber.join))
       expect(yield* requestsOf(all)).toEqual({ confirmations: 1, gets: 0 })
     })
   )
@@ -35,7 +35,7 @@ describe("a round in flight", () => {
     Effect.gen(function* () {
       const { network, raise, reader } = yield* withPrice()
       const first = yield* network.heldUp(lateReply, reader(price))
-      const request = NearCache.together(Effect.zipRight(GhostDB.put("other", 1), price))
+      const request = NearCache.together(Effect.andThen(GhostDB.put("other", 1), price))
       yield* raise
       expect([yield* within(0, reader(request)), yield* first.finish]).toEqual([2, 2])
     })
@@ -44,12 +44,12 @@ describe("a round in flight", () => {
   it.scoped("holds a writer's further confirmations back", () =>
     Effect.gen(function* () {
       const { network, reader } = yield* withPrice()
-      const gate = yield* Effect.makeLatch()
+      const gate = yield* Latch.make()
       const request = yield* start(
         reader(NearCache.together(Effect.all([GhostDB.put("other", 1), price, gate.await, price])))
       )
       yield* network.heldUp(lateReply, reader(price))
-      expect(yield* within(0, Effect.zipRight(gate.open, Fiber.join(request)))).toBe("waits")
+      expect(yield* within(0, Effect.andThen(gate.open, Fiber.join(request)))).toBe("waits")
     })
   )
 
@@ -57,7 +57,7 @@ describe("a round in flight", () => {
     Effect.gen(function* () {
       const { network, raise, reader } = yield* withPrice()
       const first = yield* network.heldUp(lateReply, reader(price))
-      const later = yield* Effect.zipRight(raise, start(reader(price)))
+      const later = yield* Effect.andThen(raise, start(reader(price)))
       expect([yield* first.finish, yield* Fiber.join(later)]).toEqual([1, 2])
     })
   )
@@ -83,7 +83,7 @@ describe("a round in flight", () => {
     Effect.gen(function* () {
       const { network, reader } = yield* withPrice()
       const far = onConfirmations((send) => Effect.delay(send, 300))
-      const two = Effect.zipRight(start(reader(price)), within(300, reader(price)))
+      const two = Effect.andThen(start(reader(price)), within(300, reader(price)))
       const reads = Effect.all([within(300, reader(price)), two, two])
       expect(yield* network.during(far, reads)).toEqual([1, 1, 1])
     })
@@ -93,7 +93,7 @@ describe("a round in flight", () => {
     Effect.gen(function* () {
       const { network, raise, reader, requestsOf } = yield* withPrice()
       const first = yield* network.heldUp(lateReply, reader(price))
-      yield* Effect.zipRight(raise, within(300, Effect.void))
+      yield* Effect.andThen(raise, within(300, Effect.void))
       const later = yield* start(reader(price))
       expect(yield* within(200, Effect.forEach([first.fiber, later], Fiber.join))).toEqual([2, 2])
       yield* reader(price)

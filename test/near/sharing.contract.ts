@@ -1,7 +1,7 @@
 /** How concurrent requests share the confirmations of a near cache, in front of any client with sockets. */
 import { setImmediate } from "node:timers"
 import { expect } from "@effect/vitest"
-import { Effect, Runtime } from "effect"
+import { Effect } from "effect"
 import { type GhostDBService, NearCache } from "effect-ghostdb"
 import { inProcess } from "../support/clusters.js"
 import { until } from "../support/until.js"
@@ -12,14 +12,14 @@ import { inFrontOf, price, prices } from "./client-channel.contract.js"
  * between them. Sockets would leave it to the system in which turn each arrives.
  */
 const burst = <A, E>(request: Effect.Effect<A, E>) =>
-  Effect.flatMap(Effect.runtime(), (runtime) => {
-    const serve = () => new Promise<A>((resolve) => setImmediate(() => resolve(Runtime.runPromise(runtime)(request))))
+  Effect.flatMap(Effect.context(), (runtime) => {
+    const serve = () => new Promise<A>((resolve) => setImmediate(() => resolve(Effect.runPromiseWith(runtime)(request))))
     return Effect.promise(() => Promise.all(Array.from({ length: 16 }, serve)))
   })
 
 export const expectSharing = Effect.fnUntraced(function* (client: GhostDBService) {
   const { db, stats } = yield* inFrontOf(client)
-  const request = inProcess(db)(NearCache.together(Effect.zipRight(price, price)))
+  const request = inProcess(db)(NearCache.together(Effect.andThen(price, price)))
   const counted = <A, E>(effect: Effect.Effect<A, E>) =>
     Effect.map(Effect.all([stats, effect, stats]), ([before, result, after]) => ({
       confirmations: after.confirmations! - before.confirmations!,

@@ -52,7 +52,7 @@ const sceneOf = Effect.fnUntraced(function* (setup: Setup, { fill }: Writer) {
   return { server, plain, reader, writer, heard: setup.writer === "own" ? Effect.void : heard }
 })
 
-type Scene = Effect.Effect.Success<ReturnType<typeof sceneOf>>
+type Scene = Effect.Success<ReturnType<typeof sceneOf>>
 
 const throughNodes = Effect.succeed(Invalidations.throughNodes)
 const renaming = (db: GhostDBService) => ofTenant(db, "tenant")
@@ -66,7 +66,7 @@ const outdatedBy = ({ isByTag }: Writer) => (isByTag === true ? "\\u0001" : "")
 const atOnce = <E, R>(write: Effect.Effect<unknown, E, R>) =>
   Effect.gen(function* () {
     const fiber = yield* start(write)
-    yield* Option.isSome(yield* Fiber.poll(fiber)) ? Fiber.join(fiber) : Effect.dieMessage("the write waits")
+    yield* Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))) ? Fiber.join(fiber) : Effect.die(new Error("the write waits"))
   })
 
 type Ways = ReadonlyArray<Name>
@@ -87,7 +87,7 @@ const rules = (setup: Setup, usual: Ways, more: { held?: Ways; inFlight?: Ways; 
     (way, { heard, reader, writer }) =>
       Effect.gen(function* () {
         const state = reader.run(way.state)
-        const before = yield* Effect.zipRight(state, state)
+        const before = yield* Effect.andThen(state, state)
         const { hits } = yield* reader.stats
         yield* Effect.all([writer.run(way.write), heard])
         return [before, hits > 0, yield* state]
@@ -148,7 +148,7 @@ const rules = (setup: Setup, usual: Ways, more: { held?: Ways; inFlight?: Ways; 
 
   row("what is read while the write is on its way ends with it", usual, "ended", (way, { heard, reader, writer }) =>
     Effect.gen(function* () {
-      const delayed = (wait: Effect.Effect<void>) => onWrites((send) => Effect.zipRight(wait, send))
+      const delayed = (wait: Effect.Effect<void>) => onWrites((send) => Effect.andThen(wait, send))
       const { finish } = yield* writer.heldUp(delayed, writer.run(way.write))
       yield* Effect.all([heard, reader.run(way.stateInBatch), finish, heard])
       return yield* reader.run(way.state)
@@ -181,7 +181,7 @@ const rules = (setup: Setup, usual: Ways, more: { held?: Ways; inFlight?: Ways; 
 
   row("it ends although the write's reply is lost", fallible, "ended", (way, { heard, reader, writer }) =>
     Effect.gen(function* () {
-      const losing = onWrites((send) => Effect.zipRight(send, noAnswer))
+      const losing = onWrites((send) => Effect.andThen(send, noAnswer))
       yield* Effect.all([reader.run(way.state), writer.during(losing, Effect.exit(writer.run(way.write))), heard])
       return yield* reader.run(way.state)
     })
@@ -194,9 +194,9 @@ const rules = (setup: Setup, usual: Ways, more: { held?: Ways; inFlight?: Ways; 
     (way, { heard, reader, writer }) =>
       Effect.gen(function* () {
         yield* reader.run(way.state)
-        const unanswered = (wait: Effect.Effect<void>) => onWrites((send) => Effect.zipLeft(send, wait))
+        const unanswered = (wait: Effect.Effect<void>) => onWrites((send) => Effect.tap(send, () => wait))
         const { fiber } = yield* writer.heldUp(unanswered, writer.run(way.write))
-        yield* Effect.all([Fiber.interrupt(fiber), heard])
+        yield* Effect.all([Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)), heard])
         return yield* reader.run(way.state)
       })
   )
@@ -259,7 +259,7 @@ const failing = (setup: Setup, text: string, notice: (scene: Scene) => Effect.Ef
       (scene): Unsteady => ({
         ...scene,
         inOutage: (effect) =>
-          Effect.zipLeft(scene.reader.during(trouble, Effect.zipRight(notice(scene), effect)), pass(recover))
+          Effect.tap(scene.reader.during(trouble, Effect.andThen(notice(scene), effect)), () => pass(recover))
       })
     )
 }
@@ -272,13 +272,13 @@ const onBroker = Effect.fnUntraced(function* (way: Writer) {
   const setDown = (silent: boolean) =>
     Effect.suspend(() => {
       isDown = silent
-      return Effect.zipRight(broker.publish({ _tag: "All", silent }), settle)
+      return Effect.andThen(broker.publish({ _tag: "All", silent }), settle)
     })
   const scene = yield* sceneOf({ writer: "near", channel: Effect.succeed({ ...broker, publish }) }, way)
   const unsteady: Unsteady = {
     ...scene,
     inOutage: (effect) =>
-      Effect.zipRight(setDown(true), Effect.zipLeft(effect, Effect.zipRight(settle, setDown(false))))
+      Effect.andThen(setDown(true), Effect.tap(effect, () => Effect.andThen(settle, setDown(false))))
   }
   return unsteady
 })
@@ -298,9 +298,9 @@ for (const [name, unsteady] of Object.entries({
         const { inOutage, reader, writer } = yield* unsteady(way)
         const state = reader.run(way.stateInBatch)
         yield* state
-        const during = yield* inOutage(Effect.zipRight(Effect.all([state, writer.run(way.write)]), state))
+        const during = yield* inOutage(Effect.andThen(Effect.all([state, writer.run(way.write)]), state))
         const other = reader.run(GhostDB.get("other"))
-        return [during, yield* state, yield* Effect.zipRight(other, reader.readsOf(other))]
+        return [during, yield* state, yield* Effect.andThen(other, reader.readsOf(other))]
       })
     )
 
@@ -317,8 +317,8 @@ for (const [name, unsteady] of Object.entries({
       Effect.gen(function* () {
         const { inOutage, reader, writer } = yield* unsteady(way)
         const read = reader.inFlight(reader.run(way.state), outdatedBy(way))
-        const { finish } = yield* inOutage(Effect.zipLeft(read, writer.run(way.write)))
-        return yield* Effect.zipRight(finish, reader.run(way.state))
+        const { finish } = yield* inOutage(Effect.tap(read, () => writer.run(way.write)))
+        return yield* Effect.andThen(finish, reader.run(way.state))
       })
     )
 
@@ -328,7 +328,7 @@ for (const [name, unsteady] of Object.entries({
           const { finish } = yield* reader.inFlight(reader.run(way.stateInBatch), outdatedBy(way))
           yield* writer.run(way.write)
           const later = yield* start(reader.run(way.stateInBatch))
-          return yield* Effect.zipRight(finish, Fiber.join(later))
+          return yield* Effect.andThen(finish, Fiber.join(later))
         }).pipe(inOutage)
       )
     )

@@ -1,6 +1,7 @@
 /** How long a near cache holds values, and whether its callers share them. */
 import { describe, expect, it } from "@effect/vitest"
-import { DateTime, Effect, Layer, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { DateTime, Effect, Layer, Option, Schema, SchemaGetter } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { backendOf } from "../../src/core/backend/Service.js"
@@ -52,14 +53,14 @@ describe("a near cache", () => {
     }).pipe(Effect.provide(near()))
   )
 
-  const Order = Schema.Struct({ at: Schema.Date, items: Schema.Array(Schema.String) })
+  const Order = Schema.Struct({ at: Schema.DateFromString, items: Schema.Array(Schema.String) })
   const orders = GhostDB.store("order", Order, { ttl: 60, version: 1, tags: ["orders"] })
   const order = { at: new Date(0), items: ["tea"] }
   const readThrice = Effect.all([orders.get("a"), orders.get("a"), orders.getOrElse("a", Effect.never)])
 
   it.effect("gives each caller a copy by default", () =>
     Effect.gen(function* () {
-      const [, second, third] = yield* Effect.zipRight(orders.put("a", order), readThrice)
+      const [, second, third] = yield* Effect.andThen(orders.put("a", order), readThrice)
       expect(second).toEqual(Option.some(third))
       expect(Option.getOrThrow(second)).not.toBe(third)
     }).pipe(Effect.provide(near()))
@@ -67,7 +68,7 @@ describe("a near cache", () => {
 
   it.effect("with shareValues gives callers of one store one frozen value, until that is invalidated", () =>
     Effect.gen(function* () {
-      const [, second, third] = yield* Effect.zipRight(orders.put("a", order), readThrice)
+      const [, second, third] = yield* Effect.andThen(orders.put("a", order), readThrice)
       expect(Option.getOrThrow(second)).toBe(third)
       expect([third, Object.isFrozen(third), Object.isFrozen(third.items)]).toEqual([order, true, true])
       const asText = GhostDB.store("order", Schema.Struct({ at: Schema.String }), { ttl: 60, version: 1 })
@@ -92,10 +93,13 @@ describe("the bytes of a shared value", () => {
   /** Reads a list of numbers, each of which decodes to an item, until it is in memory. */
   const hold = (decode: (number: number) => unknown, maxBytes = 1_000_000) =>
     Effect.gen(function* () {
-      const Item = Schema.transform(Schema.Number, Schema.Unknown, { decode, encode: () => 1 })
+      const Item = Schema.Number.pipe(Schema.decodeTo(Schema.Unknown, {
+  decode: SchemaGetter.transform(decode),
+  encode: SchemaGetter.transform(() => 1)
+}))
       const store = GhostDB.store("list", Schema.Array(Item), { ttl: 60 })
       const read = store.getOrElse("a", Effect.succeed(Array.from({ length }, () => decode(1))))
-      yield* Effect.repeatN(read, 3)
+      yield* Effect.repeat(read, { times: 3 })
       const first = yield* read
       const isShared = first === (yield* read)
       return { isShared, perItem: Math.floor((yield* (yield* NearCache).bytes) / length) }
@@ -107,7 +111,7 @@ describe("the bytes of a shared value", () => {
 
   const items: Record<string, (number: number) => unknown> = {
     Date: (number) => new Date(number),
-    DateTime: (number) => DateTime.unsafeMake(1.7e12 + number),
+    DateTime: (number) => DateTime.makeUnsafe(1.7e12 + number),
     "Date in an Option": (number) => Option.some(new Date(number)),
     Map: (number) => new Map([[number, number]]),
     Uint8Array: () => new Uint8Array(100)

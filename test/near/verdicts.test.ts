@@ -1,6 +1,7 @@
 /** An entry with tags in a near cache's memory, which keeps its verdict while memory has the same tag versions. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, NearCache } from "effect-ghostdb"
 import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.js"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
@@ -76,7 +77,7 @@ for (const [way, read] of Object.entries(ways)) {
       Effect.gen(function* () {
         const { network, reader } = yield* holding(read)
         const failing = onWrites(() => noAnswer)
-        const afterFailure = Effect.zipRight(Effect.ignore(GhostDB.expireTags([tag])), read)
+        const afterFailure = Effect.andThen(Effect.ignore(GhostDB.expireTags([tag])), read)
         expect(yield* network.during(failing, reader(afterFailure))).toBe(0)
       }).pipe(Effect.provide(recorder().layer))
     )
@@ -132,7 +133,7 @@ it.scoped.each(extraTags)("a tag that only the call names shares the entry's con
     const read = prices.getOrElse("tea", Effect.succeed(0), { extraTags })
     const { reader, requestsOf, writer } = yield* holding(read)
     expect(yield* requestsOf(read)).toEqual({ confirmations: 1, gets: 0 })
-    yield* Effect.zipRight(TestClock.adjust(10), writer(GhostDB.expireTags([tag])))
+    yield* Effect.andThen(TestClock.adjust(10), writer(GhostDB.expireTags([tag])))
     expect(yield* reader(read)).toBe(0)
   })
 )
@@ -157,8 +158,8 @@ it.scoped("a read that skips memory holds a changed version at once, and insists
     }
     const { run } = yield* nearCacheOn(Service.make({ ...backend, getMany }))
     const coffee = run(prices.getOrElse("coffee", Effect.succeed(0)))
-    yield* Effect.zipRight(writer(prices.put("tea", 1)), run(price))
-    yield* writer(Effect.zipRight(GhostDB.expireTags(["prices"]), prices.put("coffee", 2)))
+    yield* Effect.andThen(writer(prices.put("tea", 1)), run(price))
+    yield* writer(Effect.andThen(GhostDB.expireTags(["prices"]), prices.put("coffee", 2)))
     expect(yield* Effect.all([coffee, coffee])).toEqual([2, 2])
     expect(fresh).toEqual([false, false])
   })

@@ -1,5 +1,5 @@
 /** The columns of the near cache's table: every way to change what a read finds. */
-import { Effect, Either, Option, type Scope } from "effect"
+import { Effect, Result, Option, type Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { byTag, invalidators, storeOf } from "../cache/tables/invalidators.js"
 import { namesOf } from "../cache/tables/table.js"
@@ -26,10 +26,10 @@ type Reads = Pick<typeof names, "get" | "getMany">
 const statesOf = (reads: Reads | typeof GhostDB, old: "old" | null) => {
   const stateOf = (found: Option.Option<unknown>) => (Option.getOrNull(found) === old ? "old" : "ended")
   const one: Call<Option.Option<unknown>> = reads.get("1")
-  const many: Call<ReadonlyMap<string, Either.Either<Option.Option<unknown>, unknown>>> = reads.getMany(["0", "1"])
+  const many: Call<ReadonlyMap<string, Result.Result<Option.Option<unknown>, unknown>>> = reads.getMany(["0", "1"])
   return {
     state: Effect.map(one, stateOf),
-    stateInBatch: Effect.map(many, (results) => stateOf(Either.getOrThrow(results.get("1")!)))
+    stateInBatch: Effect.map(many, (results) => stateOf(Result.getOrThrow(results.get("1")!)))
   }
 }
 

@@ -1,7 +1,7 @@
 /** What a process does when a note meets it twice, or changes while it is applied. The test plays both servers. */
 // @ts-nocheck: The fakes have only the members that a batch uses.
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Exit, Scope } from "effect"
+import { Effect, Result, Exit, Scope } from "effect"
 import * as AppliedNotes from "../../src/outbox/apply/AppliedNotes.js"
 import * as Batches from "../../src/outbox/apply/Batches.js"
 import { LocalLeases } from "../../src/outbox/apply/LocalLeases.js"
@@ -14,7 +14,7 @@ const health = { count: () => Effect.void, failed: () => Effect.void }
 const noteOf = (id, more = {}) => ({ id, noted: "", rule: "users", xid: id, rows: [id], replicas: null, ...more })
 
 const test = (name, setUp, body) =>
-  it.scopedLive(name, () => Effect.flatMap(Effect.zipRight(stopTime, setUp), Effect.fnUntraced(body)))
+  it.scopedLive(name, () => Effect.flatMap(Effect.andThen(stopTime, setUp), Effect.fnUntraced(body)))
 
 describe("a note that this process is applying", () => {
   const setUp = Effect.map(setLimits({ localLease: 500 }), () => {
@@ -66,11 +66,11 @@ describe("an applied note", () => {
   const setUp = Effect.gen(function* () {
     const [deletes, scope] = [[], yield* Scope.make()]
     const notes = { remove: (keys) => held(deletes, { ids: keys.map(({ id }) => id) }) }
-    const applied = yield* Scope.extend(
+    const applied = yield* Scope.provide(
       AppliedNotes.make(() => notes, health),
       scope
     )
-    const deleteLater = (id) => Effect.zipRight(applied.deleteLater([{ id, rule: "users", data: 7 }]), pass())
+    const deleteLater = (id) => Effect.andThen(applied.deleteLater([{ id, rule: "users", data: 7 }]), pass())
     const ids = () => deletes.map(({ ids }) => ids)
     return { applied, close: started(Scope.close(scope, Exit.void)), deleteLater, deletes, ids }
   })
@@ -112,8 +112,8 @@ describe("an applied note", () => {
 describe("a batch", () => {
   const setUp = Effect.gen(function* () {
     const [removals, deletes, driver] = [[], [], { isShared: false }]
-    const backend = { delete: (keys) => Effect.as(held(removals, { keys }), keys.map(Either.right)) }
-    const rule = { name: "users", entriesOf: (row) => Either.right({ keys: [row], tags: [] }) }
+    const backend = { delete: (keys) => Effect.as(held(removals, { keys }), keys.map(Result.succeed)) }
+    const rule = { name: "users", entriesOf: (row) => Result.succeed({ keys: [row], tags: [] }) }
     const notes = () => ({ remove: (keys) => held(deletes, { keys }) })
     const batches = Batches.make({
       applied: yield* AppliedNotes.make(notes, health),
@@ -176,8 +176,8 @@ describe("a later rule's note is applied again", () => {
     Effect.gen(function* () {
       const kept = []
       const batches = taken.map((note) => {
-        const result = note.rule === "down" ? Either.left({ _tag: "NoMoreServers", failures: [] }) : Either.right()
-        const rule = { name: note.rule, entriesOf: (row) => Either.right({ keys: [row], tags: [] }) }
+        const result = note.rule === "down" ? Result.fail({ _tag: "NoMoreServers", failures: [] }) : Result.succeed()
+        const rule = { name: note.rule, entriesOf: (row) => Result.succeed({ keys: [row], tags: [] }) }
         return { taken: [note], target: { rule, backend: { delete: () => Effect.succeed([result]) } } }
       })
       const settings = {

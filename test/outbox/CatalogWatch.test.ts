@@ -1,6 +1,7 @@
 /** When a layer reads its installation again, and what it keeps of a check that fails. The database is a stand-in. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Exit, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Exit } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as CatalogWatch from "../../src/outbox/check/CatalogWatch.js"
 import { checkInterval } from "../../src/outbox/check/Health.js"
@@ -61,7 +62,7 @@ it.effect("a check whose claims cannot be written fails, but counts for the cata
     Object.assign(database, { stamp: "second", claims: Exit.fail("the disk is full") })
     expect([yield* Effect.flip(watch.check), checked.splice(0)]).toEqual(["the disk is full", ["second"]])
 
-    yield* Effect.all([Effect.fork(watch.run), watch.used, TestClock.adjust(checkInterval)])
+    yield* Effect.all([Effect.forkChild(watch.run), watch.used, TestClock.adjust(checkInterval)])
     database.claims = Exit.void
     for (const _ of [1, 2]) yield* TestClock.adjust(checkInterval)
     expect(checked).toHaveLength(2)

@@ -1,5 +1,5 @@
 /** Who gets a claim, over hours and days. */
-import { FastCheck } from "effect"
+import * as FastCheck from "fast-check"
 import { expect, it } from "vitest"
 import * as Election from "../../src/outbox/check/claims/Election.js"
 

@@ -1,6 +1,7 @@
 /** When the outbox warns. */
 import { expect, it } from "@effect/vitest"
-import { Effect, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect } from "effect"
 import * as Health from "../../src/outbox/check/Health.js"
 import { timeLimits } from "../../src/tables/connection/TimeLimits.js"
 import { recorder } from "../support/recorder.js"

@@ -36,7 +36,7 @@ const setUp = (initial = {}) => {
       const { epoch, error, meanwhile = Effect.void, running, version } = server
       server.error = server.meanwhile = undefined
       const result = { ...found, epoch, coarseVersion: version, snapshot: { next: server.next++, running } }
-      return Effect.zipRight(meanwhile, error === undefined ? Effect.succeed(result) : Effect.fail(error))
+      return Effect.andThen(meanwhile, error === undefined ? Effect.succeed(result) : Effect.fail(error))
     })
   const notesIn = (cursor) =>
     server.notes

@@ -1,6 +1,6 @@
 /** What a layer concludes if the claims or its cache change while it waits for either. The database is a stand-in. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Either, Exit, Fiber, Scope } from "effect"
+import { Effect, Result, Exit, Fiber, Scope, Latch } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Negotiator from "../../src/outbox/check/claims/Negotiator.js"
 import * as Names from "../../src/outbox/declare/Names.js"
@@ -34,7 +34,7 @@ const makeDatabase = () => {
 const makeCache = () => {
   const cache = { keys: new Set<string>(), down: /^$/ }
   const read = (key: string) =>
-    cache.down.test(key) ? Either.left("down") : Either.right({ _tag: cache.keys.has(key) ? "Hit" : "Miss" })
+    cache.down.test(key) ? Result.fail("down") : Result.succeed({ _tag: cache.keys.has(key) ? "Hit" : "Miss" })
   const backend = {
     context: {},
     getMany: (keys: ReadonlyArray<string>) => Effect.sync(() => keys.map(read)),
@@ -48,7 +48,7 @@ const layerOf = ({ query }: ReturnType<typeof makeDatabase>, { backend } = makeC
     const warnings: Array<string> = []
     const health = { warn: (message: string) => Effect.sync(() => warnings.push(message)) }
     const scope = yield* Effect.acquireRelease(Scope.make(), (own) => Scope.close(own, Exit.void))
-    const claims = yield* Scope.extend(
+    const claims = yield* Scope.provide(
       Negotiator.make({ rules: [rule], backend, query, health, pollInterval: 200 } as never),
       scope
     )
@@ -82,12 +82,12 @@ it.scopedLive("a layer is a guest after a failure, unless the last claims that i
     const layer = yield* layerOf(database)
     const failing = (...before: ReadonlyArray<Effect.Effect<void>>) =>
       Effect.suspend(() =>
-        Effect.zipRight(Effect.succeed(database.ahead.push(...before, Effect.fail("down"))), layer.role)
+        Effect.andThen(Effect.succeed(database.ahead.push(...before, Effect.fail("down"))), layer.role)
       )
     expect([yield* failing(), yield* layer.role, yield* failing()]).toEqual(["guest", "holder", "holder"])
 
     const other = yield* layerOf(database)
-    yield* Effect.zipRight(
+    yield* Effect.andThen(
       Effect.sync(() => database.layers.clear()),
       other.role
     )
@@ -97,20 +97,20 @@ it.scopedLive("a layer is a guest after a failure, unless the last claims that i
 
 it.scopedLive("an update waits for the one before it, whose late answer would undo it", () =>
   Effect.gen(function* () {
-    const [database, answer] = [makeDatabase(), yield* Effect.makeLatch()]
+    const [database, answer] = [makeDatabase(), yield* Latch.make()]
     const layer = yield* layerOf(database)
     database.ahead.push(answer.await, Effect.void)
-    const both = yield* Effect.fork(Effect.all([layer.role, layer.role], { concurrency: 2 }))
+    const both = yield* Effect.forkChild(Effect.all([layer.role, layer.role], { concurrency: 2 }))
     yield* settle
     const unsent = database.ahead.length
-    expect([unsent, ...(yield* Effect.zipRight(answer.open, Fiber.join(both)))]).toEqual([1, "holder", "holder"])
+    expect([unsent, ...(yield* Effect.andThen(answer.open, Fiber.join(both)))]).toEqual([1, "holder", "holder"])
   })
 )
 
 it.scopedLive("a cache that answers only in part decides nothing, and its layer checks when it has answered", () =>
   Effect.gen(function* () {
     const [database, cache] = [makeDatabase(), makeCache()]
-    yield* Effect.flatMap(layerOf(database, cache), ({ role, stop }) => Effect.zipRight(role, stop))
+    yield* Effect.flatMap(layerOf(database, cache), ({ role, stop }) => Effect.andThen(role, stop))
     // Only the node that is down still has the holder's id.
     for (const key of cache.keys) if (!key.includes("cache/0/")) cache.keys.delete(key)
     cache.down = /cache\/0\//
@@ -118,7 +118,7 @@ it.scopedLive("a cache that answers only in part decides nothing, and its layer 
     expect([yield* layer.role, layer.warnings]).toEqual(["guest", []])
 
     cache.down = /^$/
-    yield* Effect.zipRight(Effect.forkScoped(layer.run(Effect.asVoid(layer.role))), layer.decided)
+    yield* Effect.andThen(Effect.forkScoped(layer.run(Effect.asVoid(layer.role))), layer.decided)
     expect([database.layers.size, layer.warnings]).toEqual([1, []])
     expect(cache.keys).toContain(`\u0001outbox:cache/3/${[...database.layers.values()]}`)
   })

@@ -1,10 +1,10 @@
 /** What a tracked transaction does with its notes if something has changed by its end. The test plays both servers. */
 // @ts-nocheck: The fakes have only the members that a transaction uses.
 import { expect, it } from "@effect/vitest"
-import { Effect, Either } from "effect"
+import { Effect, Result } from "effect"
 import * as OwnNotes from "../../src/outbox/apply/OwnNotes.js"
 
-const outage = Either.left({ _tag: "NoMoreServers" })
+const outage = Result.fail({ _tag: "NoMoreServers" })
 
 /** A transaction with a note of two rules in the schema `ghostdb`. The layer last saw its outbox in `schema`. */
 const setUp = ({ down = [], schema = "ghostdb" } = {}) =>
@@ -17,9 +17,9 @@ const setUp = ({ down = [], schema = "ghostdb" } = {}) =>
       withoutTransforms: () => ({ unsafe: () => ({ unprepared: rows }) })
     }
     const targets = ["names", "pages"].map((name) => ({
-      rule: { name, entriesOf: () => Either.right({ keys: [name], tags: [] }) },
+      rule: { name, entriesOf: () => Result.succeed({ keys: [name], tags: [] }) },
       backend: {
-        delete: () => Effect.sync(() => calls.removed.push(name) && [down.includes(name) ? outage : Either.right()])
+        delete: () => Effect.sync(() => calls.removed.push(name) && [down.includes(name) ? outage : Result.succeed()])
       }
     }))
     const checkIfChanged = Effect.sync(() => {

@@ -1,7 +1,7 @@
 /** A layer on a congested pool of Effect SQL, whose queue only grows while its tables miss. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Deferred, Effect, Exit, Fiber, Scope, Latch } from "effect"
 import { describe, expect, it, layer } from "@effect/vitest"
-import { Deferred, Effect, Exit, Fiber, Scope } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Reservations from "../../src/outbox/connection/Reservations.js"
 import type { Failure, Pool } from "../../src/tables/connection/Pool.js"
@@ -27,8 +27,8 @@ const congested = Effect.gen(function* () {
     Effect.suspend(() => Effect.forEach(queue.splice(0, count), (turn) => Deferred.done(turn, exit)))
   yield* Effect.addFinalizer(() => serve(Infinity))
   const scope = yield* Scope.make()
-  const { pool, request } = yield* Scope.extend(Reservations.make(shared), scope)
-  const first = yield* Effect.fork(Effect.scoped(pool))
+  const { pool, request } = yield* Scope.provide(Reservations.make(shared), scope)
+  const first = yield* Effect.forkChild(Effect.scoped(pool))
   yield* until(Effect.map(request, () => queue.length >= 4))
   yield* Effect.all([Scope.close(scope, Exit.void), serve(1), Fiber.join(first)])
 
@@ -37,7 +37,7 @@ const congested = Effect.gen(function* () {
     Effect.gen(function* () {
       const before = queue.length
       const used = Effect.flatMap(pool, (connection) => Effect.as(body, Reflect.get(connection, "number")))
-      const fiber = yield* Effect.fork(Effect.exit(Effect.scoped(used)))
+      const fiber = yield* Effect.forkChild(Effect.exit(Effect.scoped(used)))
       yield* until(() => queue.length > before)
       return Fiber.join(fiber)
     })
@@ -49,9 +49,9 @@ describe("a reservation", () => {
   it.scopedLive("goes back unused, or serves all queries that wait", () =>
     Effect.gen(function* () {
       const { query, returned, serve } = yield* congested
-      yield* Effect.zipRight(serve(1), returned(2))
+      yield* Effect.andThen(serve(1), returned(2))
       const results = [yield* query(), yield* query()]
-      yield* Effect.zipRight(serve(1), returned(3))
+      yield* Effect.andThen(serve(1), returned(3))
       expect(yield* Effect.all(results)).toEqual([Exit.succeed(3), Exit.succeed(3)])
     })
   )
@@ -59,7 +59,7 @@ describe("a reservation", () => {
   it.scopedLive("serves no query after one that has failed", () =>
     Effect.gen(function* () {
       const { query, returned, serve } = yield* congested
-      const next = yield* Effect.zipRight(query(Effect.fail("broken")), query())
+      const next = yield* Effect.andThen(query(Effect.fail("broken")), query())
       yield* Effect.all([serve(1), returned(2), serve(1)])
       expect(yield* next).toEqual(Exit.succeed(3))
     })
@@ -82,7 +82,7 @@ describe("a reservation", () => {
     Effect.gen(function* () {
       const { query, returned, serve } = yield* congested
       const refused = yield* query()
-      yield* Effect.zipRight(serve(Infinity, Exit.fail(new Outbox.DriverError({ cause: "timeout" }))), refused)
+      yield* Effect.andThen(serve(Infinity, Exit.fail(new Outbox.DriverError({ cause: "timeout" }))), refused)
       const results = [yield* query(), yield* query()]
       yield* Effect.all([serve(1), returned(2), serve(1)])
       expect(yield* Effect.all(results)).toEqual([Exit.succeed(2), Exit.succeed(2)])
@@ -92,9 +92,9 @@ describe("a reservation", () => {
   it.scopedLive("goes back at once if an earlier one has served its query", () =>
     Effect.gen(function* () {
       const { query, returned, serve } = yield* congested
-      const [isRunning, mayEnd] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-      const slow = yield* query(Effect.zipRight(isRunning.open, mayEnd.await))
-      yield* Effect.zipRight(serve(1), isRunning.await)
+      const [isRunning, mayEnd] = [yield* Latch.make(), yield* Latch.make()]
+      const slow = yield* query(Effect.andThen(isRunning.open, mayEnd.await))
+      yield* Effect.andThen(serve(1), isRunning.await)
       // Only the first reservation of the set-up has gone back so far, and the slow query keeps the second.
       yield* returned(1 + (yield* serve(Infinity)).length)
       yield* mayEnd.open
@@ -125,14 +125,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("applies them although its pool's queue outlasts each query's timeout, and then frees the pool", () =>
       Effect.gen(function* () {
         const sql = yield* SqlClient.SqlClient
-        yield* Effect.zipRight(start([Outbox.table("users")]), isStarted)
+        yield* Effect.andThen(start([Outbox.table("users")]), isStarted)
         const heal = yield* outage
         yield* withSingleWrites(run("insert into users values (1)"))
         yield* setLimits({ query: defaults.query })
         let isBusy = true
         // The one connection needs six seconds for these callers.
         const caller = Effect.repeat(run("select pg_sleep(0.1)::text"), { while: () => isBusy })
-        const callers = yield* Effect.fork(Effect.replicateEffect(caller, 60, { concurrency: "unbounded" }))
+        const callers = yield* Effect.forkChild(Effect.replicateEffect(caller, 60, { concurrency: "unbounded" }))
         yield* Effect.all([Effect.sleep(1), run("select"), heal, isStarted])
         isBusy = false
         yield* Fiber.join(callers)

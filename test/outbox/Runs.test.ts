@@ -26,7 +26,7 @@ const setUp = Effect.gen(function* () {
   const write = (...ids: ReadonlyArray<number>) =>
     Effect.gen(function* () {
       let joined = 0
-      const fibers = yield* Effect.forEach(ids, (since) => Effect.fork(join(since, () => joined++)))
+      const fibers = yield* Effect.forEach(ids, (since) => Effect.forkChild(join(since, () => joined++)))
       yield* until(() => joined === ids.length)
       return fibers
     })
@@ -96,7 +96,7 @@ it.scopedLive("a run is overtaken only for a writer, and only after its head sta
 
 it.scopedLive("a queued writer gives up only after a whole timeout, and only while the queries fail", () =>
   Effect.gen(function* () {
-    yield* Effect.zipRight(stopTime, setLimits({ query: 200 }))
+    yield* Effect.andThen(stopTime, setLimits({ query: 200 }))
     const { started, write } = yield* setUp
     const [, , young] = yield* write(1, 2, 3)
     yield* Effect.all([started[0]!.end(Runs.queryFailed), pass(100)])
@@ -113,9 +113,9 @@ it.scopedLive("no run overtakes one whose query holds up the closing layer", () 
       starts.push(since)
       return Effect.as(Effect.uninterruptible(Effect.sleep(200)), undefined)
     }
-    const join = yield* Scope.extend(Runs.make({ concurrency: 1, mayOvertake: () => true, execute }), scope)
-    for (const since of [1, 2]) yield* Effect.zipRight(Effect.fork(join(since, () => {})), pass())
-    yield* Effect.all([Effect.fork(Scope.close(scope, Exit.void)), pass(400)])
+    const join = yield* Scope.provide(Runs.make({ concurrency: 1, mayOvertake: () => true, execute }), scope)
+    for (const since of [1, 2]) yield* Effect.andThen(Effect.forkChild(join(since, () => {})), pass())
+    yield* Effect.all([Effect.forkChild(Scope.close(scope, Exit.void)), pass(400)])
     expect(starts).toEqual([1])
   })
 )

@@ -34,7 +34,7 @@ const setUp = Effect.gen(function* () {
         hasStalled ||= isStalled()
       }
       const end = ticks + count
-      yield* until(Effect.map(Effect.zipRight(each, watch), () => ticks >= end))
+      yield* until(Effect.map(Effect.andThen(each, watch), () => ticks >= end))
       return hasStalled
     })
   const answer = Deferred.succeed(answered, undefined)
@@ -46,7 +46,7 @@ it.scopedLive("a query that is pending for half a second stalls the layer, until
   Effect.gen(function* () {
     const { isStalled, session, watch } = yield* setUp
     const began = performance.now()
-    yield* Effect.forkDaemon(session("hang"))
+    yield* Effect.forkDetach(session("hang"))
     yield* until(Effect.map(watch, isStalled))
     assert.isAtLeast(performance.now() - began, 490)
     yield* Effect.flip(session("fail"))
@@ -67,7 +67,7 @@ it.scopedLive("a failed query does not", () =>
 it.scopedLive("a slow query does not while others are answered", () =>
   Effect.gen(function* () {
     const { session, stallsWithin } = yield* setUp
-    yield* Effect.forkDaemon(session("hang"))
+    yield* Effect.forkDetach(session("hang"))
     assert.isFalse(yield* stallsWithin(15, session("select")))
   })
 )
@@ -75,11 +75,11 @@ it.scopedLive("a slow query does not while others are answered", () =>
 it.scopedLive("a pause of the process does not", () =>
   Effect.gen(function* () {
     const { answer, session, stallsWithin } = yield* setUp
-    const query = yield* Effect.forkDaemon(session("hang"))
+    const query = yield* Effect.forkDetach(session("hang"))
     yield* stallsWithin(2)
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700)
     assert.isFalse(yield* stallsWithin(2))
-    yield* Effect.zipRight(answer, Fiber.join(query))
+    yield* Effect.andThen(answer, Fiber.join(query))
   })
 )
 
@@ -87,7 +87,7 @@ it.scopedLive("a stall is noticed although its only writer has stopped asking", 
   Effect.gen(function* () {
     yield* stopTime
     const { isStalled, session, watch } = yield* setUp
-    yield* Effect.all([Effect.forkDaemon(session("hang")), pass(), watch, pass(475)])
+    yield* Effect.all([Effect.forkDetach(session("hang")), pass(), watch, pass(475)])
     assert.isFalse(isStalled())
     yield* pass(50)
     assert.isTrue(isStalled())

@@ -52,7 +52,7 @@ const setUp = Effect.gen(function* () {
   return { add, check, database, hidden, hiddenWith }
 })
 
-const test = (name: string, body: (list: Effect.Effect.Success<typeof setUp>) => Effect.Effect<void>) =>
+const test = (name: string, body: (list: Effect.Success<typeof setUp>) => Effect.Effect<void>) =>
   it.scoped(name, () => Effect.provide(Effect.flatMap(setUp, body), GhostDBTest))
 
 const of = (...xids: ReadonlyArray<number>) => StuckNotes.rangeOf(xids.map(String))

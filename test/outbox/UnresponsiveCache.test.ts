@@ -1,5 +1,5 @@
 import { assert, it } from "@effect/vitest"
-import { Effect, Either } from "effect"
+import { Effect, Result } from "effect"
 import * as UnresponsiveCache from "../../src/outbox/apply/UnresponsiveCache.js"
 import * as Health from "../../src/outbox/check/Health.js"
 import { until } from "../support/until.js"
@@ -38,7 +38,7 @@ it.live("a writer first tries a layer whose other query is stalled, and later wr
 
 /** A Redis whose reads fail while it `isDown`, and which confirms a removal when the test says so. */
 const setUp = Effect.gen(function* () {
-  yield* Effect.zipRight(stopTime, setLimits({ cache: 500 }))
+  yield* Effect.andThen(stopTime, setLimits({ cache: 500 }))
   const [state, probes, warnings] = [
     { isDown: false, isStalled: false, delay: 0 },
     [] as Array<string>,
@@ -48,7 +48,7 @@ const setUp = Effect.gen(function* () {
   const getMany = (keys: ReadonlyArray<string>) =>
     Effect.sync(() => {
       probes.push(keys.join())
-      return state.isDown ? [Either.left({ _tag: "NoMoreServers" })] : []
+      return state.isDown ? [Result.fail({ _tag: "NoMoreServers" })] : []
     }).pipe(Effect.tap(() => (state.delay > 0 ? Effect.sleep(state.delay) : Effect.void)))
   const givingWay = yield* UnresponsiveCache.make(
     [{ context: {}, takesClaims: () => true, getMany, delete: () => held(removals, {}) } as never],

@@ -1,6 +1,7 @@
 /** A search for a pool's backends does not trust what has changed during its query. `drivers/other-database` has real pools. */
 import { expect, it } from "@effect/vitest"
-import { Effect, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect } from "effect"
 import * as Writers from "../../src/cache/transactions/Writers.js"
 import { checkInterval } from "../../src/outbox/check/Health.js"
 import * as WrappedPools from "../../src/outbox/check/WrappedPools.js"
@@ -18,7 +19,7 @@ const warningsAfter = (meanwhile: (state: { pids: Array<number>; identity: strin
       identity: () => state.identity
     } as never)
     for (const _ of [1, 2, 3, 4])
-      yield* Effect.zipRight(
+      yield* Effect.andThen(
         Effect.sync(() => onWrite(writer)),
         TestClock.adjust(checkInterval)
       )

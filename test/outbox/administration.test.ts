@@ -1,7 +1,7 @@
 /** The outbox with inheritance, tables that become partitions, row-level security and locks. */
-import { SqlClient } from "@effect/sql"
-import { assert, describe, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Effect, Layer } from "effect"
+import { assert, describe, layer } from "@effect/vitest"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { isInstalled } from "../support/postgres.js"
 import {

@@ -1,7 +1,8 @@
 /** On an audited layer, PostgreSQL says which tables a load has read, and one that it has not declared fails the test. */
-import { SqlClient } from "@effect/sql"
+import * as Requests from "../support/Requests.js"
+import { SqlClient } from "effect/sql"
+import { Effect, Exit, Layer, Request, Schema } from "effect"
 import { describe, expect, layer } from "@effect/vitest"
-import { Effect, Exit, Layer, Request, RequestResolver, Schema } from "effect"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as TablesRead from "../../src/tables/audit/TablesRead.js"
@@ -77,7 +78,7 @@ const reportOf = <E, R>(test: Effect.Effect<unknown, E, R>) =>
 /** The tables that the report of a test names. It leaves no entry behind, so that none of its loads runs again. */
 const missing = <E, R>(test: Effect.Effect<unknown, E, R>) =>
   Effect.map(
-    reportOf(Effect.zipRight(test, GhostDB.flush)),
+    reportOf(Effect.andThen(test, GhostDB.flush)),
     (report) => /reads the tables? (.*?) without/.exec(report)?.[1] ?? report
   )
 
@@ -251,27 +252,26 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         expect(yield* missing(texts.getOrElseMany(["c", "d"], loader, { lock: true }))).toBe("users")
         const memoized = GhostDB.memoize("f", () => ofUsers, {
           ...options,
-          args: Schema.Tuple(),
+          args: Schema.Tuple([]),
           schema: Schema.String
         })
         expect(yield* missing(memoized())).toBe("users")
         expect(yield* missing(GhostDB.withNamespace(load(ofUsers), "acme"))).toBe("users")
-        expect(yield* missing(Effect.ignore(load(Effect.zipRight(ofUsers, Effect.fail("not found")))))).toBe("users")
+        expect(yield* missing(Effect.ignore(load(Effect.andThen(ofUsers, Effect.fail("not found")))))).toBe("users")
 
         interface Name extends Request.Request<string> {
           readonly _tag: "Name"
           readonly id: string
         }
         const sql = yield* SqlClient.SqlClient
-        const resolver = RequestResolver.makeBatched((requests: ReadonlyArray<Name>) =>
-          Effect.zipRight(
+        const resolver = Requests.makeBatched((requests: ReadonlyArray<Name>) =>
+          Effect.andThen(
             Effect.orDie(sql`select name from users`),
-            Effect.forEach(requests, (request) => Request.succeed(request, "Ann"), { discard: true })
-          )
-        )
+            Effect.forEach(requests, (request) => Requests.succeed(request, "Ann"), { discard: true })
+          ))
         const nameOf = (id: string) => Request.tagged<Name>("Name")({ id })
         const inBatch = <E, R>(read: (id: string) => Effect.Effect<unknown, E, R>) =>
-          Effect.forEach(["x", "y"], read, { batching: true })
+          Effect.forEach(["x", "y"], read, { concurrency: "unbounded" })
         expect(yield* missing(inBatch((id) => load(Effect.request(nameOf(id), resolver))))).toBe("users")
         const declaring = (id: string) => load(Outbox.reads(users.all), Effect.request(nameOf(id), resolver))
         expect(yield* missing(inBatch(declaring))).toBe("")
@@ -297,7 +297,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
           nothing: Effect.void,
           "one table": readsTodos,
           "no rows of one table": Outbox.reads(todos.where({ org_id: [] })),
-          "both tables": Effect.zipRight(readsTodos, Outbox.reads(users.all))
+          "both tables": Effect.andThen(readsTodos, Outbox.reads(users.all))
         }
         for (const [means, { inLoad = Effect.void, own, write }] of Object.entries<Means>(allMeans)) {
           for (const [declared, declare] of Object.entries(declarations)) {
@@ -305,7 +305,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
               const name = `${means}, ${declared}, written ${order}`
               const store = storeOf(own)
               const writeIf = (when: string) => (when === order && write ? write(store) : Effect.void)
-              const read = store.getOrElse("1", Effect.zipRight(Effect.zipRight(inLoad, declare), joined))
+              const read = store.getOrElse("1", Effect.andThen(Effect.andThen(inLoad, declare), joined))
               yield* missing(writeIf("in an earlier test"))
               const found = yield* missing(Effect.all([writeIf("before the load"), read, writeIf("after the load")]))
               const isExcused = declared === "nothing" ? means !== "nothing" : means === "tables: false"
@@ -366,8 +366,8 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
       "a wrong id shows by the entry that a write leaves behind",
       Effect.gen(function* () {
         const renaming = (id: number) =>
-          Effect.zipRight(
-            texts.getOrElse(`${id}`, Effect.zipRight(Outbox.reads(users.where({ id })), ofUsers)),
+          Effect.andThen(
+            texts.getOrElse(`${id}`, Effect.andThen(Outbox.reads(users.where({ id })), ofUsers)),
             run("update users set name = name || '!'")
           )
         expect(yield* reportOf(renaming(1))).toBe("")
@@ -405,7 +405,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
           query("select $1::text::int", "hush"),
           query("select 1 'hush'")
         ]) {
-          const read = storeOf().getOrElse("1", Effect.as(Effect.zipRight(readsTodos, Effect.ignore(failing)), "none"))
+          const read = storeOf().getOrElse("1", Effect.as(Effect.andThen(readsTodos, Effect.ignore(failing)), "none"))
           expect(yield* missing(Effect.provide(read, logger))).toBe("")
         }
         expect(JSON.stringify(lines)).toContain("22P02")
@@ -419,8 +419,8 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         const App = Layer.provideMerge(Outbox.layer([users], noPolls), GhostDB.audited(GhostDBTest))
         const renaming = (id: number) =>
           Effect.provide(
-            Effect.zipRight(
-              texts.getOrElse("1", Effect.zipRight(Outbox.reads(users.where({ id })), ofUsers)),
+            Effect.andThen(
+              texts.getOrElse("1", Effect.andThen(Outbox.reads(users.where({ id })), ofUsers)),
               run("update users set name = name || '!'")
             ),
             App
@@ -438,10 +438,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         const counted: Pool.Pool = Effect.map(pool, ({ abandon, run }) => ({
           abandon,
           run: <Row>(...query: Parameters<typeof run>) =>
-            Effect.zipLeft(
-              run<Row>(...query),
-              Effect.sync(() => sent++)
-            )
+            Effect.tap(run<Row>(...query), () => Effect.sync(() => sent++))
         }))
         const ask = TablesRead.make(counted, [])
         const costs: Array<number> = []
@@ -472,7 +469,7 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
         const outboxes = [start([users, todos]), elsewhere(start([rule]))]
         for (const order of [outboxes, outboxes.toReversed()]) {
           const found = Effect.all([missing(load(joined)), missing(load(readsTodos, joined))])
-          const test = Effect.zipRight(Effect.all(order), Effect.provide(found, logger))
+          const test = Effect.andThen(Effect.all(order), Effect.provide(found, logger))
           expect(yield* Effect.scoped(test)).toEqual(["todos, users", "users"])
         }
         expect(lines).toEqual([])

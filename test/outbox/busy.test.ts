@@ -1,7 +1,7 @@
 /** The triggers and the layer among stalls, large transactions and conflicts, and on a database that is idle. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Duration, Effect, Fiber, Layer, Schema, Clock } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
-import { Duration, Effect, Fiber, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../support/Clocks.js"
 import * as Postgres from "../support/postgres.js"
@@ -38,12 +38,12 @@ const overflows = (...statements: ReadonlyArray<string>) =>
   })
 
 /** A clock that runs by itself, and can skip ahead. */
-const skipping = Effect.map(Effect.clock, (real) => {
+const skipping = Effect.map(Clock.Clock, (real) => {
   const sleepers = new Set<{ readonly end: number; readonly wake: () => void }>()
   let skipped = 0
   const now = () => performance.now() + skipped
   const sleep = (duration: Duration.Duration) =>
-    Effect.async<void>((resume) => {
+    Effect.callback<void>((resume) => {
       const sleeper = { end: now() + Duration.toMillis(duration), wake: () => resume(Effect.void) }
       sleepers.add(sleeper)
     })
@@ -100,7 +100,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         ]
         const write = (rows: ReadonlyArray<string>) =>
           inTransaction(run("set local lock_timeout = 50", ...rows.map((some) => `insert into users ${some}`)))
-        const writing = yield* Effect.fork(Effect.forEach(writers, write, { concurrency: "unbounded" }))
+        const writing = yield* Effect.forkChild(Effect.forEach(writers, write, { concurrency: "unbounded" }))
         // The stall ends 0.6 seconds after the first writer has met it, however slow this process is.
         yield* holder(
           run(`do $$ begin
@@ -188,7 +188,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           // The lock holds the second transaction between its write and its trigger, while the first dooms it.
           const update = `with changed as (update users set name = 'b' where ${rows} returning 1)
             select pg_advisory_xact_lock(least(count(*), 1))::text from changed`
-          const second = yield* Effect.fork(Effect.flip(inTransaction(run(...reads, update))))
+          const second = yield* Effect.forkChild(Effect.flip(inTransaction(run(...reads, update))))
           yield* Effect.all([hasSessions("wait_event = 'advisory'"), commit])
           assert.match(messagesOf(yield* Fiber.join(second)), /could not serialize/)
           assert.isFalse(yield* hasLost)
@@ -215,7 +215,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* run(Outbox.migration([ofUsers("idle")]))
         yield* Layer.build(Outbox.layer([ofUsers("idle")], noPolls)).pipe(
           Effect.provideService(SqlClient.SqlClient, client),
-          Effect.withClock(clock)
+          Effect.provideService(Clock.Clock, clock)
         )
         yield* Effect.all([hasAnswered("as snapshot", 1), skip(5000), hasAnswered("last_loss", 2)])
         const queries = answered.length

@@ -1,5 +1,5 @@
 /** Processes of the service in `roles.ts` that have different caches on one database. */
-import { Context, Duration, Effect, Exit, Layer, Logger, Scope } from "effect"
+import { Context, Duration, Effect, Exit, Layer, Logger, Scope, Clock, Latch } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Service from "../../src/core/backend/Service.js"
@@ -8,7 +8,7 @@ import * as Clocks from "../support/Clocks.js"
 import { create, members } from "./roles.js"
 import { clusterLayer, noPolls, run } from "./support.js"
 
-export const migrated = Effect.zipRight(create(), run(Outbox.migration([members])))
+export const migrated = Effect.andThen(create(), run(Outbox.migration([members])))
 
 /** Three nodes in memory, whose clients take them for servers at this address. */
 export const cacheAt = (address: string) =>
@@ -18,7 +18,7 @@ export const cacheAt = (address: string) =>
       Object.assign(Service.backendOf(client).context, { isInProcess: false, address: () => address })
       return client
     })
-    return { cluster, layer: Layer.scoped(GhostDB, client) }
+    return { cluster, layer: Layer.effect(GhostDB, client) }
   })
 
 /**
@@ -30,27 +30,24 @@ export const processOf = <E>(
   tables: ReadonlyArray<Outbox.Rule> = [members]
 ) =>
   Effect.gen(function* () {
-    const [real, polled, checks] = [yield* Effect.clock, yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+    const [real, polled, checks] = [yield* Clock.Clock, yield* Latch.make(), yield* Latch.make()]
     let skipped = 0n
     const clock = Clocks.make({
       wall: Date.now,
-      monotonic: () => real.unsafeCurrentTimeNanos() + skipped,
+      monotonic: () => real.monotonicTimeNanosUnsafe() + skipped,
       sleep: (time) => {
         const millis = Duration.toMillis(time)
-        if (millis === checkInterval) return Effect.zipRight(real.sleep(Duration.millis(20)), checks.await)
+        if (millis === checkInterval) return Effect.andThen(real.sleep(Duration.millis(20)), checks.await)
         if (millis < 200) return real.sleep(time)
-        return Effect.zipRight(millis === 3_600_000 ? polled.open : Effect.void, Effect.never)
+        return Effect.andThen(millis === 3_600_000 ? polled.open : Effect.void, Effect.never)
       }
     })
     const lines: Array<string> = []
-    const logger = Logger.replace(
-      Logger.defaultLogger,
-      Logger.make(({ message }) => void lines.push(String(message)))
-    )
+    const logger = Logger.layer([Logger.make(({ message }) => void lines.push(String(message)))])
     const scope = yield* Effect.acquireRelease(Scope.make(), (own) => Scope.close(own, Exit.void))
-    const client = yield* Scope.extend(Layer.build(cache.layer), scope)
+    const client = yield* Scope.provide(Layer.build(cache.layer), scope)
     const on = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(Effect.provide(effect, client), logger)
-    yield* on(Effect.withClock(Scope.extend(Layer.build(Outbox.layer(tables, noPolls)), scope), clock))
+    yield* on(Effect.provideService(Scope.provide(Layer.build(Outbox.layer(tables, noPolls)), scope), Clock.Clock, clock))
     yield* polled.await
     const idleForAnHour = Effect.sync(() => {
       skipped += 3_600_000_000_000n

@@ -1,7 +1,7 @@
 /** A layer inspects its rules only when the catalog has changed, and misses no change by that. */
-import { SqlClient } from "@effect/sql"
-import { assert, describe, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Effect } from "effect"
+import { assert, describe, layer } from "@effect/vitest"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Fingerprint from "../../src/outbox/check/Fingerprint.js"
 import * as Installation from "../../src/outbox/check/Installation.js"
@@ -33,7 +33,7 @@ const migration = Outbox.migration(rules)
 
 /** A reader that has read the installation once, with the statements that it sends from then on. */
 const prepared = Effect.gen(function* () {
-  yield* Effect.zipRight(schema, run(migration))
+  yield* Effect.andThen(schema, run(migration))
   const send = Session.withoutTimeout(Pool.ofClient(yield* SqlClient.SqlClient))
   const sent: Array<string> = []
   const query: LostCommits.Query<unknown> = (text, ...parameters) => {
@@ -147,7 +147,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("keeps nothing of a change that came and went between its two queries", () =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(schema, run(migration))
+        yield* Effect.andThen(schema, run(migration))
         const send = Session.withoutTimeout(Pool.ofClient(yield* SqlClient.SqlClient))
         const reader = Installation.reader(undefined, rules)
         // Only the inspection has a parameter.
@@ -163,9 +163,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("follows a write at once if the function of any rule has gone", () =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(schema, startIdle(rules))
+        yield* Effect.andThen(schema, startIdle(rules))
         const other = yield* session()
-        const write = Effect.zipRight(
+        const write = Effect.andThen(
           other.sql.unsafe(`drop function ${noter} cascade`),
           run("insert into todos values (1)")
         )

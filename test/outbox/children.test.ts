@@ -1,10 +1,10 @@
 /** On an audited layer, a load that names a row's children by their own ids gets a warning, and its test passes. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Layer, type Scope } from "effect"
 import { describe, expect, it, layer } from "@effect/vitest"
 import { eq, relations } from "drizzle-orm"
 import { integer, pgTable } from "drizzle-orm/pg-core"
 import { drizzle } from "drizzle-orm/pglite"
-import { Effect, Layer, type Scope } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
@@ -151,7 +151,7 @@ const withDriver = <D extends Outbox.Driver, R>(
         const raw = yield* connect
         for (const text of [...schema, Outbox.migration(tables)]) yield* Drivers.promised(() => Drivers.exec(raw, text))
         const driver: Outbox.Driver = yield* Drivers.secondPool(raw)
-        yield* Effect.zipRight(Layer.build(Outbox.layer(tables, { ...noPolls, driver })), isStarted)
+        yield* Effect.andThen(Layer.build(Outbox.layer(tables, { ...noPolls, driver })), isStarted)
         yield* test(Outbox.driver(raw))
       }),
     GhostDB.audited(TestCluster.layer())

@@ -1,9 +1,9 @@
 /** One cache takes a declared table's notes, and layers with other caches are guests. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import { SqlClient } from "@effect/sql"
-import { describe, expect, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Effect, Layer } from "effect"
+import { describe, expect, layer } from "@effect/vitest"
 import { GhostDB, GhostDBMemory, GhostDBOff, GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Notes from "../../src/outbox/apply/Notes.js"
@@ -35,9 +35,9 @@ import { withLimits } from "./timeLimits.js"
 const set = (to: string) => run(`update members set role = '${to}'`)
 
 /** The role after all committed changes. */
-const latestRole = Effect.zipRight(Outbox.awaitApplied, role)
+const latestRole = Effect.andThen(Outbox.awaitApplied, role)
 
-const becomesCached = until(Effect.zipRight(Outbox.awaitApplied, isCached()))
+const becomesCached = until(Effect.andThen(Outbox.awaitApplied, isCached()))
 
 /** A writer checks the installation after such a statement. */
 const check = withSingleWrites(run("drop table if exists other"))
@@ -59,13 +59,13 @@ const inProcess = { GhostDBTest, GhostDBMemory: GhostDBMemory(), GhostDBOff }
 const apart = (cache: Parameters<typeof processOf>[0]) =>
   Effect.gen(function* () {
     const on = yield* session(undefined, { maxConnections: 4, host: "localhost" })
-    const process = yield* on(Effect.zipRight(track, processOf(cache)))
+    const process = yield* on(Effect.andThen(track, processOf(cache)))
     return Object.assign(<A, E, R>(effect: Effect.Effect<A, E, R>) => on(process(effect)), { ...process })
   })
 
 const writes = {
   "a library's transaction": (to: string) => Transactions.around(set(to)),
-  awaitApplied: (to: string) => Effect.zipRight(set(to), Outbox.awaitApplied),
+  awaitApplied: (to: string) => Effect.andThen(set(to), Outbox.awaitApplied),
   "a tracked transaction": (to: string) => inTransaction(set(to)),
   "hundreds of notes": (to: string) =>
     Transactions.around(run(`do $$ begin for n in 1..300 loop update members set role = '${to}'; end loop; end $$`))
@@ -108,7 +108,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const after = yield* third(entries)
         expect(yield* (yield* processOf(production))(warm)).toEqual(after)
         // The stand-in learns of the return from its next look, although that finds no note.
-        yield* Effect.zipRight(set("owner"), third(Outbox.awaitApplied))
+        yield* Effect.andThen(set("owner"), third(Outbox.awaitApplied))
         expect(yield* standIn(Effect.all([latestRole, isCached()]))).toEqual(["owner", false])
       })
     }
@@ -141,7 +141,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     }
 
     test("the database itself refuses to delete or postpone a note under a former epoch", function* () {
-      yield* Effect.zipRight(setUp, set("admin"))
+      yield* Effect.andThen(setUp, set("admin"))
       const query = Session.make(Pool.ofClient(yield* SqlClient.SqlClient))
       const found = yield* Installation.reader(undefined, [members])(query)
       const under = (epoch: string) =>
@@ -186,7 +186,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     test("a cache that has restarted empty with its service gets the claim back", function* () {
       const { first, other } = yield* setUp
-      yield* Effect.zipRight(first.stop, processOf(other))
+      yield* Effect.andThen(first.stop, processOf(other))
       expect(yield* (yield* processOf(yield* cacheAt("production")))(isCached())).toBe(true)
       expect(yield* (yield* processOf(yield* cacheAt("production")))(isCached())).toBe(false)
     })
@@ -215,7 +215,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     test("a cache at the holder's address leaves it alone once it has seen it run", function* () {
       yield* setUp
       const guest = yield* processOf(yield* cacheAt("production"))
-      yield* Effect.zipRight(run(`update ${notes}_layers set seen = now()`), withLimits({ claim: 0 }, guest(check)))
+      yield* Effect.andThen(run(`update ${notes}_layers set seen = now()`), withLimits({ claim: 0 }, guest(check)))
       expect(yield* guest(isCached())).toBe(false)
     })
 
@@ -237,9 +237,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     test("the statement of the warning hands the claim over for good", function* () {
       const { first, other, production } = yield* setUp
       const guest = yield* processOf(other)
-      yield* Effect.zipRight(guest.stop, run(/stops the other cache from caching, run: (.*)/.exec(guest.log())![1]!))
+      yield* Effect.andThen(guest.stop, run(/stops the other cache from caching, run: (.*)/.exec(guest.log())![1]!))
       const heir = yield* processOf(other)
-      yield* Effect.zipRight(heir(warm), set("admin"))
+      yield* Effect.andThen(heir(warm), set("admin"))
       expect(yield* heir(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
       for (const former of [first, yield* processOf(production)])
         expect(yield* former(Effect.all([latestRole, isCached()]))).toEqual(["admin", false])
@@ -250,7 +250,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       yield* first.stop
       const later = yield* processOf(other)
       const page = readFileSync(join(root, "examples/guide/outbox-administration.md"), "utf8")
-      yield* Effect.zipRight(
+      yield* Effect.andThen(
         run(/^update ghostdb\.ghostdb_outbox_claims [^`]*/m.exec(page)![0].replace("todos", "members")),
         later(check)
       )
@@ -270,7 +270,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       const { first, other } = yield* setUp
       const guest = yield* processOf(other)
       // One check follows its start. The missing column shows when that is over.
-      yield* Effect.zipRight(run("alter table members rename id to key"), guest.checks.open)
+      yield* Effect.andThen(run("alter table members rename id to key"), guest.checks.open)
       yield* until(() => guest.log().includes("not recorded"))
       yield* Effect.all([run("alter table members rename key to id"), first.stop])
       yield* guest(until(isCached()))
@@ -289,7 +289,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       yield* migrated
       const all = yield* Effect.forEach([1, 2, 3], () => processOf({ layer: Layer.fresh(GhostDBTest) }))
       for (const [at, one] of all.entries()) {
-        yield* Effect.zipRight(one(warm), set(`${at}`))
+        yield* Effect.andThen(one(warm), set(`${at}`))
         expect([yield* one(latestRole), yield* count(), one.log()]).toEqual([`${at}`, 0, ""])
       }
     })
@@ -297,7 +297,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     const inMemory = Effect.suspend(() => processOf({ layer: GhostDBMemory() }))
 
     test("a second GhostDBMemory is a guest, and takes over when the first has stopped", function* () {
-      const first = yield* Effect.zipRight(migrated, inMemory)
+      const first = yield* Effect.andThen(migrated, inMemory)
       const before = yield* first(warm)
       const second = yield* inMemory
       expect([yield* second(isCached()), second.log()]).toEqual([false, expect.stringContaining("is a guest")])
@@ -311,8 +311,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     })
 
     test("the next GhostDBMemory caches at once after a clean stop, also of an idle layer", function* () {
-      const first = yield* Effect.zipRight(migrated, inMemory)
-      const second = yield* Effect.zipRight(first.stop, inMemory)
+      const first = yield* Effect.andThen(migrated, inMemory)
+      const second = yield* Effect.andThen(first.stop, inMemory)
       expect([yield* second(isCached()), second.log()]).toEqual([true, ""])
       yield* Effect.all([
         run(`update ${notes}_layers set seen = seen - interval '1 hour'`),
@@ -324,24 +324,24 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     })
 
     test("a GhostDBMemory that was paused while a script took its notes has no old value", function* () {
-      const service = yield* Effect.zipRight(migrated, inMemory)
-      yield* Effect.zipRight(service(warm), lapse)
+      const service = yield* Effect.andThen(migrated, inMemory)
+      yield* Effect.andThen(service(warm), lapse)
       const script = yield* inMemory
-      yield* Effect.zipRight(script(writes.awaitApplied("admin")), script.stop)
+      yield* Effect.andThen(script(writes.awaitApplied("admin")), script.stop)
       expect([yield* count(), yield* service(latestRole), yield* service(isCached())]).toEqual([0, "admin", true])
     })
 
     test("two layers on one GhostDBMemory are one cache", function* () {
       const shared = { layer: Layer.succeedContext(yield* Layer.build(GhostDBMemory())) }
-      const all = yield* Effect.all([Effect.zipRight(migrated, processOf(shared)), processOf(shared)])
+      const all = yield* Effect.all([Effect.andThen(migrated, processOf(shared)), processOf(shared)])
       expect([yield* all[1](isCached()), ...all.map((one) => one.log())]).toEqual([true, "", ""])
     })
 
     test("a running GhostDBMemory makes no guest of a cache on a server, of a test or of GhostDBOff", function* () {
-      const memory = yield* Effect.zipRight(migrated, inMemory)
+      const memory = yield* Effect.andThen(migrated, inMemory)
       for (const cache of [{ layer: GhostDBOff }, { layer: Layer.fresh(GhostDBTest) }, yield* cacheAt("production")])
         expect((yield* processOf(cache)).log()).toBe("")
-      expect(yield* memory(Effect.zipRight(Outbox.awaitApplied, isCached()))).toBe(false)
+      expect(yield* memory(Effect.andThen(Outbox.awaitApplied, isCached()))).toBe(false)
     })
 
     test("neither a test nor GhostDBOff makes a guest of GhostDBMemory", function* () {
@@ -354,24 +354,24 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       const named = Outbox.table("members", { id: "integer" }, { cache: "preview" })
       yield* run(Outbox.migration([named]))
       const preview = yield* processOf(other, [named])
-      yield* Effect.zipRight(preview(warm), set("admin"))
+      yield* Effect.andThen(preview(warm), set("admin"))
       for (const one of [preview, first])
         expect([yield* one(latestRole), yield* one(isCached()), one.log()]).toEqual(["admin", true, ""])
     })
 
     test("a layer goes on without the claims, and finds them again after a migration", function* () {
       const { first, other } = yield* setUp
-      yield* Effect.zipRight(run(`drop table ${notes}_claims`), set("admin"))
+      yield* Effect.andThen(run(`drop table ${notes}_claims`), set("admin"))
       expect(yield* first(Effect.all([latestRole, isCached()]))).toEqual(["admin", true])
       const before = yield* first(entries)
-      yield* Effect.zipRight(run(Outbox.migration([members])), first.checks.open)
-      yield* until(Effect.map(Effect.zipRight(first(Outbox.awaitApplied), count("true", `${notes}_claims`)), Boolean))
+      yield* Effect.andThen(run(Outbox.migration([members])), first.checks.open)
+      yield* until(Effect.map(Effect.andThen(first(Outbox.awaitApplied), count("true", `${notes}_claims`)), Boolean))
       expect([yield* (yield* processOf(other))(isCached()), yield* first(entries)]).toEqual([false, before])
     })
 
     test("a layer that has been idle does not wake the database to release its claim", function* () {
       const { first } = yield* setUp
-      yield* Effect.zipRight(first.idleForAnHour, first.stop)
+      yield* Effect.andThen(first.idleForAnHour, first.stop)
       expect(yield* count("true", `${notes}_layers`)).toBe(1)
     })
 
@@ -380,7 +380,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       yield* run("grant usage on schema ghostdb to public", Outbox.migration([]))
       yield* run(`grant select on ${notes} to backup`, "grant select on all sequences in schema ghostdb to backup")
       yield* run("alter default privileges grant all on tables to stranger", "create publication whole for all tables")
-      yield* Effect.zipRight(migrated, run(`grant select, update, delete on ${notes} to service`))
+      yield* Effect.andThen(migrated, run(`grant select, update, delete on ${notes} to service`))
       const [service, stranger] = [yield* session(), yield* session()]
       yield* Effect.all([service(run("set role service")), stranger(run("set role stranger"))])
       yield* service(processOf(yield* cacheAt("production")))

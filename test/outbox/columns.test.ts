@@ -51,7 +51,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const [first, second] = [yield* guardedProcess(tables), yield* guardedProcess(tables)]
         const others = Effect.all([second.check, first.check, Effect.scoped(guardedProcess(tables))])
         for (const [statements, missed] of migrations) {
-          const migrate = Effect.zipRight(run(...statements), first.check)
+          const migrate = Effect.andThen(run(...statements), first.check)
           expect(yield* first.run(missedAfter(readers, migrate)), statements[0]).toBe(missed)
           expect(yield* first.run(missedAfter(readers, others)), statements[0]).toBe("")
         }
@@ -63,7 +63,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* create("plain")
         const withoutChecks = yield* guardedProcess(tables)
         for (const [statements, missed] of migrations) {
-          const deploy = Effect.zipRight(run(...statements), Effect.scoped(guardedProcess(tables)))
+          const deploy = Effect.andThen(run(...statements), Effect.scoped(guardedProcess(tables)))
           expect(yield* withoutChecks.run(missedAfter(readers, deploy)), statements[0]).toBe(missed)
         }
       }).pipe(inDatabase)

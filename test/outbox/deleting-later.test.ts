@@ -1,8 +1,8 @@
 /** A writer returns when the cache has confirmed its notes, which are deleted behind it. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Fiber, Layer, Latch } from "effect"
 import { describe, expect, it, layer } from "@effect/vitest"
 import { PGlite } from "@electric-sql/pglite"
-import { Effect, Fiber, Layer } from "effect"
 import { GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
@@ -40,12 +40,12 @@ import { setLimits } from "./timeLimits.js"
 const startLayer = (firstRemoval: Effect.Effect<unknown> = Effect.void) =>
   Effect.gen(function* () {
     const { sql } = yield* session(undefined, { maxConnections: 2 })
-    const [mayDelete, steps] = [yield* Effect.makeLatch(), [] as Array<string>]
+    const [mayDelete, steps] = [yield* Latch.make(), [] as Array<string>]
     const reserve = Effect.map(sql.reserve, (connection) => ({
       executeUnprepared: (text: string, parameters: ReadonlyArray<unknown>) => {
         const name = /'(\w+)'::text\) as answer/.exec(text)?.[1] ?? text
         return (name === "remove" ? mayDelete.await : Effect.void).pipe(
-          Effect.zipRight(connection.executeUnprepared(text, parameters, undefined)),
+          Effect.andThen(connection.executeUnprepared(text, parameters, undefined)),
           Effect.tap(() => Effect.sync(() => steps.push(name)))
         )
       }
@@ -75,7 +75,7 @@ const insert = (id: number) => `insert into users values (${id})`
 
 const single = (id: number) => withSingleWrites(run(insert(id)))
 
-const tracked = (id: number) => Effect.zipRight(track, inTransaction(run(insert(id))))
+const tracked = (id: number) => Effect.andThen(track, inTransaction(run(insert(id))))
 
 const pool = Effect.gen(function* () {
   return yield* pgPool((yield* Server).url.replace(/postgres$/, yield* value("current_database()")))
@@ -97,14 +97,14 @@ const ways = {
 
 /** Gives the fiber of a writer whose peek has met its note while another applies it. It ends with its cached keys. */
 const meeting = Effect.gen(function* () {
-  const mayAnswer = yield* Effect.makeLatch()
+  const mayAnswer = yield* Latch.make()
   const outbox = yield* startLayer(mayAnswer.await)
   yield* Effect.addFinalizer(() => mayAnswer.open)
   yield* fill(users, [1])
-  const hasWritten = yield* Effect.makeLatch()
+  const hasWritten = yield* Latch.make()
   const write = Transactions.around(Effect.all([run(insert(1)), hasWritten.open, outbox.has("cache", 1)]))
-  const writer = yield* Effect.fork(Effect.zipRight(write, cached(users, [1])))
-  yield* Effect.all([hasWritten.await, Effect.fork(Transactions.around(Effect.void)), outbox.has("wait", 2)])
+  const writer = yield* Effect.forkChild(Effect.andThen(write, cached(users, [1])))
+  yield* Effect.all([hasWritten.await, Effect.forkChild(Transactions.around(Effect.void)), outbox.has("wait", 2)])
   return { ...outbox, mayAnswer, writer }
 })
 
@@ -134,7 +134,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             yield* write(id)
             expect([steps.splice(0), yield* cached(users, [id]), yield* count()]).toEqual([trips, [], id])
           }
-          yield* Effect.zipRight(mayDelete.open, drained)
+          yield* Effect.andThen(mayDelete.open, drained)
           expect(steps.length).toBeLessThan(ids.length)
         }).pipe(isolated())
       )
@@ -171,8 +171,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         Effect.gen(function* () {
           const sharing = Outbox.rule({ name: "sharing", table: "users", tags: () => [] })
           yield* Effect.all([track, startIdle([sharing]), fill(users, [1])])
-          const [hasBegun, mayWrite] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-          const writer = yield* Effect.fork(inTransaction(Effect.all([hasBegun.open, mayWrite.await, run(insert(1))])))
+          const [hasBegun, mayWrite] = [yield* Latch.make(), yield* Latch.make()]
+          const writer = yield* Effect.forkChild(inTransaction(Effect.all([hasBegun.open, mayWrite.await, run(insert(1))])))
           yield* Effect.all([hasBegun.await, startLayer(), mayWrite.open, Fiber.join(writer)])
           expect(yield* cached(users, [1])).toEqual([])
         }).pipe(isolated())
@@ -200,7 +200,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             if (!text.includes("'lease'") || leased !== undefined) return query
             return Effect.gen(function* () {
               const id = ++writes
-              const rows = yield* Effect.zipRight(other(run(insert(id))), query)
+              const rows = yield* Effect.andThen(other(run(insert(id))), query)
               // A take finds nothing if the notes of its poll have been deleted since. The next one then counts.
               const isOwn = `select bool_or(data::text like '%"${id}"%') from ${notes} where due > '-infinity'`
               leased ??= (yield* other(value(isOwn))) ?? undefined
@@ -210,7 +210,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }))
         const client = { ...sql, reserve, withoutTransforms: () => sql } as never
         yield* Effect.provideService(start([ofUsers()]), SqlClient.SqlClient, client)
-        while (leased === undefined && writes < 100) yield* Effect.zipRight(run(insert(++writes)), drained)
+        while (leased === undefined && writes < 100) yield* Effect.andThen(run(insert(++writes)), drained)
         expect(leased).toBe("false")
       }).pipe(isolated())
     )
@@ -226,8 +226,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("does not apply the undeleted notes of its process again", () =>
       Effect.gen(function* () {
         const { steps } = yield* startLayer()
-        const [hasBegun, mayEnd] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-        const long = yield* Effect.fork(Transactions.around(Effect.zipRight(hasBegun.open, mayEnd.await)))
+        const [hasBegun, mayEnd] = [yield* Latch.make(), yield* Latch.make()]
+        const long = yield* Effect.forkChild(Transactions.around(Effect.andThen(hasBegun.open, mayEnd.await)))
         yield* Effect.all([hasBegun.await, tracked(1), single(2), mayEnd.open, Fiber.join(long)])
         expect(steps).toEqual(["cache", "wait", "cache", "wait"])
       }).pipe(isolated())

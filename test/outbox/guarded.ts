@@ -1,5 +1,5 @@
 /** A process with a layer's trusted tables and nothing that runs by itself, so a test decides when it checks the catalog. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
 import { Effect } from "effect"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
 import type * as Outbox from "effect-ghostdb/Outbox"
@@ -31,11 +31,11 @@ export const guardedProcess = Effect.fnUntraced(function* (rules: ReadonlyArray<
   const guard = yield* TrustedTables.make({ rules, backend, health, installation: yield* read, trustsRestarts })
   const [all, cache] = [Effect.succeed(undefined), backend.context]
   yield* Outboxes.add({ all, fromNow: () => all, warn: health.warn, clients: [cache], cache, tables: guard.tables })
-  yield* Effect.zipRight(guard.start(Effect.void), nextMillisecond)
+  yield* Effect.andThen(guard.start(Effect.void), nextMillisecond)
   return {
     client,
     /** Checks the database of the caller's SQL client. */
-    check: Effect.zipRight(Effect.flatMap(read, guard.onChecked), nextMillisecond),
+    check: Effect.andThen(Effect.flatMap(read, guard.onChecked), nextMillisecond),
     run: <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provideService(effect, GhostDB, client)
   }
 })

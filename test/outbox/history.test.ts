@@ -2,9 +2,9 @@
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Duration, Effect, Layer, Schedule, Latch, Clock } from "effect"
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Duration, Effect, Layer, Schedule } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
@@ -115,7 +115,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }
         for (const [name, change] of Object.entries(changes)) {
           yield* Effect.all([cacheAdmin, change])
-          const read = Effect.zipRight(Layer.build(Outbox.layer([members], noPolls)), role)
+          const read = Effect.andThen(Layer.build(Outbox.layer([members], noPolls)), role)
           assert.strictEqual(yield* Effect.scoped(read), "reader", name)
         }
       }).pipe(isolated())
@@ -134,7 +134,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const after = (statement: string, table: Outbox.Rule = members) =>
           Effect.scoped(
             Effect.all([run(statement), Layer.build(Outbox.layer([table], noPolls))]).pipe(
-              Effect.zipRight(Effect.zipLeft(role, warm))
+              Effect.andThen(Effect.tap(role, () => warm))
             )
           )
         const other = Outbox.table("members", { id: "integer", role: "text" })
@@ -151,10 +151,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const inDatabase = <A, E, R>(name: string, effect: Effect.Effect<A, E, R>) =>
           Effect.scoped(on(server, name)(effect))
         yield* run("create database original")
-        yield* inDatabase("original", Effect.zipRight(create(), inService(warm)))
+        yield* inDatabase("original", Effect.andThen(create(), inService(warm)))
         yield* run("create database copy template original")
         yield* inDatabase("original", cacheAdmin)
-        assert.strictEqual(yield* inDatabase("copy", inService(Effect.zipLeft(role, warm))), "reader")
+        assert.strictEqual(yield* inDatabase("copy", inService(Effect.tap(role, () => warm))), "reader")
         assert.strictEqual(yield* inDatabase("original", inService(role)), "admin")
       }).pipe(isolated())
     )
@@ -178,11 +178,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       it.effect(`has none after ${what}, while the cache takes reads but no invalidation`, () =>
         Effect.gen(function* () {
           const client = yield* GhostDB
-          const isUp = yield* Effect.makeLatch(true)
+          const isUp = yield* Latch.make(true)
           const slow: typeof client = {
             ...client,
             put: (key, ...rest) =>
-              (key.includes("tag:") ? isUp.await : Effect.void).pipe(Effect.zipRight(client.put(key, ...rest)))
+              (key.includes("tag:") ? isUp.await : Effect.void).pipe(Effect.andThen(client.put(key, ...rest)))
           }
           yield* Effect.gen(function* () {
             yield* Effect.all([create(), cacheAdmin, change, isUp.close])
@@ -198,7 +198,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("has none after a failover or a crash has lost commits, with a running process or without", () =>
       Effect.gen(function* () {
         const primary = yield* Postgres.startCopy({})
-        yield* Effect.scoped(on(primary)(Effect.zipRight(create(), inService(warm))))
+        yield* Effect.scoped(on(primary)(Effect.andThen(create(), inService(warm))))
         const [first, second] = yield* Effect.all([Postgres.replicaOf(primary), Postgres.replicaOf(primary)])
         for (const standby of [first, second]) yield* Effect.scoped(on(standby)(run("select pg_promote()")))
         yield* Effect.scoped(on(primary)(cacheAdmin))
@@ -250,7 +250,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           for (const table of others) yield* inService(isStarted, [table])
           const before = yield* inService(warm)
           const deploys = [members, ...others, members].map((table) => serve([table]))
-          yield* Effect.scoped(Effect.zipRight(Effect.all(deploys, { concurrency: "unbounded" }), isStarted))
+          yield* Effect.scoped(Effect.andThen(Effect.all(deploys, { concurrency: "unbounded" }), isStarted))
           assert.deepStrictEqual(yield* inService(warm), before)
         }).pipe(asDeployer)
       }).pipe(isolated())
@@ -266,7 +266,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         })
         yield* create()
         const before = yield* Effect.gen(function* () {
-          yield* Effect.withClock(serve(), clock)
+          yield* Effect.provideService(serve(), Clock.Clock, clock)
           const before = yield* warm
           yield* cache.delete([markKey])
           yield* until(Effect.map(cache.get(markKey), ({ _tag }) => _tag === "Hit"))

@@ -29,7 +29,7 @@ const table = ignoring(["team"])
 const readers = readersOf({ all: table.all, first: table.where({ id: 1 }), second: table.where({ id: 2 }) })
 
 const prepare = (...rules: ReadonlyArray<Outbox.Rule>) =>
-  Effect.zipRight(run("insert into users values (1), (2)"), startIdle([table, ...rules]))
+  Effect.andThen(run("insert into users values (1), (2)"), startIdle([table, ...rules]))
 
 const rename = "update users set name = 'Ann' where id = 1"
 
@@ -56,7 +56,7 @@ describe("ignoredColumns", () => {
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a table with ignored columns", (it) => {
     it.effect("keeps its entries after bookkeeping, and only then", () =>
-      Effect.zipRight(
+      Effect.andThen(
         prepare(),
         expectMisses(readers, {
           "update users set team = 'a' where id = 1": "",
@@ -81,7 +81,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("warns once of a column that has gone, and goes on", () =>
       Effect.gen(function* () {
         const drop = run("alter table users drop team", "drop table if exists absent")
-        const ofRunning = yield* logOf(Effect.zipRight(prepare(), drop))
+        const ofRunning = yield* logOf(Effect.andThen(prepare(), drop))
         const ofStart = yield* logOf(Effect.scoped(Layer.build(Outbox.layer([table]))))
         for (const log of [ofRunning, ofStart]) expect(log.match(/"users" has no column "team"/g)).toHaveLength(1)
         yield* expectMisses(readers, { [rename]: "all first", "update users set name = name where id = 1": "" })
@@ -99,7 +99,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           "create table teams (id int, seen int, visits int)",
           "create table posts (id int, author int, views int, likes int)"
         )
-        yield* Effect.zipRight(track, prepare(teams, posts, postsByAuthor))
+        yield* Effect.andThen(track, prepare(teams, posts, postsByAuthor))
         const declare = Outbox.reads(table.all, teams.all, posts.where({ id: 1 }), postsByAuthor.where({ author: 1 }))
         const findings = {
           name: "",
@@ -125,8 +125,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* prepare()
           const commit = yield* leaveOpen(rename)
           // The layer sees a later transaction end, so the other writer's is no longer a recent one.
-          yield* Effect.zipRight(run("select txid_current()::text"), Outbox.awaitApplied)
-          assert.strictEqual(yield* missedAfter(readers, Effect.zipRight(commit, write)), "all first")
+          yield* Effect.andThen(run("select txid_current()::text"), Outbox.awaitApplied)
+          assert.strictEqual(yield* missedAfter(readers, Effect.andThen(commit, write)), "all first")
         }).pipe(isolated())
       )
     }

@@ -1,6 +1,7 @@
 /** The marks of declared tables, without a database: what has changed, when a process finds it, and which step the cache refuses. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Exit, Fiber, Layer, Logger, Option, Schema, Scope, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Context, Effect, Exit, Fiber, Layer, Logger, Option, Schema, Scope, Latch } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as FailOpen from "../../src/core/backend/FailOpen.js"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
@@ -63,7 +64,7 @@ const layerOf = (tableStates: ReadonlyArray<Reconciler.TableState>, client = rea
     const done: Array<Step> = []
     const as = <A, E>(step: Step, request: Effect.Effect<A, E>) =>
       Effect.suspend(() => ahead.get(step) ?? Effect.void).pipe(
-        Effect.zipRight(request),
+        Effect.andThen(request),
         Effect.tap(Effect.sync(() => done.push(step)))
       )
     const isMark = (key = "") => !ReservedKeys.isTagVersion(key)
@@ -75,14 +76,14 @@ const layerOf = (tableStates: ReadonlyArray<Reconciler.TableState>, client = rea
     }
     const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
     const health = yield* Health.make([], 200)
-    const marks = yield* Scope.extend(Reconciler.make({ backend: watched, health, tableStates }), scope)
+    const marks = yield* Scope.provide(Reconciler.make({ backend: watched, health, tableStates }), scope)
     return { ...marks, ahead, done, hits, close: Scope.close(scope, Exit.void) }
   })
 
 /** Starts a process, and stores the entries. */
 const running = Effect.gen(function* () {
   const [first, other] = [yield* layerOf(before), yield* reader]
-  yield* Effect.zipRight(first.start(Effect.void), other.fill)
+  yield* Effect.andThen(first.start(Effect.void), other.fill)
   first.done.length = 0
   return { first, other }
 })
@@ -90,13 +91,13 @@ const running = Effect.gen(function* () {
 /** The entries that are left after a process has started with these findings. */
 const leftBy = (findings: ReadonlyArray<Reconciler.TableState>) =>
   Effect.flatMap(layerOf(findings), ({ close, hits, start }) =>
-    Effect.zipRight(Effect.zipRight(start(Effect.void), close), hits)
+    Effect.andThen(Effect.andThen(start(Effect.void), close), hits)
   )
 
 const inCluster = <A, E>(test: Effect.Effect<A, E, TestCluster | Scope.Scope>) =>
   Effect.scoped(test).pipe(
     Effect.provide(TestCluster.layer({ nodes: 1 })),
-    Effect.provide(Logger.remove(Logger.defaultLogger))
+    Effect.provide(Logger.layer([]))
   )
 
 /** Runs a test once without a fault, and once for each step that the cache refuses. They wait for their retries together. */
@@ -107,7 +108,7 @@ const markKeys = before.flatMap(({ marks }) => marks.map(({ key }) => key))
 
 const minute = Effect.all([settle, TestClock.adjust("1 minute"), settle])
 
-const refusal = Effect.dieMessage("refused")
+const refusal = Effect.die(new Error("refused"))
 
 describe.each(Object.entries(changes))("if a table has changed in %s", (name, findings) => {
   const left = name === "nothing" ? "first,second" : "second"
@@ -122,7 +123,7 @@ describe.each(Object.entries(changes))("if a table has changed in %s", (name, fi
         if (refused !== "none") next.ahead.set(refused, refusal)
         const seen = [yield* next.hits]
         const backlog = Effect.map(Effect.all([next.hits, other.hits]), (hits) => seen.push(...hits))
-        const started = yield* Effect.fork(next.start(backlog))
+        const started = yield* Effect.forkChild(next.start(backlog))
         yield* settle
         // A mark that cannot be recorded only costs the next process a miss.
         if (refused !== "record") next.ahead.clear()
@@ -133,7 +134,7 @@ describe.each(Object.entries(changes))("if a table has changed in %s", (name, fi
         yield* until(Effect.sync(() => next.done.includes("record")))
         yield* other.fill
         expect([refused, yield* next.hits, yield* leftBy(findings)]).toEqual([refused, leftLater, leftLater])
-        yield* Effect.zipRight(next.close, other.fill)
+        yield* Effect.andThen(next.close, other.fill)
         expect([refused, yield* next.hits]).toEqual([refused, "first,second"])
       })
     )
@@ -152,7 +153,7 @@ describe.each(Object.entries(changes))("if a table has changed in %s", (name, fi
         if (name === "nothing") expect(first.done).toEqual([])
         else yield* until(Effect.sync(() => first.done.includes("record")))
         expect([refused, yield* other.hits]).toEqual([refused, left])
-        yield* Effect.zipRight(other.fill, first.update(findings))
+        yield* Effect.andThen(other.fill, first.update(findings))
         expect([refused, yield* other.hits, yield* leftBy(findings)]).toEqual([refused, leftLater, leftLater])
       })
     )
@@ -208,14 +209,14 @@ it.effect.each(steps)("a change that is found while the step %s is under way is 
     const { first, other } = yield* running
     yield* first.close
     const next = yield* layerOf(step === "compare" ? before : findingsOf("ba"))
-    const [reached, released] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-    next.ahead.set(step, Effect.zipRight(reached.open, released.await))
-    const started = yield* Effect.fork(next.start(Effect.void))
+    const [reached, released] = [yield* Latch.make(), yield* Latch.make()]
+    next.ahead.set(step, Effect.andThen(reached.open, released.await))
+    const started = yield* Effect.forkChild(next.start(Effect.void))
     yield* reached.await
-    const updated = yield* Effect.fork(next.update(findingsOf("bb")))
+    const updated = yield* Effect.forkChild(next.update(findingsOf("bb")))
     yield* Effect.all([settle, released.open, Fiber.join(started), Fiber.join(updated)])
     expect(next.done.filter((one) => one === "invalidate")).toHaveLength(step === "compare" ? 1 : 2)
-    expect(yield* Effect.zipRight(other.fill, leftBy(findingsOf("bb")))).toBe("first,second")
+    expect(yield* Effect.andThen(other.fill, leftBy(findingsOf("bb")))).toBe("first,second")
   }).pipe(inCluster)
 )
 
@@ -244,14 +245,14 @@ it.effect("a process does not put a lost mark back while the invalidation for it
     first.ahead.set("invalidate", refusal)
     yield* Effect.all([first.update(changed), other.backend.delete(markKeys), minute])
     yield* until(Effect.sync(() => first.done.includes("record")))
-    expect(yield* Effect.zipRight(first.close, leftBy(changed))).toBe("second")
+    expect(yield* Effect.andThen(first.close, leftBy(changed))).toBe("second")
   }).pipe(inCluster)
 )
 
 it.effect("an invalidation that is due stays due, although another process has recorded the next marks", () =>
   Effect.gen(function* () {
     const { first, other } = yield* running
-    yield* Effect.zipRight(leftBy(findingsOf("bb")), other.fill)
+    yield* Effect.andThen(leftBy(findingsOf("bb")), other.fill)
     first.ahead.set("invalidate", refusal)
     yield* first.update(findingsOf("ba"), "moved")
     first.ahead.clear()
@@ -280,7 +281,7 @@ it.effect("a start that ends after its layer has closed hides nothing from the c
     const { first, other } = yield* running
     yield* first.close
     const next = yield* layerOf(changes["its reliability"])
-    yield* Effect.zipRight(next.start(next.close), other.fill)
+    yield* Effect.andThen(next.start(next.close), other.fill)
     expect(yield* next.hits).toBe("first,second")
   }).pipe(inCluster)
 )

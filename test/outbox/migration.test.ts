@@ -28,13 +28,13 @@ const repeated = (statements: string) =>
     const on = yield* session()
     const loop = `do $$ begin while (select not is_called from stop) loop ${statements}; commit; end loop; end $$`
     const fiber = yield* Effect.forkScoped(on(run(loop)))
-    return Effect.zipRight(run("select nextval('stop')"), Fiber.join(fiber))
+    return Effect.andThen(run("select nextval('stop')"), Fiber.join(fiber))
   })
 
 const slowVacuum = "with (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1)"
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
-  layer(Layer.scoped(Server, Postgres.startCopy({ autovacuum_naptime: "1" })), { excludeTestServices: true })(
+  layer(Layer.effect(Server, Postgres.startCopy({ autovacuum_naptime: "1" })), { excludeTestServices: true })(
     "the migration",
     (it) => {
       it.effect("passes an autovacuum, as an ordinary owner and in a transaction", () =>
@@ -54,7 +54,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* Effect.flip(run(Outbox.migration([ofUsers(), ruleOf("teams", "missing")])))
           assert.deepStrictEqual([yield* triggers("users"), yield* value("to_regnamespace('ghostdb')")], [0, null])
           const commit = yield* leaveOpen("insert into teams values (1)")
-          const migration = yield* Effect.fork(run(Outbox.migration([ofUsers(), ruleOf("teams")])))
+          const migration = yield* Effect.forkChild(run(Outbox.migration([ofUsers(), ruleOf("teams")])))
           yield* Effect.all([
             until(Effect.map(triggers("users"), (found) => found === 5)),
             commit,
@@ -70,7 +70,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           const stop = yield* repeated("insert into teams values (1); perform pg_sleep(0.02); delete from users")
           const migrate = run(Outbox.migration([ofUsers(), ruleOf("teams")]))
           const installed = yield* Effect.flip(
-            inTransaction(Effect.flatMap(Effect.zipRight(migrate, triggers("teams")), Effect.fail))
+            inTransaction(Effect.flatMap(Effect.andThen(migrate, triggers("teams")), Effect.fail))
           )
           yield* stop
           assert.deepStrictEqual([installed, yield* triggers("users")], [5, 0])
@@ -104,9 +104,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       it.effect("lets an index that is built concurrently finish first", () =>
         Effect.gen(function* () {
           const commit = yield* leaveOpen("insert into users values (1)")
-          const index = yield* Effect.fork(run("create index concurrently on users (name)"))
+          const index = yield* Effect.forkChild(run("create index concurrently on users (name)"))
           yield* hasSessions("wait_event = 'virtualxid'")
-          const migration = yield* Effect.fork(run(Outbox.migration([ofUsers()])))
+          const migration = yield* Effect.forkChild(run(Outbox.migration([ofUsers()])))
           yield* Effect.all([hasSessions("wait_event = 'PgSleep'"), commit, Fiber.join(index), Fiber.join(migration)])
           assert.strictEqual(yield* triggers("users"), 5)
         }).pipe(isolated())

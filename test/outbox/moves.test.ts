@@ -42,7 +42,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("a row that moves to another partition", (it) => {
     it.effect("is noted as it was and as it is, whichever statement moves it", () =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(partitioned, start([ofUsers()]))
+        yield* Effect.andThen(partitioned, start([ofUsers()]))
         yield* run(
           `create function moved() returns int language plpgsql as $$ begin execute '${merge(move)}'; return 1; end $$`
         )
@@ -92,11 +92,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("is warned of while the triggers for it are missing, unless writers could not run them", () =>
       Effect.gen(function* () {
         const { layer, lines } = recorder()
-        const warnings = Effect.scoped(Effect.zipRight(Layer.build(Outbox.layer([ofUsers()])), isStarted)).pipe(
+        const warnings = Effect.scoped(Effect.andThen(Layer.build(Outbox.layer([ofUsers()])), isStarted)).pipe(
           Effect.provide(layer),
           Effect.map(() => lines.splice(0).filter(({ text }) => text.includes("has installed triggers")).length)
         )
-        const after = (...statements: ReadonlyArray<string>) => Effect.zipRight(run(...statements), warnings)
+        const after = (...statements: ReadonlyArray<string>) => Effect.andThen(run(...statements), warnings)
         const migration = Outbox.migration([ofUsers()])
         yield* partitioned
         assert.strictEqual(yield* after(migration), 0)
@@ -112,7 +112,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("leaves other bulk writes with their packed notes, and a second migration with nothing to do", () =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(
+        yield* Effect.andThen(
           partitioned,
           run("insert into teams select generate_series(5, 200)", Outbox.migration([ofUsers()]))
         )

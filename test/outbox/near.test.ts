@@ -1,7 +1,7 @@
 /** A request in `NearCache.together` reads its own SQL writes, even if another process has applied their notes. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Option, Clock } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Option } from "effect"
 import { NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as ReadGroups from "../../src/core/backend/ReadGroups.js"
@@ -28,7 +28,7 @@ const insert = run("insert into users (id) values (1)")
 const writes = {
   "a write that it awaits": Effect.all([insert, drained, Outbox.awaitApplied]),
   "a single write": withSingleWrites(insert),
-  "a transaction": Effect.zipRight(track, inTransaction(insert))
+  "a transaction": Effect.andThen(track, inTransaction(insert))
 }
 
 describe.skipIf(!Postgres.isInstalled)("a request behind a consistent near cache sees", () => {
@@ -58,7 +58,7 @@ describe.skipIf(!Postgres.isInstalled)("a request behind a consistent near cache
           Fibers.withCaller((fiber) => {
             const since = ReadGroups.sinceOf(fiber)
             return Effect.map(ReadGroups.reading(fiber, write), () => ReadGroups.sinceOf(fiber) !== since)
-          }).pipe(NearCache.together, Effect.withClock(stopped))
+          }).pipe(NearCache.together, Effect.provideService(Clock.Clock, stopped))
         const apart = (write: Effect.Effect<unknown, unknown>) => Effect.promise(() => Effect.runPromise(write))
         const statement = sql`update users set name = 'new'`
         const writes = [statement, apart(statement), apart(Outbox.awaitApplied)]

@@ -1,6 +1,6 @@
 /** A page is made of a cached name, and each has a rule. The page's last removal must come after the name's. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Fiber, Layer, Schema } from "effect"
+import { Effect, Fiber, Layer, Schema, Latch } from "effect"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { batchSize } from "../../src/outbox/apply/Leases.js"
@@ -59,14 +59,14 @@ const withReader = Effect.gen(function* () {
   return [ofFirstUser("names", yield* intercepted(reader)), ofFirstUser("pages", pages)]
 })
 
-const prepare = (rows = 1) => Effect.zipRight(run(`insert into users select generate_series(1, ${rows}), 'old'`), page)
+const prepare = (rows = 1) => Effect.andThen(run(`insert into users select generate_series(1, ${rows}), 'old'`), page)
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the rules are applied in the order of their list", (it) => {
     const ways = {
-      "by the poll": [{}, Effect.zipRight(run(rename), drained)],
-      "by a tracked transaction": [noPolls, Effect.zipRight(track, inTransaction(run(rename)))],
-      "by awaitApplied": [noPolls, Effect.zipRight(run(rename), Outbox.awaitApplied)],
+      "by the poll": [{}, Effect.andThen(run(rename), drained)],
+      "by a tracked transaction": [noPolls, Effect.andThen(track, inTransaction(run(rename)))],
+      "by awaitApplied": [noPolls, Effect.andThen(run(rename), Outbox.awaitApplied)],
       "after a library's transaction": [noPolls, Transactions.around(run(rename))]
     } as const
     for (const [way, [options, write]] of Object.entries(ways)) {
@@ -108,7 +108,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     for (const [way, options, write] of [
       ["the poll", {}, run(rename)],
-      ["a tracked transaction", noPolls, Effect.zipRight(track, inTransaction(run(rename)))]
+      ["a tracked transaction", noPolls, Effect.andThen(track, inTransaction(run(rename)))]
     ] as const) {
       it.effect(`when ${way} cannot remove the name at first, but the page`, () =>
         Effect.gen(function* () {
@@ -129,15 +129,15 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("again when a late replica has got the row", () =>
       Effect.gen(function* () {
-        const [removes, mayRemove] = [yield* Effect.makeLatch(), yield* Effect.makeLatch(true)]
-        const names = yield* intercepted(Effect.zipRight(removes.open, mayRemove.await))
+        const [removes, mayRemove] = [yield* Latch.make(), yield* Latch.make(true)]
+        const names = yield* intercepted(Effect.andThen(removes.open, mayRemove.await))
         const rules = [ofUsers("late names", names), ofUsers("late pages", pages)]
         yield* run("insert into users values (1, 'old')", Outbox.migration(rules))
         const replica = yield* session(yield* Postgres.replicaOf(yield* Server))
         const page = pageOf(users.getOrElse(1, replica(select)))
         yield* replica(run("select pg_wal_replay_pause()::text"))
         yield* Effect.all([start(rules, { ...noPolls, replicas: [replica.sql] }), run(rename)])
-        const waiter = yield* Effect.fork(Effect.eventually(Outbox.awaitApplied))
+        const waiter = yield* Effect.forkChild(Effect.eventually(Outbox.awaitApplied))
         yield* postponed("late pages")
         assert.strictEqual(yield* page, "Hello old")
         yield* Effect.all([removes.close, mayRemove.close, replica(run("select pg_wal_replay_resume()::text"))])

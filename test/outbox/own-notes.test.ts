@@ -1,7 +1,7 @@
 /** A tracked transaction applies its own notes before it returns. The layers here never poll after their start. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Duration, Effect, Fiber, Layer, Schema, Latch, Clock } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
-import { Duration, Effect, Fiber, Layer, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../support/Clocks.js"
@@ -44,7 +44,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, start([ofUsers()], noPolls)])
         const undone = Effect.ignore(
-          inTransaction(Effect.zipRight(run("insert into users values (3)"), Effect.fail("no")))
+          inTransaction(Effect.andThen(run("insert into users values (3)"), Effect.fail("no")))
         )
         const kept = inTransaction(run("insert into users values (2)"))
         assert.deepStrictEqual(
@@ -62,16 +62,16 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, run(Outbox.migration([ofUsers()]))])
         for (const id of [1, 3]) {
-          const polled = yield* Effect.makeLatch()
+          const polled = yield* Latch.make()
           // No sleep ends on this clock, so the layer stays in the pause after its first deletion.
           const clock = Clocks.make({
             wall: Date.now,
             monotonic: () => 0n,
             sleep: (time) =>
-              Effect.zipRight(Duration.toMillis(time) === 3_600_000 ? polled.open : Effect.void, Effect.never)
+              Effect.andThen(Duration.toMillis(time) === 3_600_000 ? polled.open : Effect.void, Effect.never)
           })
           yield* Effect.gen(function* () {
-            yield* Effect.withClock(Layer.build(Outbox.layer([ofUsers()], noPolls)), clock)
+            yield* Effect.provideService(Layer.build(Outbox.layer([ofUsers()], noPolls)), Clock.Clock, clock)
             yield* polled.await
             assert.deepStrictEqual(yield* removedBy(run(`insert into users values (${id})`)), [id])
             yield* drained
@@ -210,9 +210,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* Effect.all([track, start([ofUsers()], noPolls)])
         const serializable = "set transaction isolation level serializable"
-        const [wrote, ended] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+        const [wrote, ended] = [yield* Latch.make(), yield* Latch.make()]
         const slow = Effect.all([run(serializable, "insert into users values (1)"), wrote.open, ended.await])
-        const first = yield* Effect.fork(inTransaction(Effect.zipRight(slow, run("insert into users values (3)"))))
+        const first = yield* Effect.forkChild(inTransaction(Effect.andThen(slow, run("insert into users values (3)"))))
         yield* Effect.all([wrote.await, inTransaction(run(serializable, "insert into users values (2)")), ended.open])
         yield* Fiber.join(first)
         assert.strictEqual(yield* value("select count(*) from users"), "3")

@@ -35,7 +35,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox's documents", (it) => {
     it.effect("show the table and the triggers that the migration leaves", () =>
       Effect.gen(function* () {
-        const installed = yield* Effect.zipRight(run(migration), catalog)
+        const installed = yield* Effect.andThen(run(migration), catalog)
         yield* run(
           "drop schema ghostdb cascade",
           "create schema ghostdb",

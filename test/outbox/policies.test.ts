@@ -1,9 +1,9 @@
 /** The guide's example of row-level security runs as pasted, and with the outbox, for a role that is no superuser. */
 import { readFileSync } from "node:fs"
 import { inspect } from "node:util"
-import { SqlClient } from "@effect/sql"
-import { assert, describe, expect, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Cause, Effect, Exit, Layer } from "effect"
+import { assert, describe, expect, layer } from "@effect/vitest"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { programWith, write } from "../docs/snippets.js"
@@ -149,7 +149,7 @@ const serving = (
     if (hasOutbox) yield* outside("delete from ghostdb.ghostdb_outbox")
     const readAll = Effect.forEach(users, service.listDrafts, { concurrency: "unbounded" })
     yield* Effect.provide(
-      Effect.zipRight(hasOutbox ? isStarted : Effect.void, test({ ...service, outside, readAll })),
+      Effect.andThen(hasOutbox ? isStarted : Effect.void, test({ ...service, outside, readAll })),
       Layer.provideMerge(service.Live, cache)
     )
   }).pipe(Effect.scoped)
@@ -168,7 +168,7 @@ describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () =
             expect(yield* readAll).toEqual(ownDrafts)
             const allow = (all: boolean) =>
               execute(`create or replace function allowed() returns boolean language sql as 'select ${all}'`)
-            yield* Effect.zipRight(allow(false), execute("alter policy own_drafts on drafts using (allowed())"))
+            yield* Effect.andThen(allow(false), execute("alter policy own_drafts on drafts using (allowed())"))
             expect(yield* poll(readAll, (all) => all.flat().length === 0)).toEqual([[], [], [], []])
             yield* allow(true)
             yield* execute(/^select nextval.*$/m.exec(readFileSync("examples/guide/pgcache.md", "utf8"))![0])
@@ -282,7 +282,7 @@ describe.skipIf(!Postgres.isInstalled)("the example of row-level security", () =
             expect(yield* listDrafts(ann)).toEqual(["acme 1", "new"])
             expect(yield* execute(identity)).toMatchObject([{ name: "app_user acme 1" }])
           })
-          yield* Effect.flip(sql.withTransaction(Effect.zipRight(body, Effect.fail("rolled back"))))
+          yield* Effect.flip(sql.withTransaction(Effect.andThen(body, Effect.fail("rolled back"))))
           expect(yield* readAll).toEqual(ownDrafts)
           yield* sql.withTransaction(body)
           expect(yield* execute(identity)).toMatchObject([{ name: "service" }])

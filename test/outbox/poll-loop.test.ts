@@ -20,7 +20,7 @@ const many = (...found) => ({ found, next: 9, needsWork: true })
 /** A loop that has sent its first poll. It sends further ones only for a reason, unless `pollInterval` is short. */
 const setUp = (pollInterval = 3_600_000) =>
   Effect.gen(function* () {
-    yield* Effect.zipRight(stopTime, setLimits({ leasingPoll: defaults.leasingPoll }))
+    yield* Effect.andThen(stopTime, setLimits({ leasingPoll: defaults.leasingPoll }))
     const [polls, takes, batches, peeks, cache] = [[], [], [], [], { isSlow: false }]
     const { run, wake } = yield* Drain.make({
       pollInterval,
@@ -36,7 +36,7 @@ const setUp = (pollInterval = 3_600_000) =>
       },
       health: { polled: () => Effect.void, failed: () => Effect.void }
     })
-    yield* Effect.zipRight(Effect.forkScoped(run), pass())
+    yield* Effect.andThen(Effect.forkScoped(run), pass())
     return { batches, cache, peeks, polls, takes, wake, rules: () => batches.map(({ rule }) => rule) }
   })
 

@@ -71,7 +71,7 @@ describe.skipIf(!Postgres.isInstalled || !isInstalled)("Prisma 8", () => {
           const [{ db }, old] = [yield* start(options), []]
           for (const [at, [way, write]] of Object.entries(writes).entries()) {
             const id = way === "create" ? 100 : at + 1
-            yield* Effect.zipRight(
+            yield* Effect.andThen(
               fill(id),
               promised(() => write(db, id))
             )
@@ -114,7 +114,7 @@ describe.skipIf(!Postgres.isInstalled || !isInstalled)("Prisma 8", () => {
           const transaction = Transactions.fromCallback((body) => db.transaction(body))
           yield* fill(1)
           const inside = yield* transaction((tx) =>
-            Effect.zipRight(
+            Effect.andThen(
               promised(() => writes.updateAll(tx, 1)),
               isCached(1)
             )
@@ -130,7 +130,7 @@ describe.skipIf(!Postgres.isInstalled || !isInstalled)("Prisma 8", () => {
           Effect.gen(function* () {
             const { read } = yield* start()
             const load = (id, rows) =>
-              GhostDB.auditAll(names.getOrElse(id, Effect.zipRight(Outbox.reads(rows), read(id))))
+              GhostDB.auditAll(names.getOrElse(id, Effect.andThen(Outbox.reads(rows), read(id))))
             yield* read()
             assert.strictEqual(yield* load(1, items.where({ id: 1 })), "old")
             const failure = yield* Effect.flip(Effect.sandbox(load(2, owners.all)))

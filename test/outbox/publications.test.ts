@@ -45,7 +45,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
           `create subscription feed connection '${from}' publication feed with (create_slot = false)`
         )
         const arrives = (id: number) =>
-          Effect.zipRight(
+          Effect.andThen(
             publisher.run(`insert into items values (${id})`),
             until(Effect.map(subscriber.count("items"), (rows) => rows === id))
           )

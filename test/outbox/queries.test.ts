@@ -1,7 +1,7 @@
 /** How many round trips a writer's wait takes, and what becomes of a query whose connection breaks. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Fiber, Layer, Option, Clock } from "effect"
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Effect, Fiber, Layer, Option } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Cursor from "../../src/outbox/apply/Cursor.js"
 import * as Notes from "../../src/outbox/apply/Notes.js"
@@ -67,7 +67,7 @@ const observed = (rules: ReadonlyArray<Outbox.Rule>, isKilled: (at: number) => b
     })
     yield* Layer.build(Outbox.layer(rules, noPolls)).pipe(
       Effect.provideService(SqlClient.SqlClient, { ...sql, reserve } as never),
-      Effect.withClock(clock)
+      Effect.provideService(Clock.Clock, clock)
     )
     yield* until(Effect.sync(() => reserved === 0 && having(sent, "as snapshot").length > 0))
     isReady = true
@@ -79,7 +79,7 @@ const observed = (rules: ReadonlyArray<Outbox.Rule>, isKilled: (at: number) => b
 const keepsWaiting = <A, E>(writer: Fiber.Fiber<A, E>, sent: ReadonlyArray<string>) =>
   Effect.gen(function* () {
     const enough = sent.length + 3
-    const exit = yield* poll(Fiber.poll(writer), (exit) => Option.isSome(exit) || sent.length >= enough)
+    const exit = yield* poll(Effect.sync(() => Option.fromNullishOr(writer.pollUnsafe())), (exit) => Option.isSome(exit) || sent.length >= enough)
     return Option.isNone(exit)
   })
 
@@ -97,7 +97,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         const sent = yield* observed(["first", "second", "third"].map((name) => ofUsers(name)))
         const tripsAfter = (...statements: ReadonlyArray<string>) =>
-          Effect.map(Effect.zipRight(run(...statements), Outbox.awaitApplied), () => sent.splice(0).length)
+          Effect.map(Effect.andThen(run(...statements), Outbox.awaitApplied), () => sent.splice(0).length)
         const trips = [
           yield* tripsAfter(),
           yield* tripsAfter("insert into users values (1)", `delete from ${notes} where rule <> 'second'`),
@@ -132,18 +132,18 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const other = yield* session()
         const take = Effect.orDie(other(run(`update ${notes} set due = 'infinity'`)))
         const sent = yield* observed([ofUsers("users", yield* intercepted(take))])
-        const writer = yield* Effect.fork(Effect.zipRight(run("insert into users values (1)"), Outbox.awaitApplied))
+        const writer = yield* Effect.forkChild(Effect.andThen(run("insert into users values (1)"), Outbox.awaitApplied))
         yield* poll(count("due = 'infinity'"), (taken) => taken === 1)
         assert.isTrue(yield* keepsWaiting(writer, sent), "the writer has returned")
         assert.strictEqual(yield* count(), 1)
-        yield* Effect.zipRight(run(`delete from ${notes}`), Fiber.join(writer))
+        yield* Effect.andThen(run(`delete from ${notes}`), Fiber.join(writer))
       }).pipe(isolated())
     )
 
     it.effect("returns only when both of two notes are applied, whether each is free, leased or postponed", () =>
       Effect.gen(function* () {
         const sent = yield* observed([ofUsers()])
-        yield* Effect.zipRight(run("insert into users values (1), (2)"), Outbox.awaitApplied)
+        yield* Effect.andThen(run("insert into users values (1), (2)"), Outbox.awaitApplied)
         for (const pair of noteStates.flatMap((first) => noteStates.map((second) => [first, second]))) {
           const states = pair.map(([name]) => name).join(", then ")
           yield* fill(users, [1, 2])
@@ -151,7 +151,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             const write = `update users set name = name || '+' where id = ${at + 1}`
             yield* inTransaction(run(write, `update ${notes} set ${assignments} where xid = txid_current()`))
           }
-          const writer = yield* Effect.fork(Effect.zipRight(Outbox.awaitApplied, cached(users, [1, 2])))
+          const writer = yield* Effect.forkChild(Effect.andThen(Outbox.awaitApplied, cached(users, [1, 2])))
           if (states.includes("leased")) {
             assert.isTrue(yield* keepsWaiting(writer, sent), `the writer has returned: ${states}`)
             yield* run(`update ${notes} set due = '-infinity' where due = 'infinity'`)
@@ -179,8 +179,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           `update ${notes} set postponed = 1 where rule = 'first'`
         )
         const wanted = { since: 0, before: undefined, isLeased: true }
-        const glancing = yield* Effect.fork(peek(["first", "second"], Cursor.start, wanted, 200))
-        yield* Effect.zipRight(hasSessions("wait_event = 'advisory'"), commit)
+        const glancing = yield* Effect.forkChild(peek(["first", "second"], Cursor.start, wanted, 200))
+        yield* Effect.andThen(hasSessions("wait_event = 'advisory'"), commit)
         const { seen, taken } = yield* Fiber.join(glancing)
         assert.deepStrictEqual([seen?.map(({ postponed }) => postponed), taken], [[null, null], []])
       }).pipe(isolated())
@@ -196,7 +196,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             `delete from ${notes} where rule = 'users'`,
             "update users set name = '' where id = 1"
           )
-          yield* Effect.zipRight(fill(users, [1]), Outbox.awaitApplied)
+          yield* Effect.andThen(fill(users, [1]), Outbox.awaitApplied)
           // The first wait also makes sure that the other migration has changed nothing of its own.
           assert.deepStrictEqual([sent.splice(0).length, yield* cached(users, [1])], [trips, []])
         }
@@ -213,7 +213,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* Outbox.awaitApplied
         assert.deepStrictEqual([yield* cached(users, ids), yield* count()], [[], 0])
         sent.length = 0
-        yield* Effect.zipRight(run("delete from users where id = 1"), Outbox.awaitApplied)
+        yield* Effect.andThen(run("delete from users where id = 1"), Outbox.awaitApplied)
         assert.deepStrictEqual([sent.length, yield* count()], [2, 0])
       }).pipe(isolated())
     )

@@ -1,7 +1,7 @@
 /** The layer's frequent queries run in a function that keeps their plans, and as texts wherever that cannot be called. */
-import { SqlClient } from "@effect/sql"
-import { assert, describe, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Effect, Exit } from "effect"
+import { assert, describe, layer } from "@effect/vitest"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
 import { startIdle } from "./drivers/support.js"
@@ -37,7 +37,7 @@ const roles = run(
 /** Starts a layer with the guide's rights. It gives a write, which says how the layer has sent its peek and its delete. */
 const startLayer = (options: Outbox.LayerOptions = {}, home = "ghostdb") =>
   Effect.gen(function* () {
-    yield* Effect.zipRight(roles, run(`grant select, update, delete on "${home}".ghostdb_outbox to layer`))
+    yield* Effect.andThen(roles, run(`grant select, update, delete on "${home}".ghostdb_outbox to layer`))
     const on = yield* session()
     yield* on(run("set role layer"))
     const sent: Array<string> = []
@@ -97,7 +97,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("is called again once a migration has put it back", () =>
       Effect.gen(function* () {
-        const write = yield* Effect.zipRight(run(Outbox.migration(rules)), startLayer())
+        const write = yield* Effect.andThen(run(Outbox.migration(rules)), startLayer())
         yield* Effect.all([onFunction("drop FUNCTION"), write, run(Outbox.migration(rules)), check])
         assert.strictEqual(yield* write, "call,call")
       }).pipe(isolated())
@@ -105,7 +105,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("gives its caller no rights, and a stranger none of the layer's", () =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(roles, run(Outbox.migration(rules)))
+        yield* Effect.andThen(roles, run(Outbox.migration(rules)))
         const name = yield* value(`select oid::regproc from pg_proc where ${isFunction}`)
         const [on, call] = [yield* session(), `select ${name}('[]', '', '', '', 'remove')`]
         yield* on(run(call, "set role stranger"))

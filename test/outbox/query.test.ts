@@ -19,20 +19,20 @@ import {
 } from "./support.js"
 
 const Near = NearCache.layer({ capacity: 1000, consistent: true })
-const Watched = Layer.provideMerge(Layer.scopedDiscard(Effect.flatMap(GhostDB, watch)), GhostDBTest)
+const Watched = Layer.provideMerge(Layer.effectDiscard(Effect.flatMap(GhostDB, watch)), GhostDBTest)
 const defectOf = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.map(Effect.flip(Effect.sandbox(effect)), Cause.pretty)
 
 describe("a query", () => {
   const calls = [
-    ["none", Schema.Tuple(), []],
+    ["none", Schema.Tuple([]), []],
     ["a number", Schema.Number, [7]],
     ["null", Schema.NullOr(Schema.Number), [null]],
     ["a struct", Schema.Struct({ id: Schema.Number }), [{ id: 7 }]],
     ["a list", Schema.Array(Schema.Number), [[7, 8]]],
     ["a list that is not empty", Schema.NonEmptyArray(Schema.Number), [[7, 8]]],
-    ["a tuple of one", Schema.Tuple(Schema.Number), [7]],
-    ["two", Schema.Tuple(Schema.Number, Schema.String), [7, "a"]]
+    ["a tuple of one", Schema.Tuple([Schema.Number]), [7]],
+    ["two", Schema.Tuple([Schema.Number, Schema.String]), [7, "a"]]
   ] as const
   for (const [name, args, given] of calls) {
     it.effect(`gives its function and its reads the arguments, and no others: ${name}`, () =>
@@ -62,7 +62,7 @@ describe("a query", () => {
   it.effect("stores a date whose schema takes a text or a date", () =>
     Effect.gen(function* () {
       const { effect } = yield* counter
-      const schema = Schema.Union(Schema.DateFromString, Schema.DateFromSelf)
+      const schema = Schema.Union([Schema.DateFromString, Schema.Date])
       const read = Outbox.query("q", () => Effect.map(effect, (run) => new Date(run)), { ...options, schema })(1)
       expect(yield* Effect.all([read, read])).toEqual([new Date(1), new Date(1)])
     }).pipe(Effect.provide(Watched))
@@ -71,7 +71,7 @@ describe("a query", () => {
   it.each([
     [{ reads: undefined }, "reads is required"],
     [{ args: undefined }, "args is the Schema of its argument"],
-    [{ args: Schema.Option(Schema.Tuple(Schema.Number)) }, "put it into a Schema.Tuple"],
+    [{ args: Schema.Option(Schema.Tuple([Schema.Number])) }, "put it into a Schema.Tuple"],
     [{ ttl: undefined }, "ttl is required"],
     [{ local: "yes" }, "local is true or false"],
     [{ lock: true }, "lock cannot be combined with local"],
@@ -123,14 +123,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             yield* Effect.all([create, startIdle(tables), track])
             const { effect, state } = yield* counter
             const load = (id: number) =>
-              Effect.zipLeft(join(id), Effect.all([effect, Outbox.reads(teams.where({ id: "t" }))]))
+              Effect.tap(join(id), () => Effect.all([effect, Outbox.reads(teams.where({ id: "t" }))]))
             const read = Outbox.query("user", load, own)(7)
-            const after = (statement: string) => Effect.zipRight(withSingleWrites(run(statement)), read)
+            const after = (statement: string) => Effect.andThen(withSingleWrites(run(statement)), read)
             expect(yield* read).toBe("AnnRed")
             expect([yield* after("update users set name = 'Bo' where id = 8"), state.runs]).toEqual(["AnnRed", 1])
             expect(yield* after("update users set name = 'Al' where id = 7")).toBe("AlRed")
             expect(yield* after("update teams set name = 'Blue'")).toBe("AlBlue")
-            const rolledBack = inTransaction(Effect.zipRight(run("update teams set name = 'None'"), Effect.flip(read)))
+            const rolledBack = inTransaction(Effect.andThen(run("update teams set name = 'None'"), Effect.flip(read)))
             expect([yield* Effect.flip(rolledBack), yield* read, state.runs]).toEqual(["AlNone", "AlBlue", 4])
           }).pipe(Effect.provide(Near), isolated())
       )

@@ -39,5 +39,5 @@ export const expectMisses = (readers: Readonly<Record<string, Read>>, cases: Rea
 export const logOf = <E, R>(effect: Effect.Effect<unknown, E, R>) => {
   const lines: Array<string> = []
   const logger = Logger.make(({ message }) => void lines.push(String(message)))
-  return Effect.map(Effect.provide(effect, Logger.replace(Logger.defaultLogger, logger)), () => lines.join("\n"))
+  return Effect.map(Effect.provide(effect, Logger.layer([logger])), () => lines.join("\n"))
 }

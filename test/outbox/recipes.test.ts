@@ -1,8 +1,8 @@
 /** The guide's repository with its view counter, and its login session, with `PgCache` and with the outbox. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Cause, Effect, Exit, Layer, Redacted } from "effect"
 import { PgClient } from "@effect/sql-pg"
 import { describe, expect, layer } from "@effect/vitest"
-import { Cause, Effect, Exit, Layer, Redacted } from "effect"
 import { GhostDB, GhostDBTest, NearCache, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
@@ -115,7 +115,7 @@ describe.skipIf(!Postgres.isInstalled)("the guide's recipes", () => {
         it.effect(`let only the views lag, in the ${form} form, with ${way}`, () =>
           withPosts(way, changes, ({ list, view }, sql, loads) =>
             Effect.gen(function* () {
-              yield* Effect.zipRight(list(3, 7, 2), view(21))
+              yield* Effect.andThen(list(3, 7, 2), view(21))
               expect([yield* list(3, 7, 2), yield* loads]).toMatchObject([[{ title: null, views: 5 }], 2])
               yield* sql`update posts set title = 'Tea' where id = 21`
               expect(yield* list(3, 7, 2)).toMatchObject([{ title: "Tea", views: 6 }])
@@ -126,8 +126,8 @@ describe.skipIf(!Postgres.isInstalled)("the guide's recipes", () => {
 
       it.effect(`show new views when the counts expire, with ${way}`, () =>
         withPosts(way, { '"10 seconds"': '"100 millis"' }, ({ list, view }) =>
-          Effect.zipRight(
-            Effect.zipRight(list(3, 7, 2), view(21)),
+          Effect.andThen(
+            Effect.andThen(list(3, 7, 2), view(21)),
             Effect.map(
               poll(list(3, 7, 2), ([post]) => post?.views === 6),
               (page) => expect(page).toMatchObject([{ views: 6 }])

@@ -1,6 +1,6 @@
 /** The outbox with replicas that are late, silent or down. */
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Effect, Layer } from "effect"
+import { Effect, Layer, Latch } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Replicas from "../../src/outbox/apply/Replicas.js"
 import * as Health from "../../src/outbox/check/Health.js"
@@ -50,7 +50,7 @@ const postponedAgain = (rule: string, times: number) =>
 it.live("a replica whose answers are overdue gets no further query, and is asked again once it has answered", () =>
   Effect.gen(function* () {
     yield* setLimits({ replica: 20 })
-    const [key, answers] = [{ id: "1", noted: "now" }, yield* Effect.makeLatch()]
+    const [key, answers] = [{ id: "1", noted: "now" }, yield* Latch.make()]
     let queries = 0
     const present = () => {
       queries++
@@ -60,13 +60,13 @@ it.live("a replica whose answers are overdue gets no further query, and is asked
     const hasNote = Effect.map(ask([key], true), (digitsOf) => digitsOf(key) === "1")
     assert.deepStrictEqual([yield* hasNote, yield* hasNote, yield* hasNote], [false, false, false])
     assert.strictEqual(queries, 2)
-    yield* Effect.zipRight(answers.open, until(hasNote))
+    yield* Effect.andThen(answers.open, until(hasNote))
   }).pipe(Effect.scoped)
 )
 
 /** A replica that answers when the test says so. `ask` starts the question whether it has a note. */
 const heldReplica = Effect.gen(function* () {
-  yield* Effect.zipRight(stopTime, setLimits({ replica: 100 }))
+  yield* Effect.andThen(stopTime, setLimits({ replica: 100 }))
   const key = { id: "1", noted: "now" }
   const queries: Array<Record<"answer" | "fail", (result: unknown) => Effect.Effect<void>>> = []
   const replica = () => ({ present: () => held(queries, {}) }) as never

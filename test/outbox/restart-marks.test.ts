@@ -54,10 +54,10 @@ it.scoped.each([
   Effect.gen(function* () {
     const { hidden, restarts, settled } = yield* processWith(...layers)
     for (const [run, server] of ["a", "b", "a"].entries()) {
-      expect(yield* Effect.zipRight(fill, cached)).toEqual(tags)
+      expect(yield* Effect.andThen(fill, cached)).toEqual(tags)
       restarts.add(server, `run ${run}`)
       expect(hidden()).toEqual(tags)
-      expect(yield* Effect.zipRight(settled, cached)).toEqual([])
+      expect(yield* Effect.andThen(settled, cached)).toEqual([])
     }
   }).pipe(inCluster)
 )
@@ -72,7 +72,7 @@ it.scoped.each(["invalidation", "marks"])(
       afterPuts.push(Effect.map(restore, () => restarts.add("b", "second")))
       restarts.add("a", "first")
       yield* until(() => restarts.ids.length === 2)
-      expect(yield* Effect.zipRight(settled, cached)).toEqual([])
+      expect(yield* Effect.andThen(settled, cached)).toEqual([])
     }).pipe(inCluster)
 )
 
@@ -85,7 +85,7 @@ it.scoped("a restart that another process has dealt with does not cancel an inva
     const restore = Effect.orDie(Effect.provideService(fill, GhostDB, yield* GhostDB))
     afterPuts.push(Effect.map(restore, () => restarts.add("a", "first")))
     yield* update([stateOf("users"), stateOf("teams")], "rewound")
-    expect(yield* Effect.zipRight(settled, cached)).toEqual([])
+    expect(yield* Effect.andThen(settled, cached)).toEqual([])
   }).pipe(inCluster)
 )
 
@@ -93,7 +93,7 @@ it.scoped.each(tables)("after a restart, a new mark of %s invalidates only that 
   Effect.gen(function* () {
     const { restarts, settled, update } = yield* processWith(tables)
     restarts.add("a", "first")
-    yield* Effect.zipRight(settled, fill)
+    yield* Effect.andThen(settled, fill)
     const states = tables.map((table) => stateOf(table, table === changed ? "new" : "unchanged"))
     yield* update(states, "in place")
     expect(yield* cached).toEqual(tables.filter((table) => table !== changed).flatMap(tagsOf))

@@ -41,7 +41,7 @@ const serverOn = (data) =>
       Effect.gen(function* () {
         yield* stop
         scope = yield* Scope.make()
-        return yield* Scope.extend(Postgres.serve(folder, { port: `${port}`, ...settings }, signal), scope)
+        return yield* Scope.provide(Postgres.serve(folder, { port: `${port}`, ...settings }, signal), scope)
       })
     const server = yield* start()
     yield* run(server, schema, Outbox.migration([items]), "delete from ghostdb.ghostdb_outbox")
@@ -107,7 +107,7 @@ const inTest = (test) => withCache((log) => Effect.gen(() => test(log)))
 
 /** The loads of a process that starts, reads and ends. */
 const ofShortLife = (server, options) =>
-  Effect.scoped(Effect.flatMap(service(server, options), ({ countLoads, warm }) => Effect.zipLeft(countLoads, warm)))
+  Effect.scoped(Effect.flatMap(service(server, options), ({ countLoads, warm }) => Effect.tap(countLoads, () => warm)))
 
 it("trustRestarts is a boolean", () => {
   assert.throws(() => Outbox.layer([items], { trustRestarts: "false" }), /trustRestarts is true or false/)
@@ -121,12 +121,12 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
       const events = {
         "a restart": server.restart,
         "a crash": server.crash,
-        "a restore in place": Effect.zipRight(server.save, server.restore)
+        "a restore in place": Effect.andThen(server.save, server.restore)
       }
       for (const [name, event] of Object.entries(events)) {
-        yield* Effect.zipRight(all[0].warm, event)
+        yield* Effect.andThen(all[0].warm, event)
         const loads = yield* Effect.forEach(all, ({ look }) =>
-          Effect.zipLeft(Effect.zipRight(look, all[0].countLoads), all[0].warm)
+          Effect.tap(Effect.andThen(look, all[0].countLoads), () => all[0].warm)
         )
         assert.deepStrictEqual(loads, [ids.length, 0, 0], name)
       }
@@ -153,15 +153,15 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
         yield* run(promoted, "select pg_promote()")
         const address = { port: old.port, url: old.url }
         const late = yield* service((yield* CountingProxy.before(address)).server, { trustRestarts })
-        yield* Effect.zipRight(run(old, rename), late.look)
+        yield* Effect.andThen(run(old, rename), late.look)
         const early = yield* service(promoted, { trustRestarts })
-        assert.strictEqual(yield* Effect.zipRight(late.warm, early.name), "old")
+        assert.strictEqual(yield* Effect.andThen(late.warm, early.name), "old")
         // A process without a layer cannot tell the databases apart.
         const stored = Effect.provideService(Effect.map(names.get(1), Option.getOrNull), GhostDB, yield* ofCluster)
-        assert.strictEqual(yield* Effect.zipRight(late.warm, stored), "new")
+        assert.strictEqual(yield* Effect.andThen(late.warm, stored), "new")
 
         address.port = promoted.port
-        yield* Effect.zipRight(old.restart, late.look)
+        yield* Effect.andThen(old.restart, late.look)
         assert.deepStrictEqual([yield* stored, yield* early.name], [null, "old"])
       })
     )
@@ -216,7 +216,7 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
     it.live("follows an old copy whose transaction ids show it to a running process", () =>
       inTest(function* () {
         const server = yield* database
-        yield* Effect.zipRight(server.save, run(server, ...Array(10).fill(rename)))
+        yield* Effect.andThen(server.save, run(server, ...Array(10).fill(rename)))
         const running = yield* service(server, options)
         yield* Effect.all([running.warm, server.restore, running.look])
         assert.strictEqual(yield* running.name, "old")
@@ -242,8 +242,8 @@ describe.skipIf(!Postgres.isInstalled)("with several processes", () => {
           // The note of an unread row is leased to another process, so the start waits for it.
           yield* run(server, `${rename} where id = 20; update ghostdb.ghostdb_outbox set due = 'infinity'`)
           const starting = yield* service(server, { isSlow: true }, connect, table)
-          assert.strictEqual(yield* Effect.zipRight(starting.countLoads, running.countLoads), 0)
-          yield* Effect.zipRight(run(server, "delete from ghostdb.ghostdb_outbox"), starting.isStarted)
+          assert.strictEqual(yield* Effect.andThen(starting.countLoads, running.countLoads), 0)
+          yield* Effect.andThen(run(server, "delete from ghostdb.ghostdb_outbox"), starting.isStarted)
         }
       })
     )

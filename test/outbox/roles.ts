@@ -10,14 +10,14 @@ export const members = Outbox.table("members", { id: "integer" })
 export const create = (role = "reader") =>
   run("create table members (id int, role text)", `insert into members values (7, '${role}')`)
 
-const roles = GhostDB.store("role", Schema.Tuple(Schema.String, Schema.Number), { ttl: "365 days" })
+const roles = GhostDB.store("role", Schema.Tuple([Schema.String, Schema.Number]), { ttl: "365 days" })
 
 let loads = 0
 
 const read = (key: string, rows: Outbox.Rows) =>
   roles.getOrElse(
     key,
-    Effect.zipRight(
+    Effect.andThen(
       Outbox.reads(rows),
       Effect.map(value("select coalesce(min(role), 'nobody') from members"), (role) => [role, ++loads] as const)
     )
@@ -47,11 +47,11 @@ export const isProbeCached = Effect.zipWith(probe, probe, (first, second) => fir
 
 /** Migrates, and runs the layer until the scope closes. */
 export const serve = (tables: ReadonlyArray<Outbox.Rule> = [members], options: Outbox.LayerOptions = noPolls) =>
-  Effect.zipRight(run(Outbox.migration(tables, options)), Layer.build(Outbox.layer(tables, options)))
+  Effect.andThen(run(Outbox.migration(tables, options)), Layer.build(Outbox.layer(tables, options)))
 
 /** The entries, once they are cached. */
-export const warm = Effect.zipRight(Effect.all([isStarted, Outbox.awaitApplied, until(isCached())]), entries)
+export const warm = Effect.andThen(Effect.all([isStarted, Outbox.awaitApplied, until(isCached())]), entries)
 
 /** Runs an effect in a process that ends afterwards. */
 export const inService = <A, E, R>(effect: Effect.Effect<A, E, R>, tables?: ReadonlyArray<Outbox.Rule>) =>
-  Effect.scoped(Effect.zipRight(serve(tables), effect))
+  Effect.scoped(Effect.andThen(serve(tables), effect))

@@ -1,9 +1,9 @@
 /** Columns of the kind "secret": their readers are invalidated as exactly as others, and only hashes leave the table. */
 import { createHash } from "node:crypto"
 import { inspect } from "node:util"
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Layer, Redacted, Schema, References } from "effect"
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Effect, Layer, Logger, LogLevel, Redacted, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -55,7 +55,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("invalidates the readers of the old and the new value, and no others", () =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(create(), startIdle([sessions]))
+        yield* Effect.andThen(create(), startIdle([sessions]))
         yield* expectMisses(usual, {
           "insert into sessions values ('a', 2)": "plain redacted doubtful",
           "update sessions set token = 'A'": "plain redacted upper doubtful",
@@ -97,7 +97,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* run("create database latin encoding 'LATIN1' template template0")
         const sql = yield* connect(yield* Server, "latin")
         const body = Effect.gen(function* () {
-          yield* Effect.zipRight(create(), startIdle([sessions]))
+          yield* Effect.andThen(create(), startIdle([sessions]))
           const readers = readersOf({ one: sessions.where({ token: "é" }), other: sessions.where({ token: "e" }) })
           yield* expectMisses(readers, { "insert into sessions values (chr(233), 1)": "one" })
         })
@@ -127,7 +127,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           `select string_agg(data::text, '') || current_setting('ghostdb.notes_ghostdb') from ${notes} where xid = txid_current()`
         )
         for (const write of writes) {
-          const text = yield* inTransaction(Effect.zipRight(run(write), written))
+          const text = yield* inTransaction(Effect.andThen(run(write), written))
           assert.include(text, `"sha256(token)": "${sha256("hush")}"`, write)
           assert.notInclude(text, "hush", write)
         }
@@ -152,10 +152,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const program = Effect.gen(function* () {
           const sql = yield* SqlClient.SqlClient
           // The triggers of the kind "text" are still there, and the layer's first declaration lacks the column.
-          yield* Effect.zipRight(create(), run(Outbox.migration([Outbox.table("sessions", { token: "text" })])))
+          yield* Effect.andThen(create(), run(Outbox.migration([Outbox.table("sessions", { token: "text" })])))
           yield* startIdle([Outbox.table("sessions"), sessions])
           const token = Redacted.make("hush")
-          const load = Effect.zipRight(
+          const load = Effect.andThen(
             Outbox.reads(sessions.where({ token })),
             Effect.map(sql`select from sessions where token = ${Redacted.value(token)}`, ({ length }) => length)
           )
@@ -163,8 +163,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           const write = (token: string) => sql`insert into sessions values (${token}, 1)`
           const reads = [
             yield* read,
-            yield* Effect.zipRight(write("hush 2"), read),
-            yield* Effect.zipRight(inTransaction(write("hush")), read)
+            yield* Effect.andThen(write("hush 2"), read),
+            yield* Effect.andThen(inTransaction(write("hush")), read)
           ]
           assert.deepStrictEqual(reads, ["miss 0", "hit 0", "miss 1"])
         })
@@ -173,7 +173,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           Effect.scoped,
           Effect.provide(Redis.layer({ ...patient, url: Servers.urlOf(redis) })),
           Effect.provide(Layer.merge(log.layer, traces.layer)),
-          Logger.withMinimumLogLevel(LogLevel.All)
+          Effect.provideService(References.MinimumLogLevel, "All")
         )
         yield* Servers.call(redis, "echo", "the end")
         yield* poll(
@@ -198,7 +198,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         for (const [at, [ofLayer, ofReader]] of cases.entries()) {
           const readers = readersOf({ [`reader ${at}`]: ofReader.where({ token: "hush" }) })
           const writes = expectMisses(readers, { "insert into sessions values ('other', 1)": `reader ${at}` })
-          yield* Effect.scoped(Effect.zipRight(startIdle([ofLayer]), writes))
+          yield* Effect.scoped(Effect.andThen(startIdle([ofLayer]), writes))
         }
         const cluster = yield* TestCluster
         const stored = JSON.stringify(

@@ -1,7 +1,7 @@
 /** Programs whose tables have one name, in schemas of their own, must not keep old values because they share a queue. */
-import { SqlClient } from "@effect/sql"
-import { assert, describe, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Effect, Layer } from "effect"
+import { assert, describe, layer } from "@effect/vitest"
 import { TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
@@ -76,7 +76,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         Effect.gen(function* () {
           const billing = yield* program("billing")
           yield* Effect.all([create(), billing(serve()), run(Outbox.migration([members]))])
-          yield* billing(Effect.zipRight(run(Outbox.migration([members], { schema: "billing" })), check))
+          yield* billing(Effect.andThen(run(Outbox.migration([members], { schema: "billing" })), check))
           yield* Effect.all([serve(), warm, run("update members set role = 'admin'")])
           yield* Effect.all([billing(Outbox.awaitApplied), Outbox.awaitApplied])
           assert.strictEqual(yield* role, "admin")
@@ -106,7 +106,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         const billing = yield* program("billing")
         assert.notInclude(yield* logOf(serve([ofUsers()])), "is also installed")
-        const log = yield* logOf(billing(Effect.zipRight(run("create table users (id int)"), serve([ofUsers()]))))
+        const log = yield* logOf(billing(Effect.andThen(run("create table users (id int)"), serve([ofUsers()]))))
         assert.match(log, /the rule "users" is also installed on "public"."users".*a name of its own/)
       }).pipe(isolated())
     )

@@ -1,8 +1,8 @@
 /** `Transactions.track` with `singleWrites`. The layers here do not poll, so only a statement's own wait can invalidate. */
-import { SqlClient, SqlSchema } from "@effect/sql"
+import { SqlClient, SqlSchema } from "effect/sql"
+import { Cause, Context, Effect, Exit, Layer, Redacted, Schema, Stream } from "effect"
 import { PgClient } from "@effect/sql-pg"
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Cause, Context, Effect, Exit, Layer, Redacted, Schema, Stream } from "effect"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as WriteDetection from "../../src/tables/connection/WriteDetection.js"
@@ -35,7 +35,7 @@ const prepared = Effect.all([run("insert into users values (1)"), startIdle([ofU
 const invalidate = (writes: Readonly<Record<string, Effect.Effect<unknown, unknown>>>) =>
   Effect.forEach(Object.entries(writes), ([name, write]) =>
     Effect.gen(function* () {
-      yield* Effect.zipRight(fill(users, [1]), write)
+      yield* Effect.andThen(fill(users, [1]), write)
       assert.deepStrictEqual(yield* cached(users, [1]), [], name)
     })
   )
@@ -105,7 +105,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("is awaited under the driver's tag, and by a library that has got the original's unsafe", () =>
       Effect.gen(function* () {
         const url = Redacted.make((yield* Server).url.replace(/postgres$/, yield* value("current_database()")))
-        const Original = Context.GenericTag<"Original", { readonly sql: SqlClient.SqlClient }>("test/Original")
+        const Original = Context.Service<"Original", { readonly sql: SqlClient.SqlClient }>("test/Original")
         const context = yield* Layer.effect(
           Original,
           Effect.map(SqlClient.SqlClient, (sql) => ({ sql }))
@@ -143,11 +143,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         const Database = PgClient.layer({ ...patientPool, url: Redacted.make((yield* Server).url) })
         const Users = Layer.effect(
-          Context.GenericTag<"Users", object>("test/Users"),
+          Context.Service<"Users", object>("test/Users"),
           Effect.map(SqlClient.SqlClient, (sql) => ({ clear: sql`delete from users` }))
         )
         const Kysely = Layer.effect(
-          Context.GenericTag<"Kysely", object>("test/Kysely"),
+          Context.Service<"Kysely", object>("test/Kysely"),
           Effect.map(SqlClient.SqlClient, ({ withTransaction }) => ({ withTransaction }))
         )
         const track = Transactions.track(SqlClient.SqlClient, { singleWrites: true })
@@ -191,7 +191,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             "with all_of as (table users) select * from all_of"
           ]
           const single = yield* Effect.forEach(statements, (statement) =>
-            tripsOf(Effect.zipRight(run(statement), direct(drained)))
+            tripsOf(Effect.andThen(run(statement), direct(drained)))
           )
           const sql = yield* SqlClient.SqlClient
           return [...single, yield* sql.withTransaction(tripsOf(run("delete from users")))]
@@ -238,7 +238,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
 it.effect("singleWrites refuses a service that is no SQL client", () =>
   Effect.gen(function* () {
-    const Own = Context.GenericTag<Transactions.Transactional>("test/Own")
+    const Own = Context.Service<Transactions.Transactional>("test/Own")
     const own = Layer.succeed(Own, { withTransaction: (body) => body })
     const exit = yield* Effect.exit(
       Effect.scoped(Layer.build(own.pipe(Transactions.track(Own, { singleWrites: true }))))

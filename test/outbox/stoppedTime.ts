@@ -43,7 +43,7 @@ export const started = <A, E>(effect: Effect.Effect<A, E>) =>
   Effect.gen(function* () {
     const outcome: { value?: A; error?: E } = {}
     const record = (member: "value" | "error") => (result: unknown) => Object.assign(outcome, { [member]: result })
-    yield* Effect.forkDaemon(Effect.match(effect, { onSuccess: record("value"), onFailure: record("error") }))
+    yield* Effect.forkDetach(Effect.match(effect, { onSuccess: record("value"), onFailure: record("error") }))
     yield* pass()
     return outcome
   })

@@ -1,7 +1,7 @@
 /** A poll from the start of the queues can be too slow to end, behind a long transaction. The other polls go on. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Clock } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../support/Clocks.js"
 import { isInstalled } from "../support/postgres.js"
@@ -23,7 +23,7 @@ import { defaults, withLimits } from "./timeLimits.js"
 /** Starts a layer whose reads from the start fail after four seconds while `state.isSlow`, and whose clock can skip time. */
 const startWith = (isSlow: boolean) =>
   Effect.gen(function* () {
-    const [sql, real] = [yield* SqlClient.SqlClient, yield* Effect.clock]
+    const [sql, real] = [yield* SqlClient.SqlClient, yield* Clock.Clock]
     const state = { isSlow, sweeps: 0, polls: 0, skipped: 0 }
     const reserve = Effect.map(sql.reserve, (connection) => ({
       executeUnprepared: (text: string, parameters: ReadonlyArray<unknown>) => {
@@ -36,11 +36,11 @@ const startWith = (isSlow: boolean) =>
     }))
     const clock = Clocks.make({
       wall: Date.now,
-      monotonic: () => real.unsafeCurrentTimeNanos() + BigInt(state.skipped) * 1_000_000_000n,
+      monotonic: () => real.monotonicTimeNanosUnsafe() + BigInt(state.skipped) * 1_000_000_000n,
       sleep: (time) => real.sleep(time)
     })
     const started = Effect.provideService(start([ofUsers()]), SqlClient.SqlClient, { ...sql, reserve } as never)
-    yield* Effect.withClock(started, clock)
+    yield* Effect.provideService(started, Clock.Clock, clock)
     yield* until(Effect.sync(() => state.sweeps > 0))
     /** Skips so many seconds, and waits for two more polls. */
     const skip = (seconds: number) =>
@@ -83,7 +83,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
             (yield* withLimits({ progress: 200 }, Effect.flip(Outbox.awaitApplied)))._tag,
             "NotApplied"
           )
-          yield* withLimits({ lag: defaults.lag }, Effect.zipRight(skip(6), becomesHealthy("users", false)))
+          yield* withLimits({ lag: defaults.lag }, Effect.andThen(skip(6), becomesHealthy("users", false)))
           assert.deepStrictEqual(yield* cached(users, [1]), [1])
 
           state.isSlow = false

@@ -1,7 +1,7 @@
 /** The figures of the guide's page "With PostgreSQL": the hit rate, and the round trips of a hit, a miss and a write. */
-import { SqlClient } from "@effect/sql"
-import { assert, describe, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Effect, Schema } from "effect"
+import { assert, describe, layer } from "@effect/vitest"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -14,7 +14,7 @@ import { drained, isolated, run, Server, serverLayer, session, startIdle, withSi
 
 const todos = Outbox.table("todos", { org_id: "integer" })
 
-const prepared = Effect.zipRight(run("create table todos (org_id int)"), startIdle([todos]))
+const prepared = Effect.andThen(run("create table todos (org_id int)"), startIdle([todos]))
 
 const counts = GhostDB.store("count", Schema.Number, { key: Schema.Number, ttl: "1 hour", readTimeout: "1 minute" })
 
@@ -62,10 +62,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           const counted = Effect.map(cache.tripsOf(effect), (trips) => {
             ofCache = trips
           })
-          return Effect.zipLeft(
-            Effect.map(database.tripsOf(counted), (trips) => [trips, ofCache]),
-            GhostDB.awaitIdle
-          )
+          return Effect.tap(Effect.map(database.tripsOf(counted), (trips) => [trips, ofCache]), () => GhostDB.awaitIdle)
         }
         const measured = Effect.gen(function* () {
           yield* prepared
@@ -74,7 +71,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           return yield* Effect.all({
             firstMiss: tripsOf(countOf(1)),
             hit: tripsOf(countOf(1)),
-            write: tripsOf(Effect.zipRight(add(1), direct(drained))),
+            write: tripsOf(Effect.andThen(add(1), direct(drained))),
             miss: tripsOf(countOf(1))
           })
         })

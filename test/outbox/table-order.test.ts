@@ -65,7 +65,7 @@ const start = ({ above, lacks, rewrite, rules = [a, b, c] }: Options = {}) =>
       Effect.gen(function* () {
         let result = { trips: 0, order: "" }
         const measured = Effect.gen(function* () {
-          yield* Effect.zipRight(GhostDB.awaitIdle, written)
+          yield* Effect.andThen(GhostDB.awaitIdle, written)
           result = { trips: yield* proxy.tripsOf(write), order: yield* written }
         })
         assert.strictEqual(yield* missedAfter(readers, measured), "a b c")
@@ -118,7 +118,7 @@ describe.skipIf(!Postgres.isInstalled || !RedisPrograms.isInstalled)("with Postg
         }
         const measure = yield* start({ rewrite })
         const { order } = yield* measure(
-          Effect.zipRight(
+          Effect.andThen(
             Effect.sync(() => (refuses = true)),
             statement
           )

@@ -1,7 +1,7 @@
 /** Declared tables: which writes invalidate which readers, and that each doubt ends in a miss. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Cause, Effect, Exit, Fiber, Layer, Schema, Latch } from "effect"
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Cause, Effect, Exit, Fiber, Layer, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
@@ -34,7 +34,7 @@ const schema = run(
   "insert into todos values (1, 1), (2, 2), (3, null)"
 )
 
-const prepared = Effect.zipRight(schema, startIdle([todos, orgs]))
+const prepared = Effect.andThen(schema, startIdle([todos, orgs]))
 
 /** A statement that makes a function has the layer check its triggers, which it otherwise does every five seconds. */
 const check = run("create or replace function nothing() returns int language sql as 'select 1'")
@@ -53,7 +53,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     })
 
     it.effect("invalidates the readers of the old and the new row, and no others", () =>
-      Effect.zipRight(
+      Effect.andThen(
         prepared,
         expectMisses(usual, {
           "update todos set done = true where false": "",
@@ -77,7 +77,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         )
         yield* startIdle([todos, orgs, todos])
         assert.strictEqual(yield* missedAfter(usual, inTransaction(run("insert into first values (5, 1)"))), "one all")
-        const moved = Effect.zipRight((yield* session())(run("update todos set org = 3")), Outbox.awaitApplied)
+        const moved = Effect.andThen((yield* session())(run("update todos set org = 3")), Outbox.awaitApplied)
         assert.strictEqual(yield* missedAfter(usual, moved), "one list all")
         assert.strictEqual(
           yield* missedAfter(usual, inTransaction(run("truncate rest"))),
@@ -171,14 +171,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("stores nothing that no layer would invalidate, and says so", () =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(schema, startIdle([orgs]))
+        yield* Effect.andThen(schema, startIdle([orgs]))
         const plain = GhostDB.forSchema(Schema.Number, { prefix: "plain:" })
         const otherCache = yield* Layer.build(Layer.fresh(TestCluster.layer()))
         const unwatched = store.getOrElse("unwatched", load(orgs.all, todos.all))
         const readers = {
           unwatched,
           first: store.getOrElse("first", load(todos.all, orgs.all)),
-          apart: store.getOrElse("apart", Effect.zipRight(load(todos.all), load(orgs.all))),
+          apart: store.getOrElse("apart", Effect.andThen(load(todos.all), load(orgs.all))),
           outer: store.getOrElse("outer", unwatched),
           plain: Effect.orDie(plain.getOrElse("a", load(orgs.all))),
           elsewhere: Effect.provide(usual.orgs!, otherCache),
@@ -212,7 +212,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("has applied the changes from before its layer's start when that is built", () =>
       Effect.gen(function* () {
         yield* schema
-        const before = yield* Effect.scoped(Effect.zipRight(startIdle([todos]), usual.one!))
+        const before = yield* Effect.scoped(Effect.andThen(startIdle([todos]), usual.one!))
         yield* run("update todos set done = true")
         yield* Layer.build(Outbox.layer([todos], noPolls))
         assert.notStrictEqual(yield* usual.one!, before)
@@ -221,8 +221,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("invalidates the entries of an earlier database, when a new one gets its triggers", () =>
       Effect.gen(function* () {
-        const before = yield* Effect.scoped(Effect.zipRight(prepared, usual.one!))
-        yield* Effect.zipRight(run("drop schema ghostdb cascade", "drop table todos, orgs"), prepared)
+        const before = yield* Effect.scoped(Effect.andThen(prepared, usual.one!))
+        yield* Effect.andThen(run("drop schema ghostdb cascade", "drop table todos, orgs"), prepared)
         assert.notStrictEqual(yield* usual.one!, before)
       }).pipe(isolated())
     )
@@ -261,11 +261,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("shares no load that nothing would invalidate with a later caller", () =>
       Effect.gen(function* () {
-        const [began, end] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-        const slow = Effect.tap(load(todos.all), () => Effect.zipRight(began.open, end.await))
-        const first = yield* Effect.fork(store.getOrElse("a", slow))
+        const [began, end] = [yield* Latch.make(), yield* Latch.make()]
+        const slow = Effect.tap(load(todos.all), () => Effect.andThen(began.open, end.await))
+        const first = yield* Effect.forkChild(store.getOrElse("a", slow))
         yield* began.await
-        const second = yield* Effect.fork(store.getOrElse("a", slow))
+        const second = yield* Effect.forkChild(store.getOrElse("a", slow))
         yield* Effect.all([store.get("b"), store.get("b"), end.open])
         assert.notStrictEqual(yield* Fiber.join(second), yield* Fiber.join(first))
       }).pipe(withSingleWrites, isolated())
@@ -276,7 +276,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* prepared
         const readers = { one: usual.one!, all: usual.all!, orgs: usual.orgs! }
         const after = (...statements: ReadonlyArray<string>) =>
-          missedAfter(readers, Effect.zipRight(run(...statements), check))
+          missedAfter(readers, Effect.andThen(run(...statements), check))
         const [disable, enable] = ["alter table todos disable trigger all", "alter table todos enable trigger all"]
         assert.strictEqual(yield* after(), "")
         assert.strictEqual(yield* after(disable, enable), "one all")
@@ -292,7 +292,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             Outbox.migration([todos])
           )
         )
-        assert.strictEqual(yield* missedAfter(readers, Effect.zipRight(replaced, Outbox.awaitApplied)), "one all")
+        assert.strictEqual(yield* missedAfter(readers, Effect.andThen(replaced, Outbox.awaitApplied)), "one all")
       }).pipe(withSingleWrites, isolated())
     )
 
@@ -313,7 +313,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const missedWith = (staying: Outbox.Rule, leaving: Outbox.Rule) =>
           Effect.gen(function* () {
             yield* startIdle([staying])
-            const before = yield* Effect.scoped(Effect.zipRight(startIdle([leaving]), Effect.all(readers)))
+            const before = yield* Effect.scoped(Effect.andThen(startIdle([leaving]), Effect.all(readers)))
             yield* write
             const after = yield* Effect.all(readers)
             yield* drained
@@ -337,7 +337,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           startIdle([orgs])
         ])
         const before = yield* count()
-        yield* Effect.zipRight(run("insert into orgs values (9)"), Outbox.awaitApplied)
+        yield* Effect.andThen(run("insert into orgs values (9)"), Outbox.awaitApplied)
         assert.strictEqual(yield* count(), before + 1)
       }).pipe(withSingleWrites, isolated())
     )

@@ -17,7 +17,7 @@ export const setLimits = (some: Partial<Limits>): Effect.Effect<void, never, Sco
 
 /** Sets some limits for the one step that must exceed them. */
 export const withLimits = <A, E, R>(some: Partial<Limits>, step: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.scopedWith((scope) => Effect.zipRight(Scope.extend(setLimits(some), scope), step))
+  Effect.scopedWith((scope) => Effect.andThen(Scope.provide(setLimits(some), scope), step))
 
 /**
  * Makes limits short, and lets them grow half as fast as time passes. It is for a layer that polls, whose work cannot be

@@ -108,15 +108,15 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
         const byCustomer = GhostDB.forSchema(Schema.String, { prefix: "customer:", key: Schema.String })
         const byBoth = GhostDB.forSchema(Schema.String, {
           prefix: "both:",
-          key: Schema.Struct({ customer: Schema.String, placed: Schema.Date })
+          key: Schema.Struct({ customer: Schema.String, placed: Schema.DateFromString })
         })
         let loads = 0
         const total = GhostDB.cachedFunction((_: string, __: bigint) => Effect.sync(() => ++loads), {
           prefix: "total:",
-          args: Schema.Tuple(Schema.String, Schema.BigInt),
+          args: Schema.Tuple([Schema.String, Schema.BigInt]),
           schema: Schema.Number
         })
-        const of = { table: "orders", columns: { id: Schema.String, customer: Schema.String, placed: Schema.Date } }
+        const of = { table: "orders", columns: { id: Schema.String, customer: Schema.String, placed: Schema.DateFromString } }
         const [id, customer] = [2n ** 63n - 1n, "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"]
         const placed = new Date("2024-03-02T10:00:00Z")
         yield* start([

@@ -1,7 +1,7 @@
 /** Two databases with a table of one name share a cache, and one database is reached in different ways. */
-import { SqlClient } from "@effect/sql"
-import { describe, expect, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Context, Effect, Layer, Option, Schema, Scope } from "effect"
+import { describe, expect, layer } from "@effect/vitest"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
@@ -36,12 +36,12 @@ const on = (server: Postgres.Server, database = "postgres") =>
 const startStaging = Effect.fnUntraced(function* (options?: Options, tables: ReadonlyArray<Outbox.Rule> = [todos]) {
   const name = `${yield* value("current_database()")}_staging`
   yield* run(`create database ${name}`)
-  return yield* Effect.zipRight(create, guardedProcess(tables, options)).pipe(on(yield* Server, name))
+  return yield* Effect.andThen(create, guardedProcess(tables, options)).pipe(on(yield* Server, name))
 })
 
-const start = (options?: Options) => Effect.zipRight(create, guardedProcess([todos], options))
+const start = (options?: Options) => Effect.andThen(create, guardedProcess([todos], options))
 
-type Process = Effect.Effect.Success<ReturnType<typeof start>>
+type Process = Effect.Success<ReturnType<typeof start>>
 
 /** What two processes read in turn. The last read shows that the first has hits of its own entries. */
 const inTurn = (one: Process, other: Process) =>
@@ -132,7 +132,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* guardedProcess([todos], { client: ofBoth.client })
         expect(yield* inTurn(ofOne, ofBoth)).toEqual(shared)
         yield* GhostDB.expireTags(["outbox-table:todos", "outbox-table:todos/"])
-        expect(yield* Effect.zipRight(ofOne.check, inTurn(ofBoth, ofOne))).toEqual(shared)
+        expect(yield* Effect.andThen(ofOne.check, inTurn(ofBoth, ofOne))).toEqual(shared)
       }).pipe(isolated())
     )
 
@@ -140,7 +140,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         const folder = yield* Postgres.copied
         const scope = yield* Effect.scope
-        const process = Scope.extend(guardedProcess([todos], { trustsRestarts }), scope)
+        const process = Scope.provide(guardedProcess([todos], { trustsRestarts }), scope)
         const [, early, late] = yield* Effect.scoped(
           Effect.flatMap(Postgres.serve(folder, {}, "SIGINT"), (server) =>
             on(server)(Effect.all([create, process, process]))
@@ -148,8 +148,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         )
         yield* early.run(readAll("before"))
         const restarted = on(yield* Postgres.serve(folder, {}))
-        const meanwhile = Effect.replicateEffect(Effect.zipRight(early.check, inTurn(early, late)), 4)
-        expect(yield* warningsOf(restarted(Effect.zipRight(meanwhile, late.check)))).toEqual([])
+        const meanwhile = Effect.replicateEffect(Effect.andThen(early.check, inTurn(early, late)), 4)
+        expect(yield* warningsOf(restarted(Effect.andThen(meanwhile, late.check)))).toEqual([])
         const seen = new Set(yield* inTurn(early, late))
         expect([seen.size, seen.has("before")]).toEqual([1, trustsRestarts])
       }).pipe(isolated())

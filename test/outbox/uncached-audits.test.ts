@@ -48,7 +48,7 @@ const audited = processOf({ layer: GhostDB.audited(Layer.fresh(GhostDBTest)) }, 
 
 const states = {
   "a holder": audited,
-  "a guest": Effect.zipRight(
+  "a guest": Effect.andThen(
     Effect.flatMap(cacheAt("development"), (cache) => processOf(cache, [todos])),
     audited
   ),
@@ -56,7 +56,7 @@ const states = {
   "a layer whose triggers are disabled": Effect.tap(audited, (tests) =>
     tests(withSingleWrites(run("alter table todos disable trigger all", "drop table if exists other")))
   ),
-  "a layer whose queue another table shares": Effect.zipRight(
+  "a layer whose queue another table shares": Effect.andThen(
     Effect.flatMap(session(), (billing) =>
       billing(
         run(
@@ -76,14 +76,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     for (const [state, start] of Object.entries(states)) {
       it.effect(`${state} reports a wrong where and an ignored column, and nothing else`, () =>
         Effect.gen(function* () {
-          const tests = yield* Effect.zipRight(create, start)
+          const tests = yield* Effect.andThen(create, start)
           for (const [reader, read] of Object.entries(readers))
             for (const [kind, [rows, column, report]] of Object.entries(loads))
               expect(yield* tests(findingOf(read(rows, column))), `${reader}: ${kind}`).toBe(report)
 
           const store = storeOf()
-          const read = store.getOrElse(1, Effect.zipRight(Outbox.reads(todos.all), select("title")))
-          const isStored = tests(Effect.zipRight(read, Effect.map(store.get(1), Option.isSome)))
+          const read = store.getOrElse(1, Effect.andThen(Outbox.reads(todos.all), select("title")))
+          const isStored = tests(Effect.andThen(read, Effect.map(store.get(1), Option.isSome)))
           if (state === "a holder") yield* until(isStored)
           else expect(yield* isStored).toBe(false)
         }).pipe(isolated())

@@ -41,7 +41,7 @@ const started = Effect.map(guardedProcess([users]), (self) => ({
   ...self,
   /** Whether a value that is cached before the effect is gone after it and the next check. */
   invalidates: <E = never, R = never>(effect: Effect.Effect<unknown, E, R> = Effect.void) =>
-    Effect.map(self.run(missedAfter(readers, Effect.zipRight(effect, self.check))), (missed) => missed !== "")
+    Effect.map(self.run(missedAfter(readers, Effect.andThen(effect, self.check))), (missed) => missed !== "")
 }))
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
@@ -49,7 +49,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     for (const isListed of [true, false]) {
       it.effect(`is invalidated by the next one, if the snapshot ${isListed ? "lists" : "omits"} its transaction`, () =>
         Effect.gen(function* () {
-          const { invalidates } = yield* Effect.zipRight(migrated, started)
+          const { invalidates } = yield* Effect.andThen(migrated, started)
           const commit = yield* unrecorded()
           // A snapshot lists only the open transactions from before the latest that has ended.
           if (isListed) yield* run("select txid_current()")
@@ -61,7 +61,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("is so beside a long transaction, which does not stop the caching, and later ones do not count", () =>
       Effect.gen(function* () {
-        const { invalidates } = yield* Effect.zipRight(migrated, started)
+        const { invalidates } = yield* Effect.andThen(migrated, started)
         const endLong = yield* unrelated
         const [first, second] = [yield* unrecorded(1), yield* unrecorded(2)]
         yield* run("select txid_current()")
@@ -75,7 +75,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("is invalidated by a process that has started after that check", () =>
       Effect.gen(function* () {
-        const commit = yield* Effect.zipRight(migrated, unrecorded())
+        const commit = yield* Effect.andThen(migrated, unrecorded())
         yield* Effect.scoped(Effect.flatMap(started, ({ check }) => check))
         const { invalidates } = yield* started
         expect([yield* invalidates(), yield* invalidates(commit)]).toEqual([false, true])
@@ -84,7 +84,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("is invalidated at the next start if no process ran at the commit", () =>
       Effect.gen(function* () {
-        const commit = yield* Effect.zipRight(migrated, unrecorded())
+        const commit = yield* Effect.andThen(migrated, unrecorded())
         const cached = Effect.scoped(Effect.flatMap(started, ({ run }) => run(readers.users!)))
         const before = yield* cached
         yield* commit
@@ -94,7 +94,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("costs later starts nothing once it has been dealt with, whichever transactions are open", () =>
       Effect.gen(function* () {
-        const first = yield* Effect.zipRight(migrated, started)
+        const first = yield* Effect.andThen(migrated, started)
         yield* first.invalidates(Effect.flatten(unrecorded()))
         const before = yield* first.run(readers.users!)
         const end = yield* unrelated
@@ -107,12 +107,12 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
     it.effect("is invalidated by a running layer", () =>
       Effect.gen(function* () {
         const name = Outbox.query("name", () => Effect.orDie(value("select name from users where id = 1")), {
-          args: Schema.Tuple(),
+          args: Schema.Tuple([]),
           schema: Schema.String,
           ttl: "1 hour",
           reads: () => [users.all]
         })
-        yield* Effect.zipRight(migrated, withQuickChecks(start([users])))
+        yield* Effect.andThen(migrated, withQuickChecks(start([users])))
         const queue = Names.queue(users.name)
         yield* becomesHealthy(queue)
         const commit = yield* unrecorded()

@@ -1,8 +1,9 @@
 /** Writers read their own writes, however they have made them. The layers here never poll after their start. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Fiber, Layer, Latch, Clock } from "effect"
+import { TestClock } from "effect/testing"
 import { assert, describe, layer } from "@effect/vitest"
 import { drizzle } from "drizzle-orm/node-postgres"
-import { Effect, Fiber, Layer, TestContext } from "effect"
 import { GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { CompiledQuery, Kysely, PostgresDialect } from "kysely"
@@ -43,7 +44,7 @@ const removedBy = <E, R>(write: Effect.Effect<unknown, E, R>) =>
     return ids.filter((id) => !left.includes(id))
   })
 
-const awaited = (statement: string) => Effect.zipRight(run(statement), Outbox.awaitApplied)
+const awaited = (statement: string) => Effect.andThen(run(statement), Outbox.awaitApplied)
 
 const openPool = Effect.gen(function* () {
   const connectionString = (yield* Server).url.replace(/postgres$/, yield* value("current_database()"))
@@ -81,7 +82,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* removedBy(awaited("insert into users select generate_series(3, 2500)")),
           [3, 1500]
         )
-        assert.deepStrictEqual(yield* removedBy(Effect.zipRight(commit, Outbox.awaitApplied)), [2])
+        assert.deepStrictEqual(yield* removedBy(Effect.andThen(commit, Outbox.awaitApplied)), [2])
         assert.deepStrictEqual([yield* removedBy(Outbox.awaitApplied), yield* count()], [[], 0])
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
@@ -98,7 +99,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         } as never)
         const many = Array.from({ length: 40 }, (_, id) => id)
         yield* fill(users, many)
-        const write = (id: number) => Effect.zipRight(awaited(`insert into users values (${id})`), cached(users, [id]))
+        const write = (id: number) => Effect.andThen(awaited(`insert into users values (${id})`), cached(users, [id]))
         assert.isEmpty((yield* Effect.forEach(many, write, { concurrency: 8 })).flat())
         queries = 0
         yield* Effect.forEach(many, () => Outbox.awaitApplied, { concurrency: "unbounded" })
@@ -116,7 +117,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* Effect.all([start([ofUsers()], noPolls), Outbox.awaitApplied])
         const lease = `update ${notes} set due = clock_timestamp() + interval '300 milliseconds'`
-        const write = Effect.zipRight(inTransaction(run("insert into users values (1)", lease)), Outbox.awaitApplied)
+        const write = Effect.andThen(inTransaction(run("insert into users values (1)", lease)), Outbox.awaitApplied)
         assert.deepStrictEqual(yield* removedBy(write), [1])
       }).pipe(isolated())
     )
@@ -125,13 +126,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* Effect.all([start([ofUsers()]), Outbox.awaitApplied])
         const lease = `update ${notes} set due = clock_timestamp() + interval '300 milliseconds'`
-        const write = Effect.zipRight(inTransaction(run("insert into users values (1)", lease)), Outbox.awaitApplied)
+        const write = Effect.andThen(inTransaction(run("insert into users values (1)", lease)), Outbox.awaitApplied)
         assert.deepStrictEqual(yield* removedBy(write), [1])
         const transaction = libraries.kysely!(yield* openPool, `insert into users values (2); ${lease}`)
         assert.deepStrictEqual(yield* removedBy(transaction), [2])
         yield* Effect.asVoid(outage)
         assert.match((yield* Effect.flip(awaited("insert into users values (3)"))).message, /cannot be reached/)
-      }).pipe(isolated(), Effect.provide(TestContext.TestContext))
+      }).pipe(isolated(), Effect.provide(TestClock.layer()))
     )
 
     it.effect("is told when the cache is down, the notes get no further, or no layer runs", () =>
@@ -151,12 +152,12 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     it.effect("fails instead of hanging when the layer closes", () =>
       Effect.gen(function* () {
-        const began = yield* Effect.makeLatch()
-        const rules = [ofUsers("users", yield* intercepted(Effect.zipRight(began.open, Effect.never)))]
+        const began = yield* Latch.make()
+        const rules = [ofUsers("users", yield* intercepted(Effect.andThen(began.open, Effect.never)))]
         const waiter = yield* Effect.scoped(
           Effect.gen(function* () {
             yield* Effect.all([start(rules, noPolls), Outbox.awaitApplied, run("insert into users values (1)")])
-            return yield* Effect.tap(Effect.fork(Effect.flip(Outbox.awaitApplied)), () => began.await)
+            return yield* Effect.tap(Effect.forkChild(Effect.flip(Outbox.awaitApplied)), () => began.await)
           })
         )
         assert.match((yield* Fiber.join(waiter)).message, /layer has ended|no Outbox.layer runs/)
@@ -171,7 +172,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* Effect.all([Effect.provide(inTransaction(Outbox.awaitApplied), layer), track, Outbox.awaitApplied])
         assert.match(lines[0]!.text, /not tracked/)
         const nested = inTransaction(inTransaction(awaited("insert into users values (2)")))
-        assert.deepStrictEqual(yield* removedBy(Effect.zipRight(run("insert into users values (1)"), nested)), [1, 2])
+        assert.deepStrictEqual(yield* removedBy(Effect.andThen(run("insert into users values (1)"), nested)), [1, 2])
         assert.strictEqual(removals, 2)
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )
@@ -277,7 +278,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 
     const move = Outbox.migration([ofUsers()], { schema: "ghostdb" })
     for (const [way, write] of Object.entries({
-      "a tracked transaction": (statement: string) => Effect.zipRight(track, inTransaction(run(statement))),
+      "a tracked transaction": (statement: string) => Effect.andThen(track, inTransaction(run(statement))),
       awaitApplied: awaited
     })) {
       it.effect(`by ${way} follows the move out of \`public\` at once`, () =>
@@ -297,9 +298,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       Effect.gen(function* () {
         yield* run(Outbox.migration([ofUsers()], { schema: "public" }))
         // A sweep would find the notes too, so the layer's clock stands still.
-        const real = yield* Effect.clock
+        const real = yield* Clock.Clock
         const clock = Clocks.make({ wall: Date.now, monotonic: () => 0n, sleep: (time) => real.sleep(time) })
-        yield* Effect.withClock(Layer.build(Outbox.layer([ofUsers()])), clock)
+        yield* Effect.provideService(Layer.build(Outbox.layer([ofUsers()])), Clock.Clock, clock)
         yield* Effect.all([Outbox.awaitApplied, fill(users, [1, 2, 3])])
         yield* inTransaction(run("insert into users values (1)", move))
         yield* run("insert into users values (2)", "insert into users values (3)")

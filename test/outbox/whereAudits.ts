@@ -29,7 +29,7 @@ export const load = <R>(...steps: ReadonlyArray<Effect.Effect<unknown, unknown, 
 
 /** The report of a test. It leaves no entry behind, so that none of its loads runs again at its end. */
 export const reportOf = <E, R>(test: Effect.Effect<unknown, E, R>) =>
-  Effect.map(Effect.exit(GhostDB.auditAll(Effect.zipRight(test, GhostDB.flush))), (exit) =>
+  Effect.map(Effect.exit(GhostDB.auditAll(Effect.andThen(test, GhostDB.flush))), (exit) =>
     Exit.isSuccess(exit) ? "" : defectOf(exit) || `it has failed without a report: ${exit}`
   )
 
@@ -76,7 +76,7 @@ export const withDriver = <D extends Outbox.Driver, R>(
         for (const text of ["drop schema if exists archive cascade", schema, Outbox.migration(tables)])
           yield* Drivers.promised(() => Drivers.exec(raw, text))
         const driver: Outbox.Driver = yield* Drivers.secondPool(raw)
-        yield* Effect.zipRight(Layer.build(Outbox.layer(tables, { ...noPolls, driver })), isStarted)
+        yield* Effect.andThen(Layer.build(Outbox.layer(tables, { ...noPolls, driver })), isStarted)
         yield* test(Outbox.driver(raw))
       }),
     GhostDB.audited(TestCluster.layer())

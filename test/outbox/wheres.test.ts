@@ -1,7 +1,8 @@
 /** On an audited layer, a `where` that lacks rows of its load's queries fails the test, and a right one never does. */
-import { SqlClient } from "@effect/sql"
+import * as Requests from "../support/Requests.js"
+import { SqlClient } from "effect/sql"
+import { Effect, Layer, Request, Latch } from "effect"
 import { describe, expect, layer } from "@effect/vitest"
-import { Effect, Layer, Request, RequestResolver } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Replay from "../../src/tables/audit/Replay.js"
@@ -57,7 +58,7 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
     test(
       "the report says what to do, and tables: false turns it off",
       Effect.gen(function* () {
-        const wrong = Effect.as(Effect.zipRight(readsOrg(8), ofOrg(7)), "value")
+        const wrong = Effect.as(Effect.andThen(readsOrg(8), ofOrg(7)), "value")
         expect(yield* reportOf(storeOf().getOrElse(1, wrong))).toMatch(
           /GhostDB audit: a load of the store "store \d+" reads rows of the table todos .*filters by.*tables: false/
         )
@@ -200,13 +201,12 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
           readonly id: number
         }
         let batches = 0
-        const resolver = RequestResolver.makeBatched((requests: ReadonlyArray<Todo>) =>
+        const resolver = Requests.makeBatched((requests: ReadonlyArray<Todo>) =>
           Effect.gen(function* () {
             batches++
             yield* Effect.orDie(Effect.provideService(ofIds(requests.map(({ id }) => id)), SqlClient.SqlClient, sql))
-            yield* Effect.forEach(requests, (request) => Request.succeed(request, "value"), { discard: true })
-          })
-        )
+            yield* Effect.forEach(requests, (request) => Requests.succeed(request, "value"), { discard: true })
+          }))
         const forAll = Resolver.forCallers(resolver)
         const ways = {
           resolver: (shift: number) =>
@@ -217,12 +217,12 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
                   Outbox.reads(todos.where({ id: id + shift })),
                   Effect.request(Request.tagged<Todo>("Todo")({ id }), forAll)
                 ),
-              { batching: true }
+              { concurrency: "unbounded" }
             ),
           getOrElseMany: (shift: number) =>
             storeOf().getOrElseMany([2, 3], (ids) =>
               Effect.as(
-                Effect.zipRight(Outbox.reads(todos.where({ id: ids.map((id) => id + shift) })), ofIds(ids)),
+                Effect.andThen(Outbox.reads(todos.where({ id: ids.map((id) => id + shift) })), ofIds(ids)),
                 ids.map((id) => [id, "value"] as const)
               )
             )
@@ -240,7 +240,7 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
       withDriver(Drivers.drivers["a Pool of pg"], (pool) =>
         Effect.gen(function* () {
           const [asked, sent]: [Array<number>, Array<number>] = [[], []]
-          const isFull = yield* Effect.makeLatch()
+          const isFull = yield* Latch.make()
           let batch: Promise<unknown> | undefined
           const send = async () => {
             await Effect.runPromise(isFull.await)
@@ -302,11 +302,11 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
           Effect.sync(() => (mostHeld = Math.max(mostHeld, ++held))),
           () => Effect.sync(() => held--)
         )
-        const pool = Effect.zipRight(hold, Pool.ofClient(yield* SqlClient.SqlClient))
+        const pool = Effect.andThen(hold, Pool.ofClient(yield* SqlClient.SqlClient))
         const counted: Pool.Pool = Effect.map(pool, ({ abandon, run }) => ({
           abandon,
           run: <Row>(...query: Parameters<typeof run>) =>
-            Effect.zipRight(
+            Effect.andThen(
               Effect.sync(() => texts.push(query[0])),
               run<Row>(...query)
             )

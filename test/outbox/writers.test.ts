@@ -1,9 +1,9 @@
 /** Whatever an administrator does, the outbox makes no write fail, wait or abort, and it does not stop silently. */
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Fiber, Layer, Schema, Latch } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Fiber, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../support/postgres.js"
 import { until } from "../support/until.js"
@@ -159,7 +159,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* Effect.gen(function* () {
           yield* run("create table users (id int)", Outbox.migration([ofUsers()]))
           const slow = yield* session(server)
-          const commit = yield* Effect.fork(slow(run("set synchronous_commit = on", "insert into users values (1)")))
+          const commit = yield* Effect.forkChild(slow(run("set synchronous_commit = on", "insert into users values (1)")))
           yield* hasSessions("wait_event = 'SyncRep'")
           yield* run("insert into users values (2)")
           yield* run("select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'")
@@ -179,14 +179,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         // The order reads a price that changes meanwhile, so it comes first. A poll that saw the change would come last.
         const seller = yield* session()
         const change = run("update prices set price = 2", "insert into users values (2)")
-        const [read, changed] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+        const [read, changed] = [yield* Latch.make(), yield* Latch.make()]
         const order = Effect.all([
           run("select from prices"),
           read.open,
           changed.await,
           run("insert into users values (1)")
         ])
-        const ordering = yield* Effect.fork(buyer(buyer.sql.withTransaction(order)))
+        const ordering = yield* Effect.forkChild(buyer(buyer.sql.withTransaction(order)))
         yield* Effect.all([read.await, seller(change), drained, changed.open, Fiber.join(ordering)])
       }).pipe(isolated())
     )
@@ -205,7 +205,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* run(Outbox.migration([ofUsers()]))
           const commit = yield* leaveOpen(open)
           yield* run(Outbox.migration([ofUsers()]))
-          const deploy = yield* Effect.fork(run(definition))
+          const deploy = yield* Effect.forkChild(run(definition))
           yield* hasSessions("wait_event_type = 'Lock'")
           yield* Effect.all([run(request), commit, Fiber.join(deploy)])
         }).pipe(isolated())
@@ -217,7 +217,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         const isolation = "set transaction isolation level repeatable read"
         const commit = yield* leaveOpen(isolation, Outbox.migration([ofUsers()]))
         const sql = yield* SqlClient.SqlClient
-        const second = yield* Effect.fork(sql.withTransaction(run(isolation, Outbox.migration([ofUsers()]))))
+        const second = yield* Effect.forkChild(sql.withTransaction(run(isolation, Outbox.migration([ofUsers()]))))
         yield* Effect.all([hasSessions("wait_event = 'advisory'"), commit, Fiber.join(second)])
         yield* run("insert into users values (1)")
         assert.strictEqual(yield* count(), 1)

@@ -1,6 +1,8 @@
 /** An audit of `PgCache` reports nothing of right programs, although a fresh load may differ from their hits. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Clock, Effect, Request, RequestResolver, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import * as Requests from "../support/Requests.js"
+import { Clock, Effect, Request } from "effect"
 import { Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.js"
@@ -13,10 +15,7 @@ const byAuthor = (author: number) => [posts.where({ author })] as const
 
 /** Checks that the audit has had hits to judge. */
 const withHits = <A, E, R>(reads: Effect.Effect<A, E, R>) =>
-  Effect.zipLeft(
-    reads,
-    Effect.map(PgCache.stats, ({ hits }) => assert.isAbove(hits, 0))
-  )
+  Effect.tap(reads, () => Effect.map(PgCache.stats, ({ hits }) => assert.isAbove(hits, 0)))
 
 const thrice = <A, E, R>(read: Effect.Effect<A, E, R>) => withHits(Effect.replicateEffect(read, 3))
 
@@ -33,16 +32,16 @@ const programs: Record<string, (db: Library) => Effect.Effect<unknown, unknown, 
 
   "a time stamp of a TestClock, and its ttl": (db) =>
     Effect.gen(function* () {
-      const stamped = (id: number) => Effect.zipRight(select(db, ofUser)(id), Clock.currentTimeMillis)
+      const stamped = (id: number) => Effect.andThen(select(db, ofUser)(id), Clock.currentTimeMillis)
       const read = listBy((id) => Effect.map(stamped(id), (time) => [String(time)]))(1)
-      const after = (minutes: number) => Effect.zipRight(TestClock.adjust(60_000 * minutes), read)
+      const after = (minutes: number) => Effect.andThen(TestClock.adjust(60_000 * minutes), read)
       assert.deepStrictEqual(yield* Effect.forEach([0, 59, 1], after), [["0"], ["0"], ["3600000"]])
     }),
 
   "a load that sleeps on a TestClock": (db) =>
     Effect.gen(function* () {
       let sleep: Effect.Effect<void> = Effect.void
-      const read = listBy((id) => Effect.zipRight(sleep, select(db, ofUser)(id)))(1)
+      const read = listBy((id) => Effect.andThen(sleep, select(db, ofUser)(id)))(1)
       yield* read
       // The test would move its clock for a miss, but does not for a hit.
       sleep = Effect.sleep("20 millis")
@@ -60,7 +59,7 @@ const programs: Record<string, (db: Library) => Effect.Effect<unknown, unknown, 
     const write = Effect.suspend(() => (++loads === 2 ? rename : Effect.void))
     // The write runs outside the load, as another request's would.
     const rename = Effect.promise(() => Effect.runPromise(db.run("update users set name = 'Ann' where id = 1")))
-    return thrice(listBy((id) => Effect.zipRight(write, select(db, ofUser)(id)))(1))
+    return thrice(listBy((id) => Effect.andThen(write, select(db, ofUser)(id)))(1))
   },
 
   "concurrent writes": (db) => {
@@ -69,7 +68,7 @@ const programs: Record<string, (db: Library) => Effect.Effect<unknown, unknown, 
     const all = [read(1), read(1), read(2), write].map((one) =>
       Effect.replicateEffect<unknown, never, PgCache.PgCache>(one, 8)
     )
-    return Effect.zipRight(Effect.all(all, { concurrency: "unbounded" }), thrice(read(1)))
+    return Effect.andThen(Effect.all(all, { concurrency: "unbounded" }), thrice(read(1)))
   },
 
   "queries inside a query, and rows that it names late": (db) =>
@@ -93,18 +92,17 @@ const programs: Record<string, (db: Library) => Effect.Effect<unknown, unknown, 
   "a resolver's batch for several loads": (db) =>
     Effect.gen(function* () {
       const resolver = Resolver.forCallers(
-        RequestResolver.makeBatched((requests: ReadonlyArray<Name>) =>
+        Requests.makeBatched((requests: ReadonlyArray<Name>) =>
           Effect.flatMap(db.run(`select id, name from users where id in (${requests.map(({ id }) => id)})`), (rows) =>
             Effect.forEach(
               requests,
-              (request) => Request.succeed(request, [String(rows.find(({ id }) => id === request.id)?.name)]),
+              (request) => Requests.succeed(request, [String(rows.find(({ id }) => id === request.id)?.name)]),
               { discard: true }
             )
-          )
-        )
+          ))
       )
       const nameOf = listBy((id) => Effect.request(Request.tagged<Name>("Name")({ id }), resolver))
-      const [names] = yield* thrice(Effect.forEach([1, 2, 3], (id) => nameOf(id), { batching: true }))
+      const [names] = yield* thrice(Effect.forEach([1, 2, 3], (id) => nameOf(id), { concurrency: "unbounded" }))
       assert.deepStrictEqual(names, [["Ada"], ["Bob"], ["Cy"]])
     }),
 
@@ -113,14 +111,14 @@ const programs: Record<string, (db: Library) => Effect.Effect<unknown, unknown, 
       const options = { audit: false, name: "views" }
       const viewsOf = listBy(select(db, "select views as name from posts where author = ?"), byAuthor, options)
       const read = Effect.all([viewsOf(2), listBy((id) => viewsOf(id))(2)])
-      yield* Effect.zipRight(read, db.run("update posts set views = views + 1 where id = 3"))
+      yield* Effect.andThen(read, db.run("update posts set views = views + 1 where id = 3"))
       assert.deepStrictEqual(yield* read, [["0"], ["0"]])
     }),
 
   "a read in a tracked transaction, and a transaction in a load": (db) =>
     Effect.gen(function* () {
       const nameOf = listBy((id) => db.transaction(select(db, ofUser)(id)))
-      const inside = Effect.zipRight(
+      const inside = Effect.andThen(
         db.run("update users set name = 'Ann' where id = 2"),
         listBy(select(db, ofUser))(2)
       )
@@ -129,7 +127,7 @@ const programs: Record<string, (db: Library) => Effect.Effect<unknown, unknown, 
     }),
 
   "a load that fails": (db) =>
-    Effect.map(Effect.flip(listBy((id) => Effect.zipRight(select(db, ofUser)(id), Effect.fail("none")))(1)), (error) =>
+    Effect.map(Effect.flip(listBy((id) => Effect.andThen(select(db, ofUser)(id), Effect.fail("none")))(1)), (error) =>
       assert.strictEqual(error, "none")
     )
 }
@@ -141,7 +139,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     for (const [way, audited] of Object.entries(ways)) {
       for (const [name, program] of Object.entries(programs)) {
         it.effect(`on ${way} accepts ${name}`, () =>
-          Effect.map(Effect.zipRight(TestClock.setTime(0), audited(program)), (verdict) =>
+          Effect.map(Effect.andThen(TestClock.setTime(0), audited(program)), (verdict) =>
             assert.deepStrictEqual(verdict, { ofReads: "", ofEnd: "", log: [] })
           )
         )

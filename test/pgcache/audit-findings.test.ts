@@ -7,12 +7,12 @@ import { listBy, ofUser, on, onEffectSql, posts, select, type Verdict } from "./
 import { type Library, libraries } from "./libraries.js"
 import { serverLayer, users } from "./support.js"
 
-class CurrentUser extends Context.Tag("test/pgcache/CurrentUser")<CurrentUser, number>() {}
+class CurrentUser extends Context.Service<CurrentUser, number>()("test/pgcache/CurrentUser") {}
 
 const dateOf = (db: Library) =>
   PgCache.query("date", (id: number) => Effect.as(select(db, ofUser)(id), { at: new Date(0) }), {
     args: Schema.Number,
-    schema: Schema.Struct({ at: Schema.Date }),
+    schema: Schema.Struct({ at: Schema.DateFromString }),
     ttl: "1 hour",
     reads: (id) => [users.where({ id })]
   })
@@ -65,7 +65,7 @@ const others: Record<string, Mistake> = {
     /"date" has a value that a caller has changed, for .*, at \S*at\. /,
     (db) => {
       const read = dateOf(db)(1)
-      return Effect.zipRight(
+      return Effect.andThen(
         Effect.map(read, ({ at }) => at.setTime(1)),
         read
       )
@@ -73,7 +73,7 @@ const others: Record<string, Mistake> = {
   ],
   "a missing migration": [
     /"list" cannot be cached, because the schema "ghostdb_log" has no log.*PgCache\.migration/,
-    (db) => Effect.zipRight(db.run(PgCache.removal([users, posts])), listBy(select(db, ofUser))(1))
+    (db) => Effect.andThen(db.run(PgCache.removal([users, posts])), listBy(select(db, ofUser))(1))
   ],
   "a trigger that was disabled just after a read": [
     /"list" cannot be cached, because the triggers of .*users.* are missing, disabled or out of date/,
@@ -114,7 +114,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       it.effect.each(["a load", "a hit"])(`on ${name} finds %s in an untracked transaction`, (kind) =>
         on(name)((db) => {
           const read = listBy(select(db, ofUser))(1)
-          return Effect.zipRight(kind === "a hit" ? read : Effect.void, db.untracked(read))
+          return Effect.andThen(kind === "a hit" ? read : Effect.void, db.untracked(read))
         }).pipe(Effect.map(isFound(untracked)))
       )
     }

@@ -1,5 +1,5 @@
 /** Runs programs on a layer with `audit: true`, on Effect SQL and on wrapped drivers. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
 import { Cause, Effect, Exit, Layer, Schema, Scope } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { recorder } from "../support/recorder.js"
@@ -33,7 +33,7 @@ const verdictOf = <R>(db: Library, layer: Layer.Layer<PgCache.PgCache, never, R>
     return Effect.gen(function* () {
       yield* Effect.forEach(schema, db.run)
       const scope = yield* Scope.make()
-      const context = yield* Scope.extend(Layer.build(layer), scope)
+      const context = yield* Scope.provide(Layer.build(layer), scope)
       const ofReads = textOf(yield* Effect.exit(Effect.provide(Effect.scoped(program(db)), context)))
       const ofEnd = textOf(yield* Effect.exit(Scope.close(scope, Exit.void)))
       return { ofReads, ofEnd, log: lines.map(({ text }) => text) }

@@ -1,7 +1,8 @@
 /** Sessions, row-level security, a lagging counter and partitions, each on an audited layer as the recipes teach it. */
-import { SqlClient } from "@effect/sql"
+import * as TestClock from "../support/TestClock.js"
+import { SqlClient } from "effect/sql"
+import { Clock, Effect, Redacted, Schema } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
-import { Clock, Effect, Redacted, Schema, TestClock } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { value } from "../outbox/support.js"
 import { isInstalled } from "../support/postgres.js"
@@ -71,7 +72,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const sql = yield* SqlClient.SqlClient
         const asUser = <A, E, R>(id: number, body: Effect.Effect<A, E, R>) =>
           sql.withTransaction(
-            Effect.zipRight(
+            Effect.andThen(
               sql`select set_config('role', 'drafter', true), set_config('app.user_id', ${String(id)}, true)`,
               body
             )
@@ -138,7 +139,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const eventsOf = listBy(find, (shop) => [events.where({ shop })])
         const after = (...statements: ReadonlyArray<string>) =>
           Effect.map(
-            Effect.zipRight(
+            Effect.andThen(
               run(...statements),
               Effect.forEach([1, 2, 3], (shop) => eventsOf(shop))
             ),

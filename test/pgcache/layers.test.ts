@@ -28,7 +28,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       Effect.gen(function* () {
         const [one, other] = [yield* start(PgCache.layerShared([users])), yield* start(PgCache.layerShared([users]))]
         const { loads, nameOf } = names()
-        yield* Effect.zipRight(one(nameOf(1)), GhostDB.awaitIdle)
+        yield* Effect.andThen(one(nameOf(1)), GhostDB.awaitIdle)
         assert.strictEqual(yield* other(nameOf(1)), "Ada")
         assert.deepStrictEqual(loads, [1])
         yield* run("update users set name = 'Ann' where id = 1")

@@ -1,6 +1,6 @@
 /** Programs on Drizzle, Kysely, Prisma and postgres.js, which wrap no pool and have no `GhostDB`. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Fiber } from "effect"
+import { Effect, Fiber, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.js"
 import { recorder } from "../support/recorder.js"
@@ -22,8 +22,8 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           /** Writes and reads in a transaction, while another fiber reads from outside. */
           const inTransaction = (name: string, end: Effect.Effect<void, string>) =>
             Effect.gen(function* () {
-              const written = yield* Effect.makeLatch()
-              const other = yield* Effect.fork(Effect.zipRight(written.await, inProcess(nameOf(2))))
+              const written = yield* Latch.make()
+              const other = yield* Effect.forkChild(Effect.andThen(written.await, inProcess(nameOf(2))))
               const body = Effect.gen(function* () {
                 yield* db.run(rename(name))
                 yield* written.open

@@ -5,7 +5,7 @@ import { sql as drizzleSql } from "drizzle-orm"
 import { drizzle as onPg } from "drizzle-orm/node-postgres"
 import { drizzle as onPGlite } from "drizzle-orm/pglite"
 import { drizzle as onPostgresJs } from "drizzle-orm/postgres-js"
-import { Context, Effect, Option, Runtime, Schema } from "effect"
+import { Context, Effect, Option, Schema } from "effect"
 import { Transactions } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { Kysely, sql as kyselySql, PostgresDialect } from "kysely"
@@ -25,7 +25,7 @@ export interface Library {
   readonly untracked: Library["transaction"]
 }
 
-const current = Context.GenericTag<Run>("test/pgcache/Transaction")
+const current = Context.Service<Run>("test/pgcache/Transaction")
 
 /** Gives the open transaction to the statements by a service, as an application does. */
 const libraryOf = (db, withTransaction, begin, on: (self) => Run): Library => ({
@@ -34,7 +34,7 @@ const libraryOf = (db, withTransaction, begin, on: (self) => Run): Library => ({
   transaction: (body) => withTransaction((tx) => Effect.provideService(body, current, on(tx))),
   untracked: (body) =>
     Effect.gen(function* () {
-      const run = Runtime.runPromiseExit(yield* Effect.runtime())
+      const run = Effect.runPromiseExitWith(yield* Effect.context())
       return yield* yield* promised(() => begin((tx) => run(Effect.provideService(body, current, on(tx)))))
     })
 })

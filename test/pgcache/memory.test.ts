@@ -60,7 +60,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         () =>
           Effect.gen(function* () {
             const query = PgCache.query("rows", shapes.lists, { ...ofUser, schema: Schema.Array(Row) })
-            const { bytes } = yield* Effect.zipRight(query(1), PgCache.stats)
+            const { bytes } = yield* Effect.andThen(query(1), PgCache.stats)
             for (let first = 100; first < 2000; first += 100) {
               yield* run(`insert into users (id) select generate_series(${first}, ${first + 99})`)
               yield* query(1)

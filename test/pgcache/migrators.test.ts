@@ -1,11 +1,11 @@
 /** The SQL of `PgCache` goes through the migration tools of applications, and leaves the outbox's objects alone. */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { Migrator } from "@effect/sql"
+import { Migrator } from "effect/sql"
+import { Effect } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
 import { drizzle } from "drizzle-orm/node-postgres"
 import { migrate } from "drizzle-orm/node-postgres/migrator"
-import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { pgPool, promised } from "../outbox/drivers/support.js"
@@ -79,7 +79,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     }
 
     it.effect("runs again after a tool has reset only the schema public", () =>
-      Effect.zipRight(
+      Effect.andThen(
         run("drop schema public cascade", "create schema public", create, insert, up),
         isCachedAndFresh
       ).pipe(isolated)

@@ -12,7 +12,7 @@ describe.skipIf(!isInstalled)("the model of PgCache", () => {
   for (const [name, { planted, rule }] of Object.entries(faults)) {
     it.scopedLive(`finds ${rule} if ${name}`, () =>
       Effect.gen(function* () {
-        const { generate, run } = yield* Effect.zipRight(planted, make)
+        const { generate, run } = yield* Effect.andThen(planted, make)
         for (const seed of seeds) {
           const { findings } = yield* Effect.promise(() => run(generate(seed)))
           if (findings.some((found) => found.rule === rule)) return

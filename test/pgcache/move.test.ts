@@ -147,7 +147,7 @@ const makeTraffic = Effect.gen(function* () {
   const deploy = <E, R>(start: Effect.Effect<Process, E, R>) =>
     Effect.gen(function* () {
       const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
-      const process = yield* Scope.extend(start, scope)
+      const process = yield* Scope.provide(start, scope)
       running.set(process, { hits: 0 })
       return Effect.gen(function* () {
         const last = writes
@@ -170,13 +170,13 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           yield* during("the log's migration", run(PgCache.migration([users])))
           const stopWaiting = yield* during("the first deploy", deploy(moved(place, true)))
           yield* during("the release's end", stopReleased)
-          const stopMoved = yield* during("the second deploy", Effect.zipLeft(deploy(moved(place, false)), stopWaiting))
+          const stopMoved = yield* during("the second deploy", Effect.tap(deploy(moved(place, false)), () => stopWaiting))
           yield* during("the outbox's removal", run(Outbox.removal(users.name)))
 
           yield* during("the outbox's migration", run(Outbox.migration([users])))
           const stopAgain = yield* during(
             "the first deploy back",
-            Effect.zipLeft(deploy(moved(place, true)), stopMoved)
+            Effect.tap(deploy(moved(place, true)), () => stopMoved)
           )
           // The cache's server still has the entries from before the move.
           yield* during("the second deploy back", deploy(released(place)))

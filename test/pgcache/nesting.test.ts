@@ -1,7 +1,8 @@
 /** Queries inside other queries, inside resolvers, and beside stores. */
-import { SqlClient } from "@effect/sql"
+import * as Requests from "../support/Requests.js"
+import { SqlClient } from "effect/sql"
+import { Effect, Request, Schema, Latch } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Request, RequestResolver, Schema } from "effect"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.js"
@@ -20,14 +21,13 @@ interface NameOf extends Request.Request<string | null> {
 /** A resolver that names the rows of its batch. `batches` lists their ids. */
 const resolving = Effect.map(SqlClient.SqlClient, (sql) => {
   const batches: Array<ReadonlyArray<number>> = []
-  const resolver = RequestResolver.makeBatched((requests: ReadonlyArray<NameOf>) =>
+  const resolver = Requests.makeBatched((requests: ReadonlyArray<NameOf>) =>
     Effect.gen(function* () {
       const ids = requests.map(({ id }) => id)
       batches.push(ids)
       yield* PgCache.reads(users.where({ id: ids }))
-      for (const request of requests) yield* Request.succeed(request, yield* findName(request.id))
-    }).pipe(Effect.orDie, Effect.provideService(SqlClient.SqlClient, sql))
-  )
+      for (const request of requests) yield* Requests.succeed(request, yield* findName(request.id))
+    }).pipe(Effect.orDie, Effect.provideService(SqlClient.SqlClient, sql)))
   return { batches, resolver }
 })
 
@@ -51,7 +51,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
               : way === "a transaction"
                 ? sql.withTransaction(nameOf(id))
                 : way === "a failure"
-                  ? Effect.catchAll(failing(id), (name) => Effect.succeed(String(name)))
+                  ? Effect.catch(failing(id), (name) => Effect.succeed(String(name)))
                   : nameOf(id)
           let loads = 0
           const outer = PgCache.query("outer", (id) => Effect.tap(inner(id), () => Effect.succeed(loads++)), ofNobody)
@@ -80,7 +80,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       Effect.gen(function* () {
         const query = PgCache.query(
           "q",
-          (id) => Effect.zipLeft(findName(id), PgCache.reads(users.where({ id }))),
+          (id) => Effect.tap(findName(id), () => PgCache.reads(users.where({ id }))),
           ofNobody
         )
         yield* query(1)
@@ -95,7 +95,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           const { batches, resolver } = yield* resolving
           const used = isMarked ? Resolver.forCallers(resolver) : resolver
           const query = PgCache.query("q", (id) => Effect.request(request({ id }), used), ofNobody)
-          const readAll = Effect.forEach([1, 2, 1], (id) => query(id), { batching: true })
+          const readAll = Effect.forEach([1, 2, 1], (id) => query(id), { concurrency: "unbounded" })
           assert.deepStrictEqual(yield* readAll, ["Ada", "Bob", "Ada"])
           assert.deepStrictEqual(batches, [[1, 2]])
           yield* readAll
@@ -108,9 +108,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     const store = GhostDB.store("store", Schema.NullOr(Schema.String), { key: Schema.Number, ttl: "1 hour" })
     const uses = {
       "loads a store's value": (id: number) => store.getOrElse(id, findName(id)),
-      "gets one": (id: number) => Effect.zipRight(store.get(id), findName(id)),
+      "gets one": (id: number) => Effect.andThen(store.get(id), findName(id)),
       "refreshes one": (id: number) => store.refresh(id, findName(id)),
-      "names a tag": (id: number) => Effect.zipRight(GhostDB.dependsOn(["tag"]), findName(id)),
+      "names a tag": (id: number) => Effect.andThen(GhostDB.dependsOn(["tag"]), findName(id)),
       "asks a cached resolver": (id: number) =>
         Effect.gen(function* () {
           const cached = yield* Resolver.cached((yield* resolving).resolver, { store, key: ({ id }) => id })
@@ -136,7 +136,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       Effect.gen(function* () {
         const { loads, nameOf } = names()
         const read = store.getOrElse(1, nameOf(1))
-        yield* Effect.zipRight(read, read)
+        yield* Effect.andThen(read, read)
         assert.deepStrictEqual(loads, [1])
         yield* run("update users set name = 'Ann' where id = 1")
         assert.strictEqual(yield* read, "Ann")
@@ -155,11 +155,11 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     test("in a fiber that a running load has forked sees the commits since that load began", () =>
       Effect.gen(function* () {
-        const [{ nameOf }, written] = [names(), yield* Effect.makeLatch()]
+        const [{ nameOf }, written] = [names(), yield* Latch.make()]
         let hasBegun = false
         const inFork = (id: number) => {
           hasBegun = true
-          return Effect.timeout(Effect.zipRight(written.await, nameOf(id)), "1 hour")
+          return Effect.timeout(Effect.andThen(written.await, nameOf(id)), "1 hour")
         }
         const write = Effect.all([
           until(() => hasBegun),

@@ -11,7 +11,7 @@ describe("PgCache.layerOff", () => {
   it.effect("runs every load, also of concurrent and of inner calls, and logs nothing", () => {
     const [{ layer, lines }, loads] = [recorder(), [] as Array<number>]
     const load = (id: number) =>
-      Effect.map(Effect.zipRight(PgCache.reads(users.all), Effect.yieldNow()), () => loads.push(id))
+      Effect.map(Effect.andThen(PgCache.reads(users.all), Effect.yieldNow), () => loads.push(id))
     const inner = PgCache.query("inner", load, { ...options, schema: Schema.Number })
     const outer = PgCache.query("outer", (id: number) => inner(id), { ...options, schema: Schema.Number })
     return Effect.gen(function* () {

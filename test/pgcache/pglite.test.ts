@@ -2,12 +2,13 @@
 // @ts-nocheck: The driver is used by its shape.
 import { setImmediate as turn } from "node:timers/promises"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Fiber, Logger, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Logger, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { drivers, libraries, namesBy, promised } from "./libraries.js"
 import { start, users } from "./support.js"
 
-const quietly = Effect.provide(Logger.remove(Logger.defaultLogger))
+const quietly = Effect.provide(Logger.layer([]))
 
 /** Starts a layer, with a query whose loads do not use the PGlite, so that only the layer's statements reach it. */
 const withoutStatements = Effect.gen(function* () {
@@ -29,13 +30,13 @@ describe("PgCache on a shared PGlite", () => {
         const db = libraries["Drizzle on PGlite"].use(driver)
         const [inProcess, { loads, nameOf }] = [yield* start(PgCache.layer([users], { driver })), namesBy(db)]
         yield* inProcess(nameOf(1))
-        const [written, end] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+        const [written, end] = [yield* Latch.make(), yield* Latch.make()]
         const write = db.run("update users set name = 'Ann' where id = 1")
-        const writer = yield* Effect.fork(db.transaction(Effect.all([write, written.open, end.await])))
+        const writer = yield* Effect.forkChild(db.transaction(Effect.all([write, written.open, end.await])))
         yield* written.await
-        const reader = yield* Effect.fork(inProcess(nameOf(1)))
+        const reader = yield* Effect.forkChild(inProcess(nameOf(1)))
         yield* Effect.replicateEffect(promised(turn), 20)
-        yield* Effect.zipRight(end.open, Fiber.join(writer))
+        yield* Effect.andThen(end.open, Fiber.join(writer))
         assert.deepStrictEqual([yield* Fiber.join(reader), yield* inProcess(nameOf(1)), loads], ["Ann", "Ann", [1, 1]])
       })
     )
@@ -44,7 +45,7 @@ describe("PgCache on a shared PGlite", () => {
   it.scoped("ends a value by TestClock, and confirms while that clock stands still", () =>
     Effect.gen(function* () {
       const { db, loads, read } = yield* withoutStatements
-      const loadsAfter = (effect) => Effect.map(Effect.zipRight(effect, read), () => loads.length)
+      const loadsAfter = (effect) => Effect.map(Effect.andThen(effect, read), () => loads.length)
       assert.strictEqual(yield* loadsAfter(TestClock.adjust("59 minutes")), 1)
       assert.strictEqual(yield* loadsAfter(TestClock.adjust("1 minute")), 2)
       assert.strictEqual(yield* loadsAfter(promised(() => db.exec("delete from users"))), 3)

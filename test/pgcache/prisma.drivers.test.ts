@@ -44,7 +44,7 @@ describe.skipIf(!Postgres.isInstalled || !isInstalled)("PgCache beside Prisma 8"
         const transaction = Transactions.fromCallback((body) => db.transaction(body))
         yield* readBy(db)
         const undone = transaction((tx) =>
-          Effect.flatMap(Effect.zipRight(rename(tx, "Nobody"), readBy(tx)), Effect.fail)
+          Effect.flatMap(Effect.andThen(rename(tx, "Nobody"), readBy(tx)), Effect.fail)
         )
         assert.deepStrictEqual([yield* Effect.flip(undone), yield* readBy(db)], [["Nobody"], ["Ada"]])
         yield* transaction((tx) => rename(tx, "Ann"))

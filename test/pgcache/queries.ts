@@ -1,5 +1,5 @@
 /** Queries for the tests of reads, and a look at what they log. */
-import { Effect, Schema } from "effect"
+import { Effect, Schema, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { recorder } from "../support/recorder.js"
 import { until } from "../support/until.js"
@@ -15,7 +15,7 @@ export const ofUser = {
 
 /** A query for a user's name, whose loads read the row and then wait until the gate opens. */
 export const gatedNames = Effect.gen(function* () {
-  const gate = yield* Effect.makeLatch()
+  const gate = yield* Latch.make()
   const state = { loads: 0, fails: false }
   const load = (id: number) =>
     Effect.gen(function* () {
@@ -31,7 +31,7 @@ export const gatedNames = Effect.gen(function* () {
 export const forkConfirmed = <A, E, R>(read: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
     const before = (yield* PgCache.stats).confirmations
-    const fiber = yield* Effect.fork(read)
+    const fiber = yield* Effect.forkChild(read)
     yield* until(Effect.map(PgCache.stats, ({ confirmations }) => confirmations > before))
     return fiber
   })

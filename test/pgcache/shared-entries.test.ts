@@ -1,7 +1,7 @@
 /** What `layerShared` puts on the servers, and which of their entries it takes. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Schema, Clock } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Service from "../../src/core/backend/Service.js"
@@ -52,7 +52,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     test(
       "has its value, its tags, its epoch, its snapshot, its expiry and its versions",
       Effect.gen(function* () {
-        yield* (yield* processOf())(Effect.withClock(nameOf(1), at(1000)))
+        yield* (yield* processOf())(Effect.provideService(nameOf(1), Clock.Clock, at(1000)))
         const { epoch, schema, snapshot, ...rest } = yield* stored
         assert.match(`${epoch} ${snapshot} ${schema}`, /^[\da-f]{16} \d+:\d+:[\d,]* \w+$/)
         const tags = ["outbox-table:users/", "outbox-table:users/id", "outbox-table:users/id=1"]
@@ -64,9 +64,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       "keeps its time of expiry in the process that takes it",
       Effect.gen(function* () {
         const [one, other] = [yield* processOf(), yield* processOf()]
-        yield* one(Effect.withClock(nameOf(1), at(0)))
-        assert.isFalse(yield* other(Effect.withClock(nameOf(1), at(3_599_999))))
-        assert.isTrue(yield* other(Effect.withClock(nameOf(1), at(3_600_000))))
+        yield* one(Effect.provideService(nameOf(1), Clock.Clock, at(0)))
+        assert.isFalse(yield* other(Effect.provideService(nameOf(1), Clock.Clock, at(3_599_999))))
+        assert.isTrue(yield* other(Effect.provideService(nameOf(1), Clock.Clock, at(3_600_000))))
       })
     )
 

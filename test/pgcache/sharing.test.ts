@@ -1,6 +1,6 @@
 /** How the callers of one key share a load. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Exit, Fiber } from "effect"
+import { Effect, Exit, Fiber, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.js"
 import { until } from "../support/until.js"
@@ -19,7 +19,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       inLayer(() =>
         Effect.gen(function* () {
           const { gate, nameOf, state } = yield* gatedNames
-          const early = yield* Effect.fork(concurrently(10, nameOf(1)))
+          const early = yield* Effect.forkChild(concurrently(10, nameOf(1)))
           yield* until(() => state.loads === 1)
           const late = yield* forkConfirmed(nameOf(1))
           yield* gate.open
@@ -34,7 +34,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         Effect.gen(function* () {
           const { gate, nameOf, state } = yield* gatedNames
           state.fails = true
-          const first = yield* Effect.fork(Effect.exit(nameOf(1)))
+          const first = yield* Effect.forkChild(Effect.exit(nameOf(1)))
           yield* until(() => state.loads === 1)
           const late = [yield* forkConfirmed(Effect.exit(nameOf(1))), yield* forkConfirmed(Effect.exit(nameOf(1)))]
           yield* gate.open
@@ -49,11 +49,11 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       inLayer(() =>
         Effect.gen(function* () {
           const { gate, nameOf, state } = yield* gatedNames
-          const first = yield* Effect.fork(nameOf(1))
+          const first = yield* Effect.forkChild(nameOf(1))
           yield* until(() => state.loads === 1)
           const leaving = yield* forkConfirmed(nameOf(1))
           const staying = [yield* forkConfirmed(nameOf(1)), yield* forkConfirmed(nameOf(1))]
-          yield* Effect.zipRight(Fiber.interrupt(leaving), Fiber.interrupt(first))
+          yield* Effect.andThen(Effect.andThen(Fiber.interrupt(leaving), Fiber.await(leaving)), Effect.andThen(Fiber.interrupt(first), Fiber.await(first)))
           yield* gate.open
           assert.deepStrictEqual(yield* Effect.forEach(staying, Fiber.join), ["Ada", "Ada"])
           assert.strictEqual(state.loads, 2)
@@ -66,15 +66,15 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         inLayer(() =>
           Effect.gen(function* () {
             const { gate, nameOf, state } = yield* gatedNames
-            const first = yield* Effect.fork(nameOf(1))
+            const first = yield* Effect.forkChild(nameOf(1))
             yield* until(() => state.loads === 1)
             if (event === "a write") yield* run("update users set name = 'Ann' where id = 1")
             const older = [yield* forkConfirmed(nameOf(1)), yield* forkConfirmed(nameOf(1))]
             const newest = yield* forkConfirmed(nameOf(1))
-            yield* event === "a write" ? gate.release : Fiber.interrupt(first)
+            yield* event === "a write" ? gate.release : Effect.andThen(Fiber.interrupt(first), Fiber.await(first))
             yield* until(() => state.loads === 2)
-            yield* Effect.forEach(older, (fiber) => Fiber.interrupt(fiber))
-            yield* Effect.zipRight(gate.open, Fiber.join(newest))
+            yield* Effect.forEach(older, (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
+            yield* Effect.andThen(gate.open, Fiber.join(newest))
             assert.strictEqual(state.loads, 2)
           })
         ).pipe(isolated)
@@ -86,7 +86,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         () =>
           Effect.gen(function* () {
             const { gate, nameOf, state } = yield* gatedNames
-            const first = yield* Effect.fork(nameOf(1))
+            const first = yield* Effect.forkChild(nameOf(1))
             yield* until(() => state.loads === 1)
             const [patient, second] = [yield* forkConfirmed(nameOf(1)), yield* forkConfirmed(nameOf(1))]
             yield* Fiber.interrupt(first)
@@ -94,7 +94,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
             const third = yield* forkConfirmed(nameOf(1))
             yield* Fiber.interrupt(second)
             yield* until(() => state.loads === 3)
-            yield* Effect.all([Fiber.interrupt(third), gate.open, Fiber.join(patient)])
+            yield* Effect.all([Effect.andThen(Fiber.interrupt(third), Fiber.await(third)), gate.open, Fiber.join(patient)])
             assert.strictEqual(state.loads, 3)
           }),
         { timeout: "1 hour" }
@@ -111,10 +111,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
               (_: number) => (loads++ === 0 ? Effect.never : Effect.succeed("Ada")),
               ofUser
             )
-            yield* Effect.fork(nameOf(1))
+            yield* Effect.forkChild(nameOf(1))
             yield* until(() => loads === 1)
-            const impatient = Effect.flatMap(forkConfirmed(nameOf(1)), (fiber) => Fiber.interrupt(fiber))
-            yield* until(Effect.map(Effect.zipRight(impatient, PgCache.stats), ({ hits }) => hits > 0))
+            const impatient = Effect.flatMap(forkConfirmed(nameOf(1)), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
+            yield* until(Effect.map(Effect.andThen(impatient, PgCache.stats), ({ hits }) => hits > 0))
           }),
         { timeout: "1 second" }
       ).pipe(isolated)
@@ -124,15 +124,15 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       inLayer(
         () =>
           Effect.gen(function* () {
-            const [state, gate] = [{ loads: 0 }, yield* Effect.makeLatch()]
+            const [state, gate] = [{ loads: 0 }, yield* Latch.make()]
             const load = () =>
               ++state.loads === 1
                 ? Effect.as(gate.await, "slow")
                 : state.loads === 2
-                  ? Effect.zipRight(Effect.delay(gate.open, 100), Effect.never)
+                  ? Effect.andThen(Effect.delay(gate.open, 100), Effect.never)
                   : Effect.succeed("needless")
             const nameOf = PgCache.query("name", (_: number) => Effect.suspend(load), ofUser)
-            yield* Effect.fork(nameOf(1))
+            yield* Effect.forkChild(nameOf(1))
             yield* until(() => state.loads === 1)
             assert.strictEqual(yield* Effect.race(nameOf(1), nameOf(1)), "slow")
           }),
@@ -146,7 +146,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           Effect.gen(function* () {
             let loads = 0
             const nameOf = PgCache.query("name", (id) => (loads++ === 0 ? Effect.never : findName(id)), ofUser)
-            yield* Effect.fork(nameOf(1))
+            yield* Effect.forkChild(nameOf(1))
             yield* until(() => loads === 1)
             assert.strictEqual(yield* nameOf(1), "Ada")
           }),
@@ -176,7 +176,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
             const load = (id: number): Effect.Effect<string | null, never, PgCache.PgCache> =>
               begun.has(id)
                 ? Effect.succeed(`inner ${id}`)
-                : Effect.zipRight(
+                : Effect.andThen(
                     until(() => begun.add(id).size === 2),
                     pair(3 - id)
                   )

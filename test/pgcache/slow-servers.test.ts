@@ -1,6 +1,6 @@
 /** What a slow or dead server costs the reads of `layerShared`, on the test clock. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Fiber, Schema } from "effect"
+import { Effect, Fiber, Schema, Latch } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { timed } from "../support/inTime.js"
@@ -24,7 +24,7 @@ const confirmations = Effect.map(PgCache.stats, (stats) => stats.confirmations)
 const timedQuery = (id: number) =>
   Effect.gen(function* () {
     const before = yield* confirmations
-    const reading = yield* Effect.fork(query(id))
+    const reading = yield* Effect.forkChild(query(id))
     yield* until(Effect.map(confirmations, (count) => count > before))
     return yield* timed(Fiber.join(reading))
   })
@@ -45,7 +45,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       it.effect(`a server that ${name} costs misses no more than those of a store, and hits nothing`, () =>
         Effect.gen(function* () {
           const ofStore = yield* Effect.forEach(ids, (id) => timed(store.getOrElse(id, Effect.succeed(id)))).pipe(
-            (reads) => Effect.zipRight(injected, reads),
+            (reads) => Effect.andThen(injected, reads),
             Effect.provide(TestCluster.layer({ nodes: 1 }))
           )
           yield* Effect.gen(function* () {
@@ -65,9 +65,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     it.effect("no caller waits for a put", () =>
       Effect.gen(function* () {
-        const [isSent, mayEnd] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+        const [isSent, mayEnd] = [yield* Latch.make(), yield* Latch.make()]
         const client = yield* tapped((command, _, send) =>
-          command === "put" ? Effect.zipRight(Effect.zipRight(isSent.open, mayEnd.await), send) : send
+          command === "put" ? Effect.andThen(Effect.andThen(isSent.open, mayEnd.await), send) : send
         )
         yield* Effect.gen(function* () {
           assert.deepStrictEqual(yield* Effect.all([query(1), query(1)], { concurrency: 2 }), [1, 1])

@@ -1,5 +1,5 @@
 /** What the tests of `PgCache` share: a database for each test, with the table `users`, and a query that counts its loads. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
 import { Effect, Layer, Logger, Schema, type Scope } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { connect, run, Server } from "../outbox/support.js"
@@ -21,9 +21,9 @@ export const isolated = <A, E>(test: Effect.Effect<A, E, Scope.Scope | Server | 
       "insert into users values (1, 'Ada', 'a'), (2, 'Bob', 'a'), (3, 'Cy', 'b')",
       PgCache.migration([users])
     )
-    return yield* Effect.scoped(Effect.zipRight(prepared, test)).pipe(
+    return yield* Effect.scoped(Effect.andThen(prepared, test)).pipe(
       Effect.provideService(SqlClient.SqlClient, yield* connect(server, database)),
-      Effect.provide(Logger.remove(Logger.defaultLogger))
+      Effect.provide(Logger.layer([]))
     )
   }).pipe(Effect.scoped)
 

@@ -26,7 +26,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         Effect.gen(function* () {
           const reads = () => [users.where({ id: 0 })] as const
           const outer = (yield* copy).query("outer", names().nameOf, { ...ofUser, reads })
-          yield* Effect.zipRight(outer(1), outer(1))
+          yield* Effect.andThen(outer(1), outer(1))
           assert.include(yield* PgCache.stats, { hits: 1 })
           yield* run("update users set name = 'Ann' where id = 1")
           assert.strictEqual(yield* outer(1), "Ann")

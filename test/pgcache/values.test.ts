@@ -1,7 +1,7 @@
 /** What the callers of a query get, and under which keys. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Context, Effect, Exit, Schema, SchemaGetter, Clock } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
-import { Context, Effect, Exit, Schema } from "effect"
 import { GhostDB, Transactions } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Clocks from "../support/Clocks.js"
@@ -34,11 +34,11 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     test("decodes for each caller if its schema runs effects", () =>
       Effect.gen(function* () {
-        class Reader extends Context.Tag("test/Reader")<Reader, string>() {}
-        const schema = Schema.transformOrFail(Schema.String, Schema.String, {
-          decode: (text) => Effect.map(Reader, (reader) => `${text} for ${reader}`),
-          encode: Effect.succeed
-        })
+        class Reader extends Context.Service<Reader, string>()("test/Reader") {}
+        const schema = Schema.String.pipe(Schema.decodeTo(Schema.String, {
+  decode: SchemaGetter.transformEffect((text) => Effect.map(Reader, (reader) => `${text} for ${reader}`)),
+  encode: SchemaGetter.transformEffect(Effect.succeed)
+}))
         const query = PgCache.query("q", () => Effect.succeed("text"), { ...ofUser, schema })
         assert.strictEqual(yield* Effect.provideService(query(1), Reader, "Ada"), "text for Ada")
         assert.strictEqual(yield* Effect.provideService(query(1), Reader, "Bob"), "text for Bob")
@@ -67,7 +67,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const clock = Clocks.make({ wall: () => now, monotonic: () => 0n, sleep: () => Effect.never })
         const query = PgCache.query("q", findName, { ...ofUser, ttl: (name, id) => (name === "Ada" ? 10 * id : 0) })
         const loadsAfter = (id: number) =>
-          Effect.map(Effect.zipRight(Effect.withClock(query(id), clock), PgCache.stats), ({ loads }) => loads)
+          Effect.map(Effect.andThen(Effect.provideService(query(id), Clock.Clock, clock), PgCache.stats), ({ loads }) => loads)
         assert.strictEqual(yield* loadsAfter(1), 1)
         now += 9999
         assert.strictEqual(yield* loadsAfter(1), 1)
@@ -85,7 +85,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           GhostDB.withNamespace(nameOf(1), "a"),
           GhostDB.withNamespace(nameOf(1), "b")
         ])
-        yield* Effect.zipRight(readAll, readAll)
+        yield* Effect.andThen(readAll, readAll)
         assert.lengthOf(loads, 3)
         yield* run("update users set name = 'Ann' where id = 1")
         assert.deepStrictEqual(yield* readAll, ["Ann", "Ann", "Ann"])
@@ -120,7 +120,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         )
         yield* bound(1)
         assert.isEmpty(logged("is dropped"))
-        yield* Effect.zipRight(bound(1, 2), bound(1, 3))
+        yield* Effect.andThen(bound(1, 2), bound(1, 3))
         assert.lengthOf(logged("is dropped"), 1)
       }))
 
@@ -143,7 +143,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     test("is not cached if the layer lacks one of its tables, and says so once", (logged) =>
       Effect.gen(function* () {
         const query = PgCache.query("q", findName, { ...ofUser, reads: () => [users.all, PgCache.table("teams").all] })
-        yield* Effect.zipRight(query(1), query(1))
+        yield* Effect.andThen(query(1), query(1))
         assert.include(yield* PgCache.stats, { hits: 0, loads: 2 })
         assert.lengthOf(logged("the layer lacks the table"), 1)
       }))
@@ -163,7 +163,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       Effect.gen(function* () {
         const [sql, { nameOf }] = [yield* SqlClient.SqlClient, names()]
         yield* nameOf(1)
-        const inside = Effect.zipRight(run("update users set name = 'Ann'"), Effect.all([nameOf(1), nameOf(2)]))
+        const inside = Effect.andThen(run("update users set name = 'Ann'"), Effect.all([nameOf(1), nameOf(2)]))
         assert.deepStrictEqual(yield* Effect.flip(sql.withTransaction(Effect.flatMap(inside, Effect.fail))), [
           "Ann",
           "Ann"
@@ -177,7 +177,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       Effect.gen(function* () {
         const { nameOf } = names()
         const readAll = Effect.all([nameOf(1), nameOf(2), nameOf(3)])
-        const { confirmations } = yield* Effect.zipRight(readAll, PgCache.stats)
+        const { confirmations } = yield* Effect.andThen(readAll, PgCache.stats)
         yield* PgCache.together(readAll)
         assert.include(yield* PgCache.stats, { confirmations: confirmations + 1 })
         const [, , after] = yield* PgCache.together(
@@ -189,7 +189,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     test("has the metrics and the spans of a store", () =>
       Effect.gen(function* () {
         const [query, { layer, spans }] = [PgCache.query("measured", findName, ofUser), recording()]
-        yield* Effect.provide(Effect.zipRight(query(1), query(1)), layer)
+        yield* Effect.provide(Effect.andThen(query(1), query(1)), layer)
         const own = spans
           .filter(({ name }) => name === "ghostdb getOrElse")
           .map(({ attributes }) => Object.fromEntries(attributes))

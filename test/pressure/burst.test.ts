@@ -1,7 +1,8 @@
 import type * as Net from "node:net"
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
+import * as TestClock from "../support/TestClock.js"
+import { FetchHttpClient } from "effect/http"
+import { Effect, Fiber, Layer, Option } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Option, TestClock } from "effect"
 import {
   Client,
   FetchTransport,
@@ -98,7 +99,7 @@ describe("a burst", () => {
         { concurrency: "unbounded" }
       )
       const program = Effect.gen(function* () {
-        const fiber = yield* Effect.fork(Effect.replicateEffect(burst, callers, { concurrency: "unbounded" }))
+        const fiber = yield* Effect.forkChild(Effect.replicateEffect(burst, callers, { concurrency: "unbounded" }))
         for (let answered = 0; ended < count; ) {
           const due = Math.min(most, count - ended)
           yield* until(() => held.length >= Math.min(due, count - ended))

@@ -83,7 +83,7 @@ onFullLinks((test) => {
   const harmless: Record<string, (scene: Scene) => Effect.Effect<ReadonlyArray<boolean>, unknown, GhostDB>> = {
     "one large value": ({ direct, lookUp }) =>
       Effect.provideService(pages.put("large", value.repeat(200)), GhostDB, direct).pipe(
-        Effect.zipRight(lookUp("large")),
+        Effect.andThen(lookUp("large")),
         Effect.map(({ outcome }) => [outcome === "hit"])
       ),
     "one large batch": ({ next }) => {

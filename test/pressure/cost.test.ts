@@ -1,6 +1,6 @@
 /** Costs in a large cluster, counted and not timed. The bounds catch costs that grow with the square of its size. */
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Fiber, Layer, Logger, Option, Stream } from "effect"
+import { Array as Arr, Effect, Fiber, Layer, Logger, Option, Stream, Latch } from "effect"
 import { Client, GhostDB } from "effect-ghostdb"
 import * as ClusterState from "../../src/client/cluster/ClusterState.js"
 import { NodeTable } from "../../src/client/cluster/NodeTable.js"
@@ -42,7 +42,7 @@ describe("a large cluster", () => {
       const nodes = addresses(10_000)
       const looks = yield* countingLooks
       const { live } = yield* Effect.forEach(nodes, (node) => GhostDB.nodeSize(node), { concurrency: 64 }).pipe(
-        Effect.zipRight(topologyNow),
+        Effect.andThen(topologyNow),
         Effect.provide(Layer.provide(Client.layer({ nodes, metrics: false }), FakeTransport.layer(FakeTransport.hit)))
       )
       assert.strictEqual(live.length, 10_000)
@@ -100,13 +100,13 @@ describe("topology", () => {
 
   it.live("a slow consumer gets the latest state, not every state", () =>
     Effect.gen(function* () {
-      const [began, goesOn] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+      const [began, goesOn] = [yield* Latch.make(), yield* Latch.make()]
       const consumer = yield* GhostDB.topology.pipe(
         Stream.map(({ live }) => live.filter(({ dialect }) => Option.isSome(dialect)).length),
-        Stream.tap(() => Effect.zipRight(began.open, goesOn.await)),
+        Stream.tap(() => Effect.andThen(began.open, goesOn.await)),
         Stream.takeUntil((known) => known === nodes.length),
         Stream.runCollect,
-        Effect.fork
+        Effect.forkChild
       )
       yield* began.await
       yield* Effect.forEach(nodes, (node) => GhostDB.nodeSize(node), { discard: true })
@@ -189,7 +189,7 @@ describe("invalid lists of nodes", () => {
           Effect.provide(
             Layer.provide(Client.layer({ nodes: ["10.0.0.1"], changes }), FakeTransport.layer(FakeTransport.hit))
           ),
-          Effect.provide(Logger.replace(Logger.defaultLogger, logger))
+          Effect.provide(Logger.layer([logger]))
         )
         warnings.length = 0
       }

@@ -1,6 +1,8 @@
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
+import * as TestClock from "../support/TestClock.js"
+import * as Lacking from "../../src/core/runtime/Lacking.js"
+import { FetchHttpClient } from "effect/http"
+import { Array as Arr, Duration, Effect, Exit, Fiber, Layer, Option, Schedule, Clock } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Duration, Effect, Exit, Fiber, Layer, Option, Schedule, TestClock } from "effect"
 import { Client, type ClientOptions, GhostDB, HttpClientTransport, SocketTransport, TestCluster } from "effect-ghostdb"
 import * as Clocks from "../support/Clocks.js"
 import * as FakeTransport from "../support/FakeTransport.js"
@@ -31,7 +33,7 @@ for (const [name, transport] of Object.entries(transports)) {
         const layer = Layer.provide(Client.layer(settings), transport)
         const ended = yield* Effect.uninterruptible(Effect.exit(command)).pipe(
           Effect.provide(layer),
-          Effect.disconnect,
+          Lacking.disconnect,
           Effect.timeoutOption(hangs)
         )
         assert.isTrue(Option.isSome(ended))
@@ -64,19 +66,19 @@ describe.concurrent("while a raft cluster has no leader", () => {
       yield* withoutMajority
       const scope = yield* Effect.acquireRelease(Effect.void, () => Effect.ignore(GhostDB.delete("key"))).pipe(
         Effect.scoped,
-        Effect.fork
+        Effect.forkChild
       )
       yield* TestClock.adjust("6 seconds")
-      assert.isTrue(Option.isSome(yield* Fiber.poll(scope)))
+      assert.isTrue(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(scope.pollUnsafe()))))
     }).pipe(Effect.provide(TestCluster.layer({ dialect: "raft" })))
   )
 
   it.effect("a write in an uninterruptible region names the members that have no leader", () =>
     Effect.gen(function* () {
       yield* withoutMajority
-      const fiber = yield* Effect.fork(Effect.uninterruptible(Effect.flip(GhostDB.put("key", 2))))
+      const fiber = yield* Effect.forkChild(Effect.uninterruptible(Effect.flip(GhostDB.put("key", 2))))
       yield* TestClock.adjust("6 seconds")
-      const exit = Option.getOrThrow(yield* Fiber.poll(fiber))
+      const exit = Option.getOrThrow(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe())))
       assert.isTrue(Exit.isSuccess(exit))
       assert.include(String(Exit.isSuccess(exit) ? exit.value : ""), "NotLeader")
     }).pipe(Effect.provide(TestCluster.layer({ dialect: "raft" })))
@@ -99,7 +101,7 @@ describe.concurrent("the wall clock steps an hour", () => {
         // The deadline is long: on a busy machine the default one could pass before the attempts have timed out.
         const options = { nodes, attemptTimeout: "300 millis", deadline: "1 minute" } as const
         yield* Effect.gen(function* () {
-          const fiber = yield* Effect.fork(Effect.timed(Effect.flip(GhostDB.get("key"))))
+          const fiber = yield* Effect.forkChild(Effect.timed(Effect.flip(GhostDB.get("key"))))
           yield* until("the node is asked", () => node.requests.length > 0)
           yield* step(by)
           const [duration, error] = yield* Fiber.join(fiber)
@@ -107,7 +109,7 @@ describe.concurrent("the wall clock steps an hour", () => {
           assert.isAbove(Duration.toMillis(duration), 500)
         }).pipe(
           Effect.provide(Layer.provide(Client.layer(options), SocketTransport.layer)),
-          Effect.withClock(clock),
+          Effect.provideService(Clock.Clock, clock),
           Effect.timeout(hangs)
         )
       })
@@ -131,7 +133,7 @@ describe.concurrent("the wall clock steps an hour", () => {
         })
         const stored = yield* GhostDB.put("key", 2).pipe(
           Effect.provide(Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), transport)),
-          Effect.withClock(clock),
+          Effect.provideService(Clock.Clock, clock),
           Effect.timeout(hangs)
         )
         assert.strictEqual(stored, "STORED")

@@ -1,6 +1,7 @@
 /** A node that receives more requests than it can answer, for a long time. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Layer, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Layer } from "effect"
 import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.js"
 import { http, listen } from "../support/RawServer.js"
@@ -45,7 +46,7 @@ describe("lasting overload", () => {
         for (let stretch = 0; stretch < stretches; stretch++) {
           let wanted = 0
           for (let i = 0; i < rounds; i++) {
-            for (let j = 0; j < 10; j++) yield* Effect.fork(get(`${stretch}:${i}:${j}`))
+            for (let j = 0; j < 10; j++) yield* Effect.forkChild(get(`${stretch}:${i}:${j}`))
             for (const isWanted of [yield* answer, yield* answer]) if (isWanted) wanted++
             yield* TestClock.adjust(round)
           }

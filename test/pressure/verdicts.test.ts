@@ -1,6 +1,7 @@
 /** What a failure means for a node, and for the commands in flight on it. */
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Deferred, Duration, Effect, Fiber, Layer, Schedule, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Array as Arr, Deferred, Duration, Effect, Fiber, Layer, Schedule } from "effect"
 import {
   Client,
   type FailureReason,
@@ -43,7 +44,7 @@ describe.concurrent("what this client could not do in time", () => {
           assert.deepStrictEqual((yield* topologyNow).dead, [])
         }).pipe(
           Effect.provide(
-            Layer.provide(Client.layer({ nodes: ["a", "b"], failureThreshold: 2, retry: Schedule.stop }), transport)
+            Layer.provide(Client.layer({ nodes: ["a", "b"], failureThreshold: 2, retry: Schedule.recurs(0) }), transport)
           )
         )
       })
@@ -108,7 +109,7 @@ describe("a node that does not answer its ping", () => {
     const layer = Client.layer({
       nodes: ["a"],
       attemptTimeout: Duration.millis(attemptTimeout),
-      retry: Schedule.stop,
+      retry: Schedule.recurs(0),
       revive: Schedule.spaced("1 hour")
     })
     return { layer: Layer.provide(layer, transport), pings: () => pings }
@@ -145,7 +146,7 @@ describe("a node that does not answer its ping", () => {
       const { layer } = scene({ command: unreadable, ping: reason, silentPings: 9, repliesDuring: 1 })
       return Effect.gen(function* () {
         for (const expected of [[], ["BadReply"]]) {
-          const failing = yield* Effect.fork(Effect.flip(GhostDB.get("key")))
+          const failing = yield* Effect.forkChild(Effect.flip(GhostDB.get("key")))
           yield* TestClock.adjust(3 * attemptTimeout)
           yield* Fiber.join(failing)
           assert.deepStrictEqual(yield* deaths, expected)
@@ -158,7 +159,7 @@ describe("a node that does not answer its ping", () => {
     const { layer } = scene({ command: unreadable, ping: "AttemptTimeout", silentPings: 9, repliesDuring: 9 })
     return Effect.gen(function* () {
       for (const expected of [[], [], ["BadReply"]]) {
-        const failing = yield* Effect.fork(Effect.flip(GhostDB.get("key")))
+        const failing = yield* Effect.forkChild(Effect.flip(GhostDB.get("key")))
         yield* TestClock.adjust(3 * attemptTimeout)
         yield* Fiber.join(failing)
         assert.deepStrictEqual(yield* deaths, expected)
@@ -183,9 +184,9 @@ describe("a node that does not answer its ping", () => {
         revive: Schedule.spaced("1 hour")
       })
       yield* Effect.gen(function* () {
-        const first = yield* Effect.fork(GhostDB.get("first"))
+        const first = yield* Effect.forkChild(GhostDB.get("first"))
         yield* until(() => held.length === 1)
-        const second = yield* Effect.fork(Effect.flip(GhostDB.get("second")))
+        const second = yield* Effect.forkChild(Effect.flip(GhostDB.get("second")))
         yield* until(() => held.length === 2)
         yield* TestClock.adjust(attemptTimeout / 2)
         held[0]?.()
@@ -271,8 +272,8 @@ describe.concurrent("a node that another command finds dead", () => {
         yield* GhostDB.getMany(keys)
         // For either prefix, a key that node "a" owns.
         const keyOf = (word: string) => Arr.makeBy(64, (i) => `${word}-${i}`)
-        const slow = yield* Effect.fork(Effect.all(keyOf("slow").map(GhostDB.get), { concurrency: "unbounded" }))
-        yield* Effect.yieldNow()
+        const slow = yield* Effect.forkChild(Effect.all(keyOf("slow").map(GhostDB.get), { concurrency: "unbounded" }))
+        yield* Effect.yieldNow
         yield* Effect.all(keyOf("down").map(GhostDB.get), { concurrency: "unbounded" })
         yield* Effect.timeout(Fiber.join(slow), "30 seconds")
         assert.deepStrictEqual(
@@ -281,7 +282,7 @@ describe.concurrent("a node that another command finds dead", () => {
         )
       }).pipe(
         Effect.provide(
-          Layer.provide(Client.layer({ nodes: ["a", "b"], retry: Schedule.stop, replicas: 50 }), transport)
+          Layer.provide(Client.layer({ nodes: ["a", "b"], retry: Schedule.recurs(0), replicas: 50 }), transport)
         )
       )
     })

@@ -1,7 +1,7 @@
 /** A process that computes for longer than its timeouts does not blame a healthy server. */
 import { execFileSync } from "node:child_process"
 import { describe, expect, it } from "@effect/vitest"
-import { Duration, Effect, Fiber, Option, Schedule } from "effect"
+import { Duration, Effect, Fiber, Option, Schedule, Clock } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { block } from "../support/blocked.js"
 import * as Clocks from "../support/Clocks.js"
@@ -11,7 +11,7 @@ import { cliProgram, isInstalled } from "./programs.js"
 import { freePort, start } from "./servers.js"
 import { shared } from "./shared.js"
 
-const nextTurn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
+const nextTurn = Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
 /** The real clock, on which a process can be blocked for an hour at no cost: all its timers are then late. */
 const blockable = () => {
@@ -21,7 +21,7 @@ const blockable = () => {
     wall: () => Date.now() + skipped,
     monotonic: () => process.hrtime.bigint() + BigInt(skipped) * 1_000_000n,
     sleep: (duration) =>
-      Effect.async<void>((resume) => {
+      Effect.callback<void>((resume) => {
         const end = () => {
           clearTimeout(timer)
           sleepers.delete(wake)
@@ -55,7 +55,7 @@ describe.skipIf(!isInstalled)("a process that is blocked", () => {
       yield* nextTurn
       block(1000)
       yield* Effect.retry(db.put("a", 1), { times: 1000, schedule: Schedule.spaced("10 millis") })
-      const commands = yield* Effect.fork(Effect.all([db.get("a"), db.ping, db.nodeSize(url)], { concurrency: 3 }))
+      const commands = yield* Effect.forkChild(Effect.all([db.get("a"), db.ping, db.nodeSize(url)], { concurrency: 3 }))
       yield* nextTurn
       block(1000)
       expect(yield* Fiber.join(commands)).toEqual([Option.some(1), [url], Option.some(1)])
@@ -70,7 +70,7 @@ describe.skipIf(!isInstalled)("a process that is blocked", () => {
       const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, prefix })
       yield* db.ping
       const keys = ["a", "b"]
-      const found = yield* Effect.async<string>((resume) => {
+      const found = yield* Effect.callback<string>((resume) => {
         for (const key of keys) setImmediate(() => Effect.runFork(db.put(key, 1, 60)))
         const args = ["-p", String(port), "exists", ...keys.map((key) => prefix + key)]
         setImmediate(() => resume(Effect.succeed(execFileSync(cliProgram, args, { encoding: "utf8" }))))
@@ -89,11 +89,11 @@ describe.skipIf(!isInstalled)("a process that is blocked", () => {
           const { blockForAnHour, clock } = blockable()
           yield* Effect.gen(function* () {
             const db = yield* Redis.make({ ...options, prefix: ownPrefix() })
-            const before = yield* Effect.fork(db.put("before", 1, 60))
+            const before = yield* Effect.forkChild(db.put("before", 1, 60))
             yield* Effect.replicateEffect(nextTurn, turns)
             yield* blockForAnHour
             expect([yield* db.put("after", 1, 60), yield* Fiber.join(before)]).toEqual(["STORED", "STORED"])
-          }).pipe(Effect.scoped, Effect.provide(layer), Effect.withClock(clock))
+          }).pipe(Effect.scoped, Effect.provide(layer), Effect.provideService(Clock.Clock, clock))
         }
         expect(lines).toEqual([])
       })

@@ -1,6 +1,7 @@
 /** What a load leaves on Redis under its key, so that the loaded value replaces no newer one. */
 import { describe, expect, it, layer } from "@effect/vitest"
-import { Effect, Either, Layer, Logger, Option, Redacted, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Result, Layer, Logger, Option, Redacted, Schema } from "effect"
 import { Gateway, GhostDB, type GhostDBService, NearCache, Client as NodeClient, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
@@ -25,7 +26,7 @@ const claim = (db: GhostDBService, isExact = false, keys = [first, second]) =>
 const fill = (db: GhostDBService, fences: ReadonlyArray<Fence | undefined>, ttl = 60) =>
   Effect.map(
     backendOf(db).put([first, second].map((key, at) => ({ key, value: "loaded", ttl, fence: fences[at] }))),
-    (results) => results.map((result) => (Either.isRight(result) ? result.right : result.left._tag))
+    (results) => results.map((result) => (Result.isSuccess(result) ? result.success : result.failure._tag))
   )
 
 for (const [name, service] of onRedis) {
@@ -64,7 +65,7 @@ for (const [name, service] of onRedis) {
       const writes: Readonly<Record<string, Effect.Effect<unknown, unknown, GhostDB>>> = {
         put: GhostDB.put(first, "new"),
         delete: GhostDB.delete(first),
-        add: Effect.zipRight(GhostDB.delete(first), GhostDB.add(first, "new")),
+        add: Effect.andThen(GhostDB.delete(first), GhostDB.add(first, "new")),
         flush: GhostDB.flush
       }
       for (const [command, write] of Object.entries(writes)) {
@@ -157,10 +158,7 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
       const rules = ["on", "nopass", "~*", "+@all", "-@scripting"]
       yield* Effect.promise(() => client.acl("SETUSER", username, ...rules))
       const lines: Array<unknown> = []
-      const logger = Logger.replace(
-        Logger.defaultLogger,
-        Logger.make(({ message }) => void lines.push(message))
-      )
+      const logger = Logger.layer([Logger.make(({ message }) => void lines.push(message))])
       yield* Effect.gen(function* () {
         const db = yield* Redis.make({ url, prefix, username, password: Redacted.make("any") })
         expect(yield* db.add(first, "own", 60)).toBe("STORED")

@@ -68,7 +68,7 @@ const startAll = Effect.gen(function* () {
   }
 })
 
-type Given = Copy & Effect.Effect.Success<typeof startAll>
+type Given = Copy & Effect.Success<typeof startAll>
 
 /** A form, and what the layer logs about it. */
 type Form = readonly [name: string, make: (given: Given) => Redis | Cluster, warning?: RegExp]
@@ -235,7 +235,7 @@ describe.skipIf(!isInstalled)("a client", () => {
     const ports = yield* startAll
     for (const version of versions) given.set(version, { ...ports, ...(yield* loadWith(folderOf(version))) })
   })
-  beforeAll(() => Effect.runPromise(Scope.extend(prepare, scope)))
+  beforeAll(() => Effect.runPromise(Scope.provide(prepare, scope)))
   afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
 
   for (const version of versions) {

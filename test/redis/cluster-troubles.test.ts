@@ -1,6 +1,6 @@
 /** One server's trouble in a Cluster stays its own. The tests mostly wait for their servers, so they run at once. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema } from "effect"
+import { Effect, Fiber, Option, Schema, Latch } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { Command } from "ioredis"
 import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
@@ -53,7 +53,7 @@ const oneShard = Effect.gen(function* () {
   yield* call(replica, "cluster", "REPLICATE", yield* idOf(master))
   yield* inSync(replica)
   // A replica is listed once it has received something.
-  yield* Effect.zipRight(call(master, "set", "any", 1), call(master, "del", "any"))
+  yield* Effect.andThen(call(master, "set", "any", 1), call(master, "del", "any"))
   yield* call(replica, "config", "SET", "cluster-node-timeout", 1000)
   yield* call(master, "config", "SET", "cluster-node-timeout", 1000)
   yield* untilReply(master, ["cluster", "SLOTS"], new RegExp(yield* idOf(replica)))
@@ -62,7 +62,7 @@ const oneShard = Effect.gen(function* () {
 })
 
 const promote = (replica: Server) =>
-  Effect.zipRight(call(replica, "cluster", "FAILOVER", "TAKEOVER"), untilReply(replica, ["role"], /^master/))
+  Effect.andThen(call(replica, "cluster", "FAILOVER", "TAKEOVER"), untilReply(replica, ["role"], /^master/))
 
 const callsOf = (server: Server, command: string) =>
   Effect.map(call(server, "info", "commandstats"), (info) =>
@@ -96,8 +96,8 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       yield* db.put(a, 1)
       yield* call(servers[0]!, "cluster", "DELSLOTS", 0)
       yield* untilReply(servers[0]!, ["cluster", "INFO"], /cluster_state:fail/)
-      const first = yield* Effect.fork(Effect.flip(db.get(a)))
-      yield* poll(Effect.zipRight(skip(10_000), Fiber.poll(first)), Option.isSome)
+      const first = yield* Effect.forkChild(Effect.flip(db.get(a)))
+      yield* poll(Effect.andThen(skip(10_000), Effect.sync(() => Option.fromNullishOr(first.pollUnsafe()))), Option.isSome)
       expect((yield* Effect.flip(db.get(a))).message).toContain("CLUSTERDOWN")
       yield* call(servers[0]!, "cluster", "ADDSLOTS", 0)
       yield* ready(servers)
@@ -130,12 +130,12 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       const { options, servers } = yield* threeShards
       const { db } = yield* processOf(options)
       const store = GhostDB.forSchema(Schema.Number, { prefix: "" })
-      const [hasBegun, mayEnd] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
+      const [hasBegun, mayEnd] = [yield* Latch.make(false), yield* Latch.make(false)]
       const load = (key: string) =>
         Effect.gen(function* () {
           yield* hasBegun.close
-          const value = Effect.as(Effect.zipRight(hasBegun.open, mayEnd.await), 1)
-          const fiber = yield* Effect.fork(Effect.provideService(store.getOrElse(key, value), GhostDB, db))
+          const value = Effect.as(Effect.andThen(hasBegun.open, mayEnd.await), 1)
+          const fiber = yield* Effect.forkChild(Effect.provideService(store.getOrElse(key, value), GhostDB, db))
           return yield* Effect.as(hasBegun.await, fiber)
         })
       const loads = [yield* load(a), yield* load(b)]
@@ -184,7 +184,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       yield* db.get(c)
       yield* hasKeys(replica, 0)
       yield* Effect.provideService(GhostDB.awaitIdle, GhostDB, db)
-      yield* Effect.replicateEffect(Effect.zipRight(skip(5000), db.get(c)), 7)
+      yield* Effect.replicateEffect(Effect.andThen(skip(5000), db.get(c)), 7)
 
       yield* db.put(a, "old")
       yield* save(replica)

@@ -1,7 +1,7 @@
 /** What a new connection depends on may be slow, hang or fail: the function that gives the password, and names. */
 import { setTimeout as sleep } from "node:timers/promises"
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "@effect/vitest"
-import { Data, Effect, Exit, Redacted, Scope } from "effect"
+import { Data, Effect, Exit, Redacted, Scope, Latch } from "effect"
 import type * as Redis from "effect-ghostdb/Redis"
 import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
 import { mockResolver } from "../support/mockResolver.js"
@@ -62,7 +62,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
       "a Cluster": { servers, options: { url: servers.map(byName), cluster: true } }
     }
   })
-  beforeAll(() => Effect.runPromise(Scope.extend(prepare, scope)))
+  beforeAll(() => Effect.runPromise(Scope.provide(prepare, scope)))
   afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
   beforeEach(() => mockResolver())
   afterEach(() => void vi.restoreAllMocks())
@@ -173,9 +173,9 @@ describe.skipIf(!isInstalled)("a new connection", () => {
 
   it.scopedLive("interrupts an Effect for the password when its layer closes", () =>
     Effect.gen(function* () {
-      const [hasBegun, hasEnded] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-      const password = Effect.ensuring(Effect.zipRight(hasBegun.open, Effect.never), hasEnded.open)
-      yield* Effect.scoped(Effect.zipRight(open("one server", { password, deadline: "1 hour" }), hasBegun.await))
+      const [hasBegun, hasEnded] = [yield* Latch.make(), yield* Latch.make()]
+      const password = Effect.ensuring(Effect.andThen(hasBegun.open, Effect.never), hasEnded.open)
+      yield* Effect.scoped(Effect.andThen(open("one server", { password, deadline: "1 hour" }), hasBegun.await))
       yield* hasEnded.await
     })
   )

@@ -1,7 +1,8 @@
 /** A consistent near cache on Redis. The test clock stands still, so no timeout ends a wait, and no probe is sent. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
@@ -43,7 +44,7 @@ const twoProcesses = Effect.fnUntraced(function* (options: Redis.RedisOptions, c
   const hits = Effect.map(near.stats, ({ hits }) => hits)
   const read = Effect.provide(near.run(price), layer)
   const holds = poll(Effect.all([hits, read, hits]), ([before, , after]) => after > before)
-  yield* Effect.zipRight(writer(prices.put("tea", 1)), holds)
+  yield* Effect.andThen(writer(prices.put("tea", 1)), holds)
   const warnings = () => lines.filter(({ text }) => text.includes("reads from the servers"))
   return { hits, holds, raise: writer(prices.put("tea", 2)), read, warnings, writer }
 })
@@ -115,7 +116,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       const { raise, read } = yield* twoProcesses({ url: urlOf(server) }, { url: turn.url })
       yield* turn.begin
       const earlier = yield* fork(read)
-      yield* Effect.zipRight(turn.hasPing, raise)
+      yield* Effect.andThen(turn.hasPing, raise)
       const later = yield* fork(read)
       // A round trip lets a `PING` of the later read reach the proxy.
       yield* Effect.all([call(server, "ping"), turn.end, Fiber.join(earlier)])
@@ -128,9 +129,9 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       const server = yield* oneServer
       const link = yield* Link.make(server.port)
       const { read } = yield* twoProcesses({ url: urlOf(server) }, { url: `redis://${link.address}` })
-      const before = yield* Effect.zipLeft(callsOf(server, "ping"), link.freeze)
+      const before = yield* Effect.tap(callsOf(server, "ping"), () => link.freeze)
       const reads = yield* Effect.replicateEffect(fork(read), 5)
-      expect(yield* Effect.zipRight(link.thaw, Effect.forEach(reads, Fiber.join))).toEqual([1, 1, 1, 1, 1])
+      expect(yield* Effect.andThen(link.thaw, Effect.forEach(reads, Fiber.join))).toEqual([1, 1, 1, 1, 1])
       expect((yield* callsOf(server, "ping")) - before).toBe(2)
     })
   )
@@ -150,7 +151,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       yield* link.freeze
       yield* poll(call(server, "publish", "__redis__:invalidate", "news"), (listeners) => listeners === 1)
       const [before, waiting] = [yield* hits, yield* fork(read)]
-      expect(yield* Effect.zipRight(link.thaw, Fiber.join(waiting))).toBe(1)
+      expect(yield* Effect.andThen(link.thaw, Fiber.join(waiting))).toBe(1)
       expect(yield* hits).toBe(before + 1)
     })
   )
@@ -160,7 +161,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       const server = yield* oneServer
       const link = yield* Link.make(server.port)
       const { holds, raise, read } = yield* twoProcesses({ url: urlOf(server) }, { url: `redis://${link.address}` })
-      yield* Effect.zipRight(link.freeze, raise)
+      yield* Effect.andThen(link.freeze, raise)
       const waiting = yield* fork(read)
       expect(yield* within(400, Fiber.join(waiting))).toBe("waits")
       if (trouble === "stays silent") {
@@ -198,8 +199,8 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       const [near, writer] = [yield* nearCacheOn(client, { invalidations, consistent: true }), inProcess(client)]
       const isWarned = Effect.sync(() => lines.some(({ text }) => text.includes("reads from the servers")))
       yield* writer(prices.put("tea", 1))
-      yield* poll(Effect.zipRight(near.run(price), isWarned), Boolean)
-      expect(yield* Effect.zipRight(writer(prices.put("tea", 2)), near.run(price))).toBe(2)
+      yield* poll(Effect.andThen(near.run(price), isWarned), Boolean)
+      expect(yield* Effect.andThen(writer(prices.put("tea", 2)), near.run(price))).toBe(2)
       expect((yield* near.stats).hits).toBe(0)
     }).pipe(Effect.provide([GhostDBTest, layer]))
   })
@@ -215,7 +216,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
         expect(yield* Effect.all([read, read])).toEqual([1, 1])
         expect(warnings()).toMatchObject([{ text: expect.stringContaining(`${servers[1]!.port}`) }])
       }
-      expect(yield* Effect.zipRight(raise, read)).toBe(2)
+      expect(yield* Effect.andThen(raise, read)).toBe(2)
     })
   )
 
@@ -247,10 +248,10 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       for (const slow of servers) {
         const signal = (name: NodeJS.Signals) => Effect.sync(() => slow.child.kill(name))
         const asked = callsOf(servers.find((server) => server !== slow)!, "hello")
-        const before = yield* Effect.zipRight(holds, asked)
-        const waiting = yield* Effect.zipRight(signal("SIGSTOP"), fork(read))
+        const before = yield* Effect.andThen(holds, asked)
+        const waiting = yield* Effect.andThen(signal("SIGSTOP"), fork(read))
         const otherHasAnswered = poll(asked, (calls) => calls > before)
-        const meanwhile = Effect.zipRight(otherHasAnswered, within(0, Fiber.join(waiting)))
+        const meanwhile = Effect.andThen(otherHasAnswered, within(0, Fiber.join(waiting)))
         expect(yield* Effect.ensuring(meanwhile, signal("SIGCONT"))).toBe("waits")
         expect(yield* Fiber.join(waiting)).toBe(1)
       }
@@ -261,7 +262,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     Effect.gen(function* () {
       const url = urlOf(yield* sentinelOf((yield* oneServer).port))
       const { holds, raise, read } = yield* twoProcesses({ url, sentinel: "main" })
-      expect(yield* Effect.zipRight(raise, read)).toBe(2)
+      expect(yield* Effect.andThen(raise, read)).toBe(2)
       yield* holds
     })
   )
@@ -287,10 +288,10 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       yield* call(master, "config", "SET", "masterauth", "wrong")
       // A takeover is lost if the masters of a new Cluster are still raising their epochs.
       const takeOver = Effect.exit(call(heir, "cluster", "FAILOVER", "TAKEOVER"))
-      yield* poll(Effect.zipRight(takeOver, call(master, "info", "replication")), (info) =>
+      yield* poll(Effect.andThen(takeOver, call(master, "info", "replication")), (info) =>
         /role:slave/.test(`${info}`)
       )
-      expect(yield* Effect.zipRight(raise, read)).toBe(2)
+      expect(yield* Effect.andThen(raise, read)).toBe(2)
     })
   )
 })
@@ -306,7 +307,7 @@ describe.skipIf(!isInstalled)("any near cache on Redis", () => {
       const version = `ghostdb:${ReservedKeys.tag("prices")}`
       yield* lower.run(Effect.all([tagged.put("tea", 1), GhostDB.awaitIdle]))
       yield* Effect.all([call(server, "pexpire", version, "600000"), lower.run(read), upper.run(read)])
-      yield* Effect.zipRight(call(server, "del", version), TestClock.adjust("11 minutes"))
+      yield* Effect.andThen(call(server, "del", version), TestClock.adjust("11 minutes"))
       expect(yield* upper.run(read)).toBe(0)
     })
   )
@@ -321,14 +322,14 @@ describe.skipIf(!isInstalled)("any near cache on Redis", () => {
       yield* writer(Effect.all([tagged.put("tea", 1), tagged.put("coffee", 2), GhostDB.awaitIdle]))
       const version = `ghostdb:${ReservedKeys.tag("prices")}`
       yield* call(server, "pexpire", version, "600000")
-      yield* Effect.zipRight(read("tea"), TestClock.adjust("9 minutes"))
+      yield* Effect.andThen(read("tea"), TestClock.adjust("9 minutes"))
       const before = yield* callsOf(server, "pttl")
       expect(yield* read("coffee")).toBe(2)
       expect((yield* callsOf(server, "pttl")) - before).toBe(1)
       // Redis's clock does not follow the test's, and this near cache has no channel that would report the end.
       yield* call(server, "del", version)
       expect(yield* read("tea")).toBe(1)
-      expect(yield* Effect.zipRight(TestClock.adjust("61 seconds"), read("tea"))).toBe(0)
+      expect(yield* Effect.andThen(TestClock.adjust("61 seconds"), read("tea"))).toBe(0)
     })
   )
 })

@@ -73,7 +73,7 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
       const options: object = { sentinels: [{ host, port: yield* freePort }], name: "main", Connector }
       const made = RedisClient.make({ client: new Redis({ ...options, lazyConnect: true }) })
       yield* Effect.scoped(
-        Effect.zipRight(
+        Effect.andThen(
           made,
           poll(Effect.void, () => attempts > 2)
         )
@@ -91,10 +91,10 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
       })
       const db = yield* RedisClient.make({ client, ...patient })
       yield* db.put("a", 1)
-      const ended = yield* Effect.fork(
-        Effect.async<void>((resume) => void server!.child.once("exit", () => resume(Effect.void)))
+      const ended = yield* Effect.forkChild(
+        Effect.callback<void>((resume) => void server!.child.once("exit", () => resume(Effect.void)))
       )
-      yield* Effect.yieldNow()
+      yield* Effect.yieldNow
       server!.child.kill("SIGKILL")
       yield* Fiber.join(ended)
       yield* restart(server!)

@@ -1,6 +1,6 @@
 /** A master is killed under load. `--reporter=verbose` shows what failed, and for how long. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Fiber, Option, Stream } from "effect"
+import { Effect, Result, Fiber, Option, Stream } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import type { Redis as Client } from "ioredis"
@@ -20,19 +20,19 @@ const load = (db: GhostDBService) => {
   const written = new Map<string, number>()
   const result = { commands: 0, old: 0, failures: Array.of<number>() }
   const counted = <A, E>(command: Effect.Effect<A, E>) =>
-    Effect.tap(Effect.either(command), (answer) =>
+    Effect.tap(Effect.result(command), (answer) =>
       Effect.sync(() => {
         result.commands++
-        if (Either.isLeft(answer)) result.failures.push(performance.now())
+        if (Result.isFailure(answer)) result.failures.push(performance.now())
       })
     )
   const once = (key: string) =>
     Effect.gen(function* () {
       const next = (written.get(key) ?? 0) + 1
       // A write that failed may still have been carried out.
-      if (Either.isRight(yield* counted(db.put(key, next)))) written.set(key, next)
+      if (Result.isSuccess(yield* counted(db.put(key, next)))) written.set(key, next)
       const found = yield* counted(db.get(key))
-      if (Either.isRight(found) && Option.exists(found.right, (value) => Number(value) < (written.get(key) ?? 0)))
+      if (Result.isSuccess(found) && Option.exists(found.success, (value) => Number(value) < (written.get(key) ?? 0)))
         result.old++
       keys.push(key)
     })
@@ -41,7 +41,7 @@ const load = (db: GhostDBService) => {
     while (true) {
       yield* Effect.sleep("5 millis")
       const now = performance.now()
-      for (const key of keys.splice(0, Math.round(((now - last) / 1000) * (rate / 2)))) yield* Effect.fork(once(key))
+      for (const key of keys.splice(0, Math.round(((now - last) / 1000) * (rate / 2)))) yield* Effect.forkChild(once(key))
       last = now
     }
   })
@@ -80,7 +80,7 @@ describe.skipIf(!isInstalled)("a master that is killed under load", () => {
         )
         const { result, run } = load(db)
         const startedAt = performance.now()
-        const running = yield* Effect.fork(run)
+        const running = yield* Effect.forkChild(run)
         yield* Effect.sleep("1 second")
         const roles = yield* Effect.forEach(servers, ({ client }) => Effect.promise(() => client.role()))
         const replicas = servers.filter((_, at) => roles[at]?.[0] !== "master")
@@ -95,7 +95,7 @@ describe.skipIf(!isInstalled)("a master that is killed under load", () => {
         const killedAt = performance.now()
         const ended = yield* Effect.filter(
           Array.from({ length: 100 }, (_, i) => `interrupted:${i}`),
-          (key) => Effect.map(Effect.timeoutOption(Effect.either(db.put(key, 1)), "100 millis"), Option.isNone),
+          (key) => Effect.map(Effect.timeoutOption(Effect.result(db.put(key, 1)), "100 millis"), Option.isNone),
           { concurrency: "unbounded" }
         )
         // On a busy machine, a live master has carried some out, and its reply is late.
@@ -104,8 +104,8 @@ describe.skipIf(!isInstalled)("a master that is killed under load", () => {
         const interrupted = ended.filter((key) => !there.flat().includes(`ghostdb:${key}`))
         const probes = Array.from({ length: 50 }, (_, i) => `probe:${i}`)
         const isServed = Effect.map(
-          Effect.forEach(probes, (key) => Effect.either(db.put(key, 1))),
-          (results) => results.every(Either.isRight)
+          Effect.forEach(probes, (key) => Effect.result(db.put(key, 1))),
+          (results) => results.every(Result.isSuccess)
         )
         // The others notice the loss later.
         yield* Effect.sleep("300 millis")

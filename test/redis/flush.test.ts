@@ -1,7 +1,8 @@
 /** The commands on all keys of a prefix, and on the servers themselves. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Option, Schema, Latch } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { isInstalled } from "./programs.js"
@@ -12,7 +13,7 @@ const sizeOf = (servers: ReadonlyArray<Server>) =>
 
 /** A way to a server that holds back its replies after some scans, until it is opened. */
 const gate = Effect.fnUntraced(function* (port: number) {
-  const held = yield* Effect.makeLatch(false)
+  const held = yield* Latch.make(false)
   let scans = 0
   let most = Number.POSITIVE_INFINITY
   const replies = new Set<Net.Socket>()
@@ -110,7 +111,7 @@ describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
       const interrupted = <A, E>(command: Effect.Effect<A, E>) =>
         Effect.gen(function* () {
           yield* way.close(25)
-          const running = yield* Effect.fork(
+          const running = yield* Effect.forkChild(
             Effect.match(command, { onFailure: (error) => error, onSuccess: (answer) => answer })
           )
           yield* way.held
@@ -164,8 +165,8 @@ describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
           yield* way.held
           yield* TestClock.adjust("40 minutes")
           // Its reply may be held back with that to the next step.
-          writes.push(yield* Effect.fork(db.delete("written meanwhile")))
-          yield* Effect.zipRight(way.open, way.close(0))
+          writes.push(yield* Effect.forkChild(db.delete("written meanwhile")))
+          yield* Effect.andThen(way.open, way.close(0))
         }
         yield* way.open
         yield* Effect.forEach(writes, (fiber) => Fiber.join(fiber))
@@ -195,7 +196,7 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
   const asNewClient = <A, E>(port: number, effect: Effect.Effect<A, E, GhostDB>) =>
     Effect.provide(effect, Redis.layer({ url: urlOf({ port }), attemptTimeout: "1 minute", deadline: "1 minute" }))
   const putAndExpire = (ids: ReadonlyArray<string>) =>
-    Effect.zipRight(
+    Effect.andThen(
       store.putMany(ids.map((id) => [id, "old"] as const)),
       GhostDB.expireTags(ids.map((id) => `tag ${id}`))
     )
@@ -210,7 +211,7 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
       const all = [...ids]
       yield* asNewClient(port, putAndExpire(ids))
       yield* way.close(1)
-      const flushing = yield* Effect.fork(db.flush)
+      const flushing = yield* Effect.forkChild(db.flush)
       let steps = 0
       while (yield* Effect.race(Effect.as(way.held, true), Effect.as(Fiber.await(flushing), false))) {
         const later = ids.slice(0, 20).map((id) => `${id} in step ${steps}`)
@@ -218,7 +219,7 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
         yield* asNewClient(port, putAndExpire(later))
         expect([...(yield* asNewClient(port, store.getSomes(all)))]).toEqual([])
         steps++
-        yield* Effect.zipRight(way.open, way.close(0))
+        yield* Effect.andThen(way.open, way.close(0))
       }
       expect(steps).toBeGreaterThan(2)
       expect(yield* Fiber.join(flushing)).toBe("FLUSHED")
@@ -239,7 +240,7 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
       const answers: Array<string> = []
       while (answers.at(-1) !== "FLUSHED" && answers.length < 10) {
         yield* way.close(3)
-        const flushing = yield* Effect.fork(db.flush)
+        const flushing = yield* Effect.forkChild(db.flush)
         const isHeld = yield* Effect.race(Effect.as(way.held, true), Effect.as(Fiber.await(flushing), false))
         if (isHeld) yield* TestClock.adjust("1 hour")
         answers.push(yield* Fiber.join(flushing))

@@ -1,7 +1,7 @@
 /** The gets of one turn share an `MGET`, and each has its own answer. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Option, Redacted, Schema } from "effect"
+import { Effect, Result, Option, Redacted, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { refusalOf } from "../../src/redis/connection/Faults.js"
@@ -51,7 +51,7 @@ const splitting = Effect.fnUntraced(function* (
 /** Gets keys at once. Gives each one's value, `null` for a miss, or its error's message. */
 const together = (db: GhostDBService, ...keys: ReadonlyArray<string>) =>
   Effect.map(Effect.provideService(GhostDB.getMany(keys), GhostDB, db), (results) =>
-    Array.from(results.values(), Either.match({ onLeft: ({ message }) => message, onRight: Option.getOrNull }))
+    Array.from(results.values(), Result.match({ onFailure: ({ message }) => message, onSuccess: Option.getOrNull }))
   )
 
 describe.skipIf(!isInstalled)("behind a proxy that splits MGET", () => {
@@ -133,7 +133,7 @@ describe.skipIf(!isInstalled)("the versions of tags", () => {
       const rows = GhostDB.store("row", Schema.String, { ttl: "1 hour", tags: ["rows"], readTimeout: "1 minute" })
       const ids = ["a", "b", "c"]
       const versionsReadBy = <A, E>(reads: Effect.Effect<A, E, GhostDB>) =>
-        Effect.map(Effect.zipRight(GhostDB.awaitIdle, reads), () => asked.splice(0).filter((key) => /tag:/.test(key)))
+        Effect.map(Effect.andThen(GhostDB.awaitIdle, reads), () => asked.splice(0).filter((key) => /tag:/.test(key)))
       const counts = Effect.all([
         versionsReadBy(Effect.forEach(ids, (id) => rows.put(id, id))),
         versionsReadBy(Effect.forEach(ids, (id) => rows.get(id), { concurrency: "unbounded" })),

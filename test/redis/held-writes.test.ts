@@ -51,11 +51,11 @@ describe.skipIf(!isInstalled)("a server that takes no writes", { concurrent: tru
         yield* eventually(db.put("ready", 1))
         for (const id of ["1", "2", "3"]) yield* read(id, "old")
         yield* hold(master)
-        const first = yield* Effect.fork(Effect.flip(db.delete("ready")))
+        const first = yield* Effect.forkChild(Effect.flip(db.delete("ready")))
         if (hold === pause) {
           const isGivenUp = () => JSON.stringify(logged("does not answer")).includes("holds writes back")
           // The clock skips the first write's wait, and not that of the later ones.
-          yield* Effect.zipRight(isProbed(master), poll(skip(600_000), isGivenUp))
+          yield* Effect.andThen(isProbed(master), poll(skip(600_000), isGivenUp))
         }
         yield* Fiber.join(first)
         if (hold === demote) yield* Effect.flip(db.delete("ready"))
@@ -86,10 +86,10 @@ describe.skipIf(!isInstalled)("a server that takes no writes", { concurrent: tru
       const { db, logged, skip } = yield* processOf({ url: urlOf(master), ...timeouts })
       yield* eventually(db.put("k", 1))
       yield* pause(master)
-      const first = yield* Effect.fork(db.add("a", 1))
+      const first = yield* Effect.forkChild(db.add("a", 1))
       yield* isProbed(master)
-      const second = yield* Effect.fork(db.add("b", 1))
-      for (let step = 0; step < 5; step++) yield* Effect.zipRight(db.get("k"), skip(60_000))
+      const second = yield* Effect.forkChild(db.add("b", 1))
+      for (let step = 0; step < 5; step++) yield* Effect.andThen(db.get("k"), skip(60_000))
       yield* unpause(master)
       expect([yield* Fiber.join(first), yield* Fiber.join(second), logged("GhostDB")]).toEqual(["STORED", "STORED", []])
     })

@@ -1,6 +1,7 @@
 /** What near caches hear of others' writes, on real servers. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Layer, Option, Queue, Schedule, Stream, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Layer, Option, Queue, Schedule, Stream, Clock } from "effect"
 import { GhostDB, type Invalidations, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Command } from "ioredis"
@@ -45,15 +46,15 @@ const server = Effect.flatMap(freePort, start)
 /** A near cache whose process can lose a second without its timers noticing. `isHeld` says whether it answers for "k". */
 const pausableNearCache = (options: Parameters<typeof Redis.invalidations>[0] & Parameters<typeof Redis.layer>[0]) =>
   Effect.gen(function* () {
-    const clock = yield* Effect.clock
+    const clock = yield* Clock.Clock
     let paused = 0n
     const pausable = Clocks.make({
-      wall: () => clock.unsafeCurrentTimeMillis(),
-      monotonic: () => clock.unsafeCurrentTimeNanos() + paused,
+      wall: () => clock.currentTimeMillisUnsafe(),
+      monotonic: () => clock.monotonicTimeNanosUnsafe() + paused,
       sleep: (duration) => clock.sleep(duration)
     })
     const layer = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: Redis.invalidations(options) })
-    const near = yield* Effect.withClock(Layer.build(Layer.provide(layer, Redis.layer(options))), pausable)
+    const near = yield* Effect.provideService(Layer.build(Layer.provide(layer, Redis.layer(options))), Clock.Clock, pausable)
     const hits = Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits))
     const isHeld = Effect.all([GhostDB.get("k"), hits, GhostDB.get("k"), hits]).pipe(
       Effect.map(([, before, , after]) => after > before),
@@ -164,7 +165,7 @@ describe.skipIf(!isInstalled)("a server", () => {
       yield* Effect.repeat(isHeld, { until: (isHeld) => isHeld })
       yield* pause
       expect(yield* isHeld).toBe(false)
-      yield* Effect.repeat(Effect.zipRight(TestClock.adjust("100 millis"), isHeld), { until: (isHeld) => isHeld })
+      yield* Effect.repeat(Effect.andThen(TestClock.adjust("100 millis"), isHeld), { until: (isHeld) => isHeld })
     })
   )
 
@@ -194,7 +195,7 @@ it.scopedLive.skipIf(!isInstalled)("a master that hangs is left, and its success
   Effect.gen(function* () {
     const { options, servers } = yield* sentinel
     const [master, replica] = servers
-    if (master === undefined || replica === undefined) return yield* Effect.dieMessage("no servers")
+    if (master === undefined || replica === undefined) return yield* Effect.die(new Error("no servers"))
     const hears = yield* listen(yield* Redis.invalidations(options))
     yield* hears(isHeard)
     master.child.kill("SIGSTOP")
@@ -209,7 +210,7 @@ it.scopedLive.skipIf(!isInstalled)("all masters of a Cluster are heard, also one
   Effect.gen(function* () {
     const { options, servers } = yield* masters([8191, 16383, 16383])
     const [first, second, third] = servers
-    if (first === undefined || second === undefined || third === undefined) return yield* Effect.dieMessage("none")
+    if (first === undefined || second === undefined || third === undefined) return yield* Effect.die(new Error("none"))
     const hears = yield* listen(yield* Redis.invalidations(options))
     yield* hears(isHeard)
     const owner = (key: string) => (new Command("get", [key]).getSlot() <= 8191 ? first : second)
@@ -282,8 +283,8 @@ it.scoped.skipIf(!isInstalled)(
       yield* Effect.repeat(isHeld, { until: (isHeld) => isHeld })
       const signal = (name: NodeJS.Signals) => Effect.sync(() => silent.child.kill(name))
       const probe = Effect.all([TestClock.adjust("500 millis"), turn, call(owner, "PING"), call(owner, "PING"), turn])
-      const whileSilent = Effect.zipRight(Effect.all([signal("SIGSTOP"), pause, probe]), isHeld)
+      const whileSilent = Effect.andThen(Effect.all([signal("SIGSTOP"), pause, probe]), isHeld)
       expect(yield* Effect.ensuring(whileSilent, signal("SIGCONT"))).toBe(false)
-      yield* Effect.repeat(Effect.zipRight(probe, isHeld), { until: (isHeld) => isHeld })
+      yield* Effect.repeat(Effect.andThen(probe, isHeld), { until: (isHeld) => isHeld })
     })
 )

@@ -1,6 +1,7 @@
 /** The keys that a server may have lost the last writes of. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Clock } from "effect"
 import type { Fault } from "../../src/core/model/GhostDBError.js"
 import * as Deadlines from "../../src/core/runtime/Deadlines.js"
 import * as Fibers from "../../src/core/runtime/Fibers.js"
@@ -65,7 +66,7 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
     }
   }
   const of = (key: string) => ({ connection: away.has(key[0]!) ? undefined : {} })
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const repairs = new Repairs({
     // Nothing else is used here.
     servers: { of, route: () => route } as unknown as RepairEnvironment["servers"],
@@ -242,7 +243,7 @@ it.scoped(
 )
 
 describe("the repair of a key whose last write was the value new", () => {
-  type Scene = Effect.Effect.Success<ReturnType<typeof repairsOf>>
+  type Scene = Effect.Success<ReturnType<typeof repairsOf>>
   const answer = ({ open }: Scene, value: string) => open.shift()?.[1](undefined, value)
   const refusal: Fault = { reason: "BadReply", detail: "NOPERM" }
 

@@ -49,7 +49,7 @@ describe.skipIf(!isInstalled)("on Redis", () => {
       const [{ here, minutes, server }, users] = [yield* scene, usersFor("1 day")]
       const load = here(users.getOrElse("7", Effect.succeed("Ann")))
       const version = Effect.promise(async () => server.client.get((await server.client.keys("*tag*"))[0]!))
-      const first = yield* Effect.zipRight(load, version)
+      const first = yield* Effect.andThen(load, version)
       yield* Effect.all([here(users.delete("7")), load])
       expect([yield* version, yield* minutes]).toEqual([first, [expect.closeTo(3 * 24 * 60, -1)]])
       // A renewal would have removed this member.

@@ -1,6 +1,7 @@
 /** Local queries on Redis, which reports no removal of a key that it lacks. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Option } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { localContract, withQuery } from "../near/local/local.contract.js"
@@ -16,7 +17,7 @@ const processesOn = Effect.fnUntraced(function* (options: Redis.RedisOptions) {
   const client = Redis.make({ ...options, ...patient })
   const [writer, near] = [inProcess(yield* client), yield* nearCacheOn(yield* client, { consistent: true })]
   yield* writer(GhostDB.put("probe", 1))
-  yield* poll(Effect.zipRight(near.run(GhostDB.get("probe")), near.stats), ({ hits }) => hits > 0)
+  yield* poll(Effect.andThen(near.run(GhostDB.get("probe")), near.stats), ({ hits }) => hits > 0)
   yield* writer(GhostDB.delete("probe"))
   return { near, writer }
 })
@@ -35,7 +36,7 @@ describe.skipIf(!isInstalled)("a local query on Redis", () => {
       yield* read(1)
       expect(yield* call(server, "keys", "*")).toEqual(["ghostdb:\u0001tag:outbox-local"])
       yield* call(server, "config", "resetstat")
-      const commands = Effect.zipRight(near.run(GhostDB.awaitIdle), call(server, "info", "commandstats"))
+      const commands = Effect.andThen(near.run(GhostDB.awaitIdle), call(server, "info", "commandstats"))
       yield* Effect.forEach([1, 2, 3], read)
       expect(yield* commands).not.toMatch(/cmdstat_(m?get|set|eval)/)
       for (let step = 0; step < 4; step++) yield* Effect.all([TestClock.adjust(300), read(1), read(1)])

@@ -1,6 +1,6 @@
 /** Who logs in to servers and Sentinels, and when that changes. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Redacted } from "effect"
+import { Effect, Result, Redacted } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client, Cluster } from "ioredis"
 import { recorder } from "../support/recorder.js"
@@ -54,7 +54,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
       const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, password: Effect.suspend(() => answer) })
       expect(String(yield* Effect.flip(db.get("k")))).toContain("no password: no credentials in this environment")
       answer = Effect.succeed("token")
-      yield* Effect.repeat(Effect.either(db.put("k", 1)), { until: Either.isRight })
+      yield* Effect.repeat(Effect.result(db.put("k", 1)), { until: Result.isSuccess })
     })
   )
 
@@ -63,7 +63,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
       const { options, servers } = yield* masters([8191, 16383])
       let token = "token1"
       const renew = (next: string) =>
-        Effect.zipRight(
+        Effect.andThen(
           Effect.sync(() => {
             token = next
           }),

@@ -1,6 +1,7 @@
 /** What a server may have lost is never answered with what it replaced, and nothing else is removed. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Cluster, Command } from "ioredis"
@@ -26,7 +27,7 @@ const numberOf = async (client: Server["client"], field: string) =>
 
 /** Passes time in which the server answers. A reply to the get follows that to the client's own probe. */
 const passSeconds = (db: GhostDBService, seconds: number) =>
-  Effect.replicateEffect(Effect.zipRight(TestClock.adjust("1 second"), db.get("any")), seconds, { discard: true })
+  Effect.replicateEffect(Effect.andThen(TestClock.adjust("1 second"), db.get("any")), seconds, { discard: true })
 
 /** The last second in which the loss of a write is repaired, although the server has answered all the time. */
 const stillAtRisk = 19
@@ -121,7 +122,7 @@ for (const [rights, user] of [
           Effect.provide(effect, Redis.layer({ url: `redis://127.0.0.1:${server.port}`, ...patient }))
         yield* Effect.provideService(store.clear, GhostDB, db)
         yield* passSeconds(db, 30)
-        yield* asOther(Effect.zipRight(store.clear, store.put("a", 1)))
+        yield* asOther(Effect.andThen(store.clear, store.put("a", 1)))
         yield* save(server)
         yield* crash(server)
         expect(yield* Effect.provideService(store.get("a"), GhostDB, db)).toEqual(Option.some(1))
@@ -163,7 +164,7 @@ describe.skipIf(!isInstalled)("a Cluster", () => {
     Effect.gen(function* () {
       const { options, servers } = yield* group
       const [server] = servers
-      if (server === undefined) return yield* Effect.dieMessage("no server")
+      if (server === undefined) return yield* Effect.die(new Error("no server"))
       const natMap = (address: string) => ({ host: "localhost", port: Number(address.split(":")[1]) })
       const client = new Cluster([{ host: "127.0.0.1", port: server.port }], { natMap, lazyConnect: true })
       const clients = [yield* Redis.make({ ...options, ...patient }), yield* Redis.make({ client, ...patient })]

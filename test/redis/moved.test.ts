@@ -54,7 +54,7 @@ const balancer = Effect.fnUntraced(function* (first: Side, door = 0) {
   return Object.assign(state, { url: urlOf({ port }) })
 })
 
-type Process = Effect.Effect.Success<ReturnType<typeof processOf>>
+type Process = Effect.Success<ReturnType<typeof processOf>>
 
 const reads = ({ db }: Process, price: number | null) =>
   poll(Effect.option(db.get("price")), (found) => Option.isSome(found) && Option.getOrNull(found.value) === price)

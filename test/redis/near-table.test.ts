@@ -1,6 +1,7 @@
 /** The rows of the table in `test/near/table.test.ts` that need Redis. */
 import { describe } from "@effect/vitest"
-import { Effect, Option, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Option } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { table, without } from "../cache/tables/table.js"
@@ -41,7 +42,7 @@ describe.skipIf(!isInstalled)("a near cache on Redis", () => {
       Effect.gen(function* () {
         const [port = 0] = yield* shared("server")
         const { heard, holds, reader, writer } = yield* twoProcesses(port)
-        const before = yield* Effect.zipRight(Effect.all([writer(way.fill), until(holds)]), reader(way.state))
+        const before = yield* Effect.andThen(Effect.all([writer(way.fill), until(holds)]), reader(way.state))
         yield* Effect.all([writer(way.write), heard])
         return [before, yield* reader(way.state)]
       })
@@ -54,13 +55,13 @@ describe.skipIf(!isInstalled)("a near cache on Redis", () => {
       Effect.gen(function* () {
         const server = yield* Effect.flatMap(freePort, start)
         const { holds, reader, writer } = yield* twoProcesses(server.port)
-        const before = yield* Effect.zipRight(Effect.all([writer(way.fill), until(holds)]), reader(way.state))
+        const before = yield* Effect.andThen(Effect.all([writer(way.fill), until(holds)]), reader(way.state))
         // The channel's next connection is refused tracking until the write is over.
         yield* call(server, "ACL", "SETUSER", "default", "-client|tracking")
         yield* until(Effect.map(call(server, "CLIENT", "KILL", "TYPE", "pubsub"), (killed) => Number(killed) > 0))
         yield* Effect.all([until(Effect.map(holds, (holds) => !holds)), reader(way.state), writer(way.write)])
         yield* call(server, "ACL", "SETUSER", "default", "+client|tracking")
-        yield* until(Effect.zipRight(TestClock.adjust("4 seconds"), holds))
+        yield* until(Effect.andThen(TestClock.adjust("4 seconds"), holds))
         return [before, yield* reader(way.state)]
       })
   )

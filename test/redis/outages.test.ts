@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs"
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Fiber, Schedule, type Scope } from "effect"
+import { Effect, Result, Fiber, Schedule, type Scope, Latch } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { recorder } from "../support/recorder.js"
 import { poll } from "../support/until.js"
@@ -23,13 +23,13 @@ const refuse = (port: number, times: number) =>
   Effect.scoped(
     Effect.gen(function* () {
       let left = times
-      const done = yield* Effect.makeLatch(false)
+      const done = yield* Latch.make(false)
       const server = Net.createServer((socket) => {
         socket.on("error", () => {}).destroy()
         if (--left === 0) Effect.runSync(done.open)
       })
       yield* Effect.acquireRelease(listen(server, port), () =>
-        Effect.async<void>((end) => void server.close(() => end(Effect.void)))
+        Effect.callback<void>((end) => void server.close(() => end(Effect.void)))
       )
       yield* done.await
     })
@@ -80,12 +80,12 @@ it.scopedLive.skipIf(!isInstalled)("a Cluster with a dead master serves the keys
   Effect.gen(function* () {
     const { options, servers } = yield* masters([8191, 16383], "--cluster-require-full-coverage", "no")
     const db = yield* Redis.make({ ...options, attemptTimeout: "200 millis" })
-    const stored = Effect.forEach(keys, (key) => Effect.either(db.put(key, 1)))
-    yield* Effect.repeat(stored, { until: (results) => results.every(Either.isRight) })
+    const stored = Effect.forEach(keys, (key) => Effect.result(db.put(key, 1)))
+    yield* Effect.repeat(stored, { until: (results) => results.every(Result.isSuccess) })
     yield* kill(servers[0]!)
     for (let i = 0; i < 5; i++) {
       const results = yield* stored
-      expect([results.some(Either.isLeft), results.some(Either.isRight)]).toEqual([true, true])
+      expect([results.some(Result.isFailure), results.some(Result.isSuccess)]).toEqual([true, true])
     }
   })
 )
@@ -167,7 +167,7 @@ describe.skipIf(!isInstalled)("a server that refuses for a moment", () => {
         const [db, other] = yield* Effect.all([Redis.make({ url }), Redis.make({ url, ...patient })])
         yield* Effect.all([db.put("k", 1), other.put("k", 1)])
         yield* Effect.promise(() => refuse(server, dir))
-        const waiting = yield* Effect.fork(other.put("k", 2))
+        const waiting = yield* Effect.forkChild(other.put("k", 2))
         expect((yield* Effect.flip(db.put("k", 3))).message).toMatch(text)
         yield* Effect.promise(() => end(server))
         expect(yield* Fiber.join(waiting)).toBe("STORED")
@@ -183,7 +183,7 @@ describe.skipIf(!isInstalled)("a server that refuses for a moment", () => {
       const db = yield* Redis.make({ url })
       expect((yield* Effect.flip(db.put("k", 1))).message).toContain("(ERR max number of clients reached)")
       yield* Effect.promise(() => client.config("SET", "maxclients", "100"))
-      yield* Effect.repeat(Effect.either(db.put("k", 1)), { until: Either.isRight })
+      yield* Effect.repeat(Effect.result(db.put("k", 1)), { until: Result.isSuccess })
     })
   )
 

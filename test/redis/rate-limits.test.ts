@@ -1,6 +1,7 @@
 /** The script that counts rate limits, and servers that do not run it. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, FastCheck, Logger, Redacted } from "effect"
+import * as FastCheck from "fast-check"
+import { Effect, Logger, Redacted, Clock } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import type { Algorithm } from "../../src/core/model/RateCount.js"
 import { type CountRequest, fewReceipts } from "../../src/core/model/RateLimitProtocol.js"
@@ -103,7 +104,7 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
       const limiter = yield* limiterOn(yield* Redis.make({ url }))
       expect(yield* passed(limiter, call, 6)).toBe(6)
       const nextYear = Clocks.make({ wall: () => Date.now() + 3e10, monotonic: () => 0n, sleep: () => Effect.never })
-      expect(yield* Effect.withClock(passed(limiter, call, 6), nextYear)).toBe(4)
+      expect(yield* Effect.provideService(passed(limiter, call, 6), Clock.Clock, nextYear)).toBe(4)
       const commands = yield* Effect.promise(() => client.info("commandstats"))
       expect(commands).toContain("cmdstat_evalsha:calls=12,")
       expect(commands).not.toContain("cmdstat_mget")
@@ -188,10 +189,7 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
         expect(logged.filter((line) => String(line).includes("+time"))).toHaveLength(1)
       }).pipe(
         Effect.provide(
-          Logger.replace(
-            Logger.defaultLogger,
-            Logger.make(({ message }) => logged.push(message))
-          )
+          Logger.layer([Logger.make(({ message }) => logged.push(message))])
         )
       )
     })

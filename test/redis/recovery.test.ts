@@ -1,6 +1,7 @@
 /** What a refusal of Redis takes from the client comes back: see `src/recovery.md`. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Redacted, Stream, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Option, Redacted, Stream } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { limiterOn, passed } from "../support/limits.js"
 import { recorder } from "../support/recorder.js"
@@ -35,7 +36,7 @@ describe.skipIf(!isInstalled)("after a refusal", () => {
       const { client, grant, url } = yield* without("time")
       const limiter = yield* limiterOn(yield* Redis.make({ ...login, url }))
       const isCountedThere = (key: string) =>
-        Effect.zipRight(
+        Effect.andThen(
           passed(limiter, { key, limit: 10, window: "10 hours" }, 1),
           Effect.promise(async () => {
             const entry = await client.get(`ghostdb:\u0001RateLimiter::window:${key}:head1`)

@@ -1,21 +1,9 @@
 import { fileURLToPath } from "node:url"
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
-import {
-  Cause,
-  Deferred,
-  Effect,
-  Equal,
-  Exit,
-  Fiber,
-  Layer,
-  Option,
-  Redacted,
-  Schema,
-  Scope,
-  Stream,
-  TestClock
-} from "effect"
+import * as TestClock from "../support/TestClock.js"
+import * as Lacking from "../../src/core/runtime/Lacking.js"
+import { Cause, Deferred, Effect, Equal, Exit, Fiber, Layer, Option, Redacted, Schema, Scope, Stream } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client, Cluster } from "ioredis"
@@ -153,12 +141,12 @@ describe("without a server", () => {
       const node = `redis://127.0.0.1:${yield* freePort}`
       const db = yield* Redis.make({ url: node, deadline: "1 hour" })
       const failure = { node, reason: "Refused", detail: "ECONNREFUSED" }
-      const waiting = yield* Effect.fork(Effect.flip(db.get("a")))
+      const waiting = yield* Effect.forkChild(Effect.flip(db.get("a")))
       const { dead } = Option.getOrThrow(
         yield* Stream.runHead(Stream.filter(db.topology, ({ dead }) => dead[0]?.failure.reason === "Refused"))
       )
       expect(dead).toMatchObject([{ node, failure }])
-      expect(yield* Fiber.poll(waiting)).toEqual(Option.none())
+      expect(yield* Effect.sync(() => Option.fromNullishOr(waiting.pollUnsafe()))).toEqual(Option.none())
       yield* TestClock.adjust("1 second")
       expect(yield* Fiber.join(waiting)).toMatchObject({ _tag: "NoMoreServers", failures: [failure] })
       expect(yield* Effect.flip(db.put("a", 1))).toMatchObject({ _tag: "NoMoreServers", failures: [failure] })
@@ -183,10 +171,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
         const holding = function (this: Client, ...[name, args, onReply]: Array<unknown>) {
           if (name !== "info" || typeof onReply !== "function") return Reflect.apply(call, this, [name, args, onReply])
           const hold = (...reply: Array<unknown>) =>
-            Deferred.unsafeDone(
-              lastReply,
-              Exit.succeed(() => onReply(...reply))
-            )
+            Lacking.doneLater(lastReply, Exit.succeed(() => onReply(...reply)))
           return Reflect.apply(call, this, [name, args, hold])
         }
         yield* Effect.acquireRelease(
@@ -308,7 +293,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       const own = new Client({ port, host: "127.0.0.1", db: 3 })
       yield* Effect.addFinalizer(() => Effect.sync(() => own.disconnect()))
       const scope = yield* Scope.make()
-      const db = yield* Scope.extend(Redis.make({ client: own, prefix: "" }), scope)
+      const db = yield* Scope.provide(Redis.make({ client: own, prefix: "" }), scope)
       yield* db.put("k", 1)
       yield* Scope.close(scope, Exit.void)
       expect(yield* Effect.promise(() => own.get("k"))).toBe("1")
@@ -358,8 +343,8 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       const port = yield* freePort
       const limits = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
       const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, ...limits })
-      const writing = yield* Effect.fork(db.put("interrupted", 1))
-      const waiting = yield* Effect.fork(db.get("waiting"))
+      const writing = yield* Effect.forkChild(db.put("interrupted", 1))
+      const waiting = yield* Effect.forkChild(db.get("waiting"))
       yield* Effect.sleep("1 millis")
       yield* Fiber.interrupt(writing)
       const { client } = yield* start(port)
@@ -397,7 +382,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       const servers = { url: `redis://127.0.0.1:${port}`, prefix: "p:" }
       const near = Redis.invalidations(servers).pipe(
         Effect.map((invalidations) => NearCache.layer({ capacity: 100, ttl: "1 hour", invalidations })),
-        Layer.unwrapScoped,
+        Layer.unwrap,
         Layer.provide(Redis.layer(servers))
       )
       const prices = GhostDB.forSchema(Schema.Number, { expiry: "exact", tags: ["prices"] })

@@ -1,6 +1,7 @@
 /** A server that refuses a claim for a moment does not end claims. `REDIS_SERVER` with Redis 6.2 tries its own words. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { faultOf, isDemoted, lacksCommand } from "../../src/redis/connection/Faults.js"
@@ -25,7 +26,7 @@ const setUp = Effect.gen(function* () {
   /** What the key holds after a load during which another program has run these commands and then written the key. */
   const afterRace = (key: string, ...commands: ReadonlyArray<string>) => {
     const meanwhile = Effect.forEach([...commands, `set ghostdb:own:${key} "new"`], call)
-    return Effect.zipRight(load(key, Effect.as(meanwhile, "old")), db.get(`own:${key}`))
+    return Effect.andThen(load(key, Effect.as(meanwhile, "old")), db.get(`own:${key}`))
   }
   return { afterRace, call, lines, load }
 })

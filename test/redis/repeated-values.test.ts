@@ -16,8 +16,8 @@ for (const kind of ["server", "cluster"] as const) {
       const writes: Record<string, Effect.Effect<unknown, unknown, GhostDB>> = {
         put: flags.put("it", "off"),
         refresh: flags.refresh("it", off),
-        "delete and load": Effect.zipRight(flags.delete("it"), flags.getOrElse("it", off)),
-        "put and a refresh that fails": Effect.zipRight(
+        "delete and load": Effect.andThen(flags.delete("it"), flags.getOrElse("it", off)),
+        "put and a refresh that fails": Effect.andThen(
           flags.put("it", "off"),
           Effect.ignore(flags.refresh("it", Effect.fail("down")))
         )

@@ -1,7 +1,8 @@
 /** An expiry whose reply is lost is sent again. It must not bring back the entries that a later expiry has ended. */
 import * as Net from "node:net"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Logger, Schema } from "effect"
+import * as Lacking from "../../src/core/runtime/Lacking.js"
+import { Effect, Fiber, Layer, Logger, Schema, Latch } from "effect"
 import { Client, GhostDB } from "effect-ghostdb"
 import * as Gateway from "effect-ghostdb/Gateway"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
@@ -17,7 +18,7 @@ const host = "127.0.0.1"
 /** A proxy that swallows the reply to the first write of a tag's version. `cut` then ends that connection. */
 const losingReply = (to: number) =>
   Effect.gen(function* () {
-    const isLost = yield* Effect.makeLatch()
+    const isLost = yield* Latch.make()
     const sockets: Array<Net.Socket> = []
     let victim: Net.Socket | undefined
     const server = Net.createServer((near) => {
@@ -27,7 +28,7 @@ const losingReply = (to: number) =>
         if (bytes.includes('{"at":')) victim ??= near
         far.write(bytes)
       })
-      far.on("data", (bytes) => (victim === near ? isLost.unsafeOpen() : near.write(bytes)))
+      far.on("data", (bytes) => (victim === near ? Lacking.openLater(isLost) : near.write(bytes)))
       for (const socket of [near, far]) socket.on("error", () => {})
     })
     const port = yield* listening(server, host, () => {
@@ -80,14 +81,14 @@ for (const [name, { client, start }] of Object.entries(servers)) {
           const proxy = yield* losingReply(port)
           const [writer, other] = [yield* Layer.build(client(proxy.port)), yield* Layer.build(client(port))]
           // The first expiry teaches Redis the script, so that the lost reply is that of a write.
-          yield* Effect.provide(Effect.zipRight(expire, read(1)), other)
-          const expiring = yield* Effect.fork(Effect.provide(expire, writer))
+          yield* Effect.provide(Effect.andThen(expire, read(1)), other)
+          const expiring = yield* Effect.forkChild(Effect.provide(expire, writer))
           yield* proxy.isLost
           assert.strictEqual(yield* Effect.provide(read(2), other), 2)
-          yield* Effect.provide(Effect.zipRight(GhostDB.awaitIdle, GhostDB.expireTags(["prices"])), other)
-          yield* Effect.zipRight(proxy.cut, Fiber.join(expiring))
+          yield* Effect.provide(Effect.andThen(GhostDB.awaitIdle, GhostDB.expireTags(["prices"])), other)
+          yield* Effect.andThen(proxy.cut, Fiber.join(expiring))
           assert.deepStrictEqual(yield* Effect.provide(Effect.all([read(3), read(4)]), other), [3, 3])
-        }).pipe(Effect.provide(Logger.remove(Logger.defaultLogger)))
+        }).pipe(Effect.provide(Logger.layer([])))
       )
     }
 
@@ -100,10 +101,10 @@ for (const [name, { client, start }] of Object.entries(servers)) {
             Effect.provide(KeyValueStore.make({ prefix: "texts" }), built)
           )
         const [writer, other] = [yield* storeOn(proxy.port), yield* storeOn(port)]
-        const writing = yield* Effect.fork(writer.set("first", "new"))
+        const writing = yield* Effect.forkChild(writer.set("first", "new"))
         yield* Effect.all([proxy.isLost, other.set("second", "old"), other.clear, proxy.cut, Fiber.join(writing)])
         assert.deepStrictEqual([yield* other.has("first"), yield* other.has("second")], [true, false])
-      }).pipe(Effect.provide(Logger.remove(Logger.defaultLogger)))
+      }).pipe(Effect.provide(Logger.layer([])))
     )
   })
 }

@@ -83,7 +83,7 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
         if (signal === "SIGKILL") yield* kill(master)
         else master.child.kill(signal)
         for (let step = 0; step < 30; step++) {
-          yield* Effect.fork(busy.db.delete(`other ${step}`))
+          yield* Effect.forkChild(busy.db.delete(`other ${step}`))
           yield* Effect.all([busy.skip(5000), quiet.skip(5000)])
         }
         yield* failOver

@@ -15,7 +15,7 @@ import { afterLastTo } from "./sockets.js"
 
 /** Listens on loopback; `port` 0 lets the system choose. */
 export const listen = (server: Net.Server, port: number) =>
-  Effect.async<number>((resume) => {
+  Effect.callback<number>((resume) => {
     server.listen(port, "127.0.0.1", () => resume(Effect.succeed((server.address() as Net.AddressInfo).port)))
   })
 
@@ -75,7 +75,7 @@ const run = (port: number, args: ReadonlyArray<string>): Effect.Effect<Server, n
       (client) => Effect.sync(() => client.disconnect())
     )
     client.on("error", () => {})
-    const ended = Effect.async<never>((resume) => {
+    const ended = Effect.callback<never>((resume) => {
       child.once("close", () => resume(Effect.die(new Error(`${serverProgram} has ended: ${args.join(" ")}\n${log}`))))
     })
     yield* Effect.raceFirst(
@@ -180,7 +180,7 @@ export const cluster = Effect.fnUntraced(function* (timeout: number, ...options:
   const servers = yield* Effect.forEach(Array.from({ length: 6 }), () => member(timeout, options))
   const nodes = servers.map(({ port }) => `127.0.0.1:${port}`)
   const created = spawnSync(cliProgram, ["--cluster", "create", ...nodes, "--cluster-replicas", "1", "--cluster-yes"])
-  if (created.status !== 0) return yield* Effect.dieMessage(`${created.stdout}${created.stderr}`)
+  if (created.status !== 0) return yield* Effect.die(new Error(`${created.stdout}${created.stderr}`))
   yield* ready(servers)
   return { servers, options: { url: servers.map(urlOf), cluster: true } } satisfies Group
 })

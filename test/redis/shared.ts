@@ -22,7 +22,7 @@ export const share = (): (() => Promise<void>) => {
         ? // A busy machine must not look like a dead server.
           Effect.map(cluster(60_000), ({ servers }) => servers)
         : Effect.map(Effect.flatMap(freePort, start), (server) => [server])
-    return (await Effect.runPromise(Scope.extend(servers, scope))).map(({ port }) => port)
+    return (await Effect.runPromise(Scope.provide(servers, scope))).map(({ port }) => port)
   }
   const started = new Map<string, Promise<ReadonlyArray<number>>>()
   const listener = Http.createServer(({ url = "" }, reply) => {

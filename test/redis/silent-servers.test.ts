@@ -88,7 +88,7 @@ describe("a TLS handshake without an answer", { concurrent: true }, () => {
         const server = yield* silentServer
         const used: Effect.Effect<unknown, unknown, Scope.Scope> = connect(`rediss://127.0.0.1:${server.port}`)
         yield* Effect.scoped(
-          Effect.zipRight(
+          Effect.andThen(
             used,
             poll(Effect.void, () => server.ended > 0)
           )
@@ -103,7 +103,7 @@ describe("a TLS handshake without an answer", { concurrent: true }, () => {
       const server = yield* silentServer
       const client = processOf({ url: `rediss://127.0.0.1:${server.port}` })
       yield* Effect.scoped(
-        Effect.zipRight(
+        Effect.andThen(
           client,
           poll(Effect.void, () => server.begun > 0)
         )

@@ -3,7 +3,7 @@
  * that has exited has invalidated a row since the snapshot, so that no repair helps.
  */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Logger, Option, Schema, type Scope } from "effect"
+import { Effect, Fiber, Logger, Option, Schema, type Scope, Latch } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.js"
@@ -38,7 +38,7 @@ const serviceOn = (options: Redis.RedisOptions, declared = tables) =>
   Effect.gen(function* () {
     const client = yield* Redis.make({ ...options, ...patient })
     const backend = Service.backendOf(client)
-    const mayCompare = yield* Effect.makeLatch(true)
+    const mayCompare = yield* Latch.make(true)
     const marks = yield* Reconciler.make({
       backend: {
         ...backend,
@@ -55,7 +55,7 @@ const serviceOn = (options: Redis.RedisOptions, declared = tables) =>
     const hits = Effect.provideService(cachedTables, GhostDB, client)
     const isSettled = until(() => PendingRemovals.of(backend.context).size === 0)
     const restarts = () => backend.context.snapshotRestarts?.ids.length
-    return { client, hits, mayCompare, restarts, settled: Effect.zipRight(hits, isSettled) }
+    return { client, hits, mayCompare, restarts, settled: Effect.andThen(hits, isSettled) }
   })
 
 /** Stores the entries, takes snapshots, and invalidates the row of `users`. */
@@ -68,13 +68,13 @@ const single = (...settings: ReadonlyArray<string>) =>
     return { server, options: { url: Servers.urlOf(server) } }
   })
 
-const crash = (server: Servers.Server) => Effect.zipRight(Servers.kill(server), Servers.restart(server))
+const crash = (server: Servers.Server) => Effect.andThen(Servers.kill(server), Servers.restart(server))
 
 const hasRestartMarks = ({ client }: Servers.Server) =>
   Effect.promise(async () => (await client.keys("*outbox:restart/*")).length === tables.length)
 
 const test = <E>(name: string, body: Effect.Effect<void, E, Scope.Scope>) =>
-  it.scopedLive(name, () => Effect.provide(body, Logger.remove(Logger.defaultLogger)))
+  it.scopedLive(name, () => Effect.provide(body, Logger.layer([])))
 
 describe.skipIf(!isInstalled)("a restart from a snapshot", () => {
   test(
@@ -84,13 +84,13 @@ describe.skipIf(!isInstalled)("a restart from a snapshot", () => {
       const [first, second] = [yield* serviceOn(options), yield* serviceOn(options)]
       // The second snapshot has the marks of the first restart.
       for (let round = 0; round < 2; round++) {
-        yield* Effect.zipRight(prepare(options, [server]), second.mayCompare.close)
+        yield* Effect.andThen(prepare(options, [server]), second.mayCompare.close)
         server = yield* crash(server)
-        yield* Effect.zipRight(second.hits, first.settled)
+        yield* Effect.andThen(second.hits, first.settled)
         expect(yield* briefly(options, cachedTables)).toEqual([])
         yield* briefly(options, fill)
         expect([yield* first.hits, yield* second.hits]).toEqual([tables, []])
-        yield* Effect.zipRight(second.mayCompare.open, second.settled)
+        yield* Effect.andThen(second.mayCompare.open, second.settled)
         expect(yield* second.hits).toEqual(tables)
       }
     })
@@ -111,7 +111,7 @@ describe.skipIf(!isInstalled)("a restart from a snapshot", () => {
       const { options, server } = yield* single()
       const [first, second] = [yield* serviceOn(options, ["teams"]), yield* serviceOn(options)]
       yield* Effect.all([prepare(options, [server]), second.mayCompare.close, crash(server), first.settled])
-      yield* Effect.zipRight(second.mayCompare.open, second.settled)
+      yield* Effect.andThen(second.mayCompare.open, second.settled)
       expect(yield* second.hits).toEqual([])
     })
   )
@@ -124,8 +124,8 @@ describe.skipIf(!isInstalled)("a restart from a snapshot", () => {
       // A read that lists its tags asks for them together with its entry.
       const tags = [tagOf("users"), "row of users"]
       const read = Effect.provideService(store.getOrElse("users", Effect.succeed("new"), { tags }), GhostDB, client)
-      yield* Effect.zipRight(prepare(options, [server]), Servers.kill(server))
-      const waiting = yield* Effect.fork(read)
+      yield* Effect.andThen(prepare(options, [server]), Servers.kill(server))
+      const waiting = yield* Effect.forkChild(read)
       yield* Servers.restart(server)
       expect(yield* Fiber.join(waiting)).toBe("new")
     })
@@ -151,7 +151,7 @@ describe.skipIf(!isInstalled)("a restart from a snapshot", () => {
       const fillShards = Effect.forEach(["a", "b"], (slot) => service.client.put(`{${slot}}`, 1))
       yield* Effect.all([fillShards, prepare(options, servers), crash(staying), Servers.kill(moving)])
       yield* Servers.restartOn(moving, yield* Servers.freePort)
-      yield* Effect.zipRight(
+      yield* Effect.andThen(
         until(() => service.restarts() === 2),
         service.settled
       )
@@ -167,10 +167,10 @@ describe.skipIf(!isInstalled)("the entries of declared tables outlast", () => {
       const { options, server } = yield* single()
       yield* Effect.all([Effect.scoped(serviceOn(options)), briefly(options, fill), Servers.save(server)])
       const restarted = yield* crash(server)
-      yield* Effect.scoped(Effect.zipRight(serviceOn(options), until(hasRestartMarks(restarted))))
+      yield* Effect.scoped(Effect.andThen(serviceOn(options), until(hasRestartMarks(restarted))))
       yield* briefly(options, fill)
       const service = yield* serviceOn(options)
-      yield* Effect.zipRight(Servers.call(restarted, "client", "KILL", "TYPE", "normal"), service.settled)
+      yield* Effect.andThen(Servers.call(restarted, "client", "KILL", "TYPE", "normal"), service.settled)
       expect(yield* service.hits).toEqual(tables)
     })
   )
@@ -181,9 +181,9 @@ describe.skipIf(!isInstalled)("the entries of declared tables outlast", () => {
       const { options, server } = yield* single("--appendonly", "yes", "--appendfsync", "always")
       yield* Effect.scoped(serviceOn(options))
       const service = yield* serviceOn(options)
-      yield* Effect.zipRight(prepare(options, [server]), Servers.call(server, "bgrewriteaof"))
+      yield* Effect.andThen(prepare(options, [server]), Servers.call(server, "bgrewriteaof"))
       yield* Servers.untilReply(server, ["info"], /aof_rewrite_in_progress:0/)
-      yield* Effect.zipRight(crash(server), service.settled)
+      yield* Effect.andThen(crash(server), service.settled)
       expect(yield* service.hits).toEqual(["teams"])
     })
   )
@@ -200,7 +200,7 @@ describe.skipIf(!isInstalled)("the entries of declared tables outlast", () => {
       yield* Servers.call(sentinel, "sentinel", "reset", "main")
       yield* poll(Effect.exit(Servers.call(sentinel, "sentinel", "failover", "main")), ({ _tag }) => _tag === "Success")
       yield* Servers.untilReply(replica, ["role"], /^master/)
-      yield* Effect.zipRight(Servers.kill(server), service.settled)
+      yield* Effect.andThen(Servers.kill(server), service.settled)
       expect(yield* service.hits).toEqual(["teams"])
     })
   )

@@ -1,7 +1,8 @@
 /** An expiry replaces its tags' versions by a script, which must do all that a read and a plain write do. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Schema, Latch } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Command } from "ioredis"
@@ -100,7 +101,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     Effect.gen(function* () {
       const { db, server } = yield* setUp()
       const forget = call(server, "script", "flush")
-      expect(yield* Effect.all([inOrder(db), Effect.zipRight(forget, inOrder(db))])).toEqual([true, true])
+      expect(yield* Effect.all([inOrder(db), Effect.andThen(forget, inOrder(db))])).toEqual([true, true])
     })
   )
 
@@ -144,7 +145,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
       const db = yield* Redis.make({ url: urlOf(server), ...patient })
       yield* Effect.all([read(db, 1), save(server), expire(db)])
       if (fate === "kept") yield* Effect.all([read(db, 2), save(server)])
-      yield* Effect.zipRight(kill(server), restart(server))
+      yield* Effect.andThen(kill(server), restart(server))
       expect(yield* read(db, 3)).toBe(fate === "kept" ? 2 : 3)
     })
   )
@@ -155,7 +156,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
       const db = yield* Redis.make({ ...options, ...patient })
       yield* expire(db, [..."abcdefgh"])
       for (const server of servers) expect(yield* call(server, "info", "commandstats")).toContain("cmdstat_eval:")
-      expect(yield* Effect.all([read(db, 1), Effect.zipRight(expire(db), read(db, 2)), read(db, 3)])).toEqual([1, 2, 2])
+      expect(yield* Effect.all([read(db, 1), Effect.andThen(expire(db), read(db, 2)), read(db, 3)])).toEqual([1, 2, 2])
     })
   )
 
@@ -166,12 +167,12 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
   ] as const)("%s", ([, wrap, expected]) =>
     Effect.gen(function* () {
       const { db } = yield* setUp()
-      const [client, begun, end] = [wrap(db), yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-      yield* Effect.fork(load(client, Effect.as(Effect.zipRight(begun.open, end.await), 1)))
-      yield* Effect.zipRight(begun.await, expire(db))
-      const later = yield* Effect.fork(read(client, 2))
+      const [client, begun, end] = [wrap(db), yield* Latch.make(), yield* Latch.make()]
+      yield* Effect.forkChild(load(client, Effect.as(Effect.andThen(begun.open, end.await), 1)))
+      yield* Effect.andThen(begun.await, expire(db))
+      const later = yield* Effect.forkChild(read(client, 2))
       // The connection answers in order, so the later caller has had its lookup after these reads.
-      if (expected === 1) yield* Effect.zipRight(Effect.replicateEffect(db.get("any"), 5), end.open)
+      if (expected === 1) yield* Effect.andThen(Effect.replicateEffect(db.get("any"), 5), end.open)
       expect(yield* Fiber.join(later)).toBe(expected)
     })
   )

@@ -1,6 +1,7 @@
 /** The address of a single Redis moves to another server, while the old one keeps running. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { counted, watch, write } from "../near/local/todos.js"
@@ -41,7 +42,7 @@ const readerOn = Effect.fnUntraced(function* (options: Redis.RedisOptions, own: 
   const holds = (price: number) =>
     poll(Effect.all([hits, read, hits]), ([before, found, after]) => after > before && found === price)
   // Until the channel listens, a local query would take the shared path, and give its tags versions.
-  yield* poll(Effect.zipRight(near.run(GhostDB.get("absent")), hits), (count) => count > 0)
+  yield* poll(Effect.andThen(near.run(GhostDB.get("absent")), hits), (count) => count > 0)
   yield* watch(near.db)
   const local = yield* counted(near.db)
   /** Waits until the local query is served from memory, and gives its value. */
@@ -75,7 +76,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
         yield* Effect.all([onBlue(prices.put("tea", 1)), onGreen(prices.put("tea", 2)), reader.holds(1)])
         yield* reader.holdsLocal
         address.to = green
-        yield* Effect.zipRight(kill(blue, "normal"), reader.holds(2))
+        yield* Effect.andThen(kill(blue, "normal"), reader.holds(2))
         const before = yield* reader.holdsLocal
         yield* onGreen(Effect.all([prices.put("tea", 3), write(1)]))
         expect([yield* reader.read, yield* reader.readLocal]).toEqual([3, before + 1])
@@ -107,7 +108,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
         address.to = full
         yield* Effect.all([kill(blue, "normal"), untilReply(full, ["info", "stats"], /rejected_connections:[1-9]/)])
         const before = yield* reader.hits
-        const reads = [yield* Effect.fork(reader.read), yield* Effect.fork(reader.readLocal)]
+        const reads = [yield* Effect.forkChild(reader.read), yield* Effect.forkChild(reader.readLocal)]
         // The test's own round trips to the old server outlast a confirmation.
         yield* Effect.replicateEffect(call(blue, "ping"), 20)
         expect(yield* reader.hits).toBe(before)
@@ -149,7 +150,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
         expect(lines).toMatchObject([{ text: expect.stringContaining("near caches hold nothing") }])
         expect(JSON.stringify(lines)).toContain("another server")
         address.to = blue
-        yield* poll(Effect.zipRight(step(green), channelsOn(blue)), ({ length }) => length === 1)
+        yield* poll(Effect.andThen(step(green), channelsOn(blue)), ({ length }) => length === 1)
         yield* reader.holds(2)
       }).pipe(Effect.provide(layer))
     })
@@ -164,7 +165,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
       yield* Effect.all([kill(blue, "normal"), poll(reader.read, (price) => price === 2), hasChannel(blue)])
       yield* Effect.all([reader.read, reader.read, onGreen(prices.put("tea", 3))])
       expect(yield* reader.read).toBe(3)
-      yield* poll(Effect.zipRight(step(blue), channelsOn(green)), ({ length }) => length === 1)
+      yield* poll(Effect.andThen(step(blue), channelsOn(green)), ({ length }) => length === 1)
       yield* reader.holds(3)
     }).pipe(quiet)
   )
@@ -255,7 +256,7 @@ describe.skipIf(!isInstalled)("a local value on the new server", () => {
     Effect.gen(function* () {
       const server = yield* serverFor(["-info"])
       const [writer, reader] = [yield* writerOn(server), yield* readerOn({ url: urlOf(server), ...patient })]
-      const before = yield* Effect.zipRight(writer(write(2)), reader.holdsLocal)
+      const before = yield* Effect.andThen(writer(write(2)), reader.holdsLocal)
       yield* Effect.all([kill(server, "normal"), Effect.replicateEffect(writer(GhostDB.get("any")), 10)])
       expect([yield* reader.readLocal, yield* call(server, "exists", markerKey)]).toEqual([before, 1])
     })

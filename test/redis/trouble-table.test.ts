@@ -1,6 +1,6 @@
 /** Every way to invalidate of `test/cache/tables`, on a Redis that has two troubles at once. */
 import { afterAll, beforeAll, describe } from "@effect/vitest"
-import { Effect, Exit, Layer, Logger, LogLevel, Scope } from "effect"
+import { Effect, Exit, Layer, Scope, References } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { invalidators, ofPersistedCache, ofStores, type Way } from "../cache/tables/invalidators.js"
@@ -30,7 +30,7 @@ describe.skipIf(!isInstalled)("an invalidation on a server that", () => {
     const started = Effect.flatMap(freePort, (port) =>
       start(port, "--user", "app", "on", ">secret", "~*", "&*", "+@all")
     )
-    server = await Effect.runPromise(Scope.extend(started, scope))
+    server = await Effect.runPromise(Scope.provide(started, scope))
   })
   afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
 
@@ -52,14 +52,14 @@ describe.skipIf(!isInstalled)("an invalidation on a server that", () => {
       const heal = Effect.forEach(some, (trouble) => send(troubles[trouble][1]))
       // A retry takes a few round trips on the same connection.
       const retry = Effect.all([pass(300), Effect.replicateEffect(here(GhostDB.get("other")), 5)])
-      yield* Effect.addFinalizer(() => Effect.zipRight(heal, send("FLUSHALL")))
-      const before = yield* Effect.zipRight(here(fill), there(state))
+      yield* Effect.addFinalizer(() => Effect.andThen(heal, send("FLUSHALL")))
+      const before = yield* Effect.andThen(here(fill), there(state))
       yield* Effect.forEach(some, (trouble) => send(troubles[trouble][0]))
       yield* Effect.exit(here(invalidate))
-      const [caller, other] = [yield* here(state), yield* Effect.zipRight(retry, there(state))]
+      const [caller, other] = [yield* here(state), yield* Effect.andThen(retry, there(state))]
       yield* Effect.all([heal, retry])
       return { before, caller, other, afterwards: yield* there(state) }
-    }).pipe(Logger.withMinimumLogLevel(LogLevel.None))
+    }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
 
   const ended = { before: "old", caller: "ended", other: "ended", afterwards: "ended" }
 

@@ -1,6 +1,6 @@
 /** What the tests of troubles in a Cluster and under Sentinel share. */
 import * as Net from "node:net"
-import { Duration, Effect, Layer, Option } from "effect"
+import { Duration, Effect, Layer, Option, Clock } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as Clocks from "../support/Clocks.js"
@@ -30,7 +30,7 @@ const skippable = () => {
     wall: () => Date.now() + skipped,
     monotonic: () => process.hrtime.bigint() + BigInt(skipped) * 1_000_000n,
     sleep: (duration) =>
-      Effect.async<void>((resume) => {
+      Effect.callback<void>((resume) => {
         const end = () => {
           clearTimeout(timer)
           sleepers.delete(wake)
@@ -57,7 +57,7 @@ const skippable = () => {
 export const processOf = Effect.fnUntraced(function* (options: Redis.RedisOptions, copy: typeof Redis = Redis) {
   const { layer, lines } = recorder()
   const { clock, skip } = skippable()
-  const db = yield* copy.make({ ...patient, ...options }).pipe(Effect.provide(layer), Effect.withClock(clock))
+  const db = yield* copy.make({ ...patient, ...options }).pipe(Effect.provide(layer), Effect.provideService(Clock.Clock, clock))
   const logged = (words: string) => lines.filter(({ text }) => text.includes(words))
   return { db, logged, skip }
 })
@@ -68,7 +68,7 @@ export const nearProcessOf = Effect.fnUntraced(function* (options: Redis.RedisOp
   const { clock, skip } = skippable()
   const near = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: copy.invalidations(options) })
   const both = Layer.provide(near, copy.layer({ ...options, attemptTimeout: "100 millis" }))
-  const context = yield* Layer.build(both).pipe(Effect.provide(layer), Effect.withClock(clock))
+  const context = yield* Layer.build(both).pipe(Effect.provide(layer), Effect.provideService(Clock.Clock, clock))
   const hits = Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits))
   const holds = (key: string, value: unknown) =>
     poll(
@@ -94,7 +94,7 @@ export const forwarder = (behind: () => Pick<Server, "port">) => {
 
 /** From now on, a master's replicas get none of its writes. */
 export const cutReplicas = (master: Server) =>
-  Effect.zipRight(
+  Effect.andThen(
     call(master, "acl", "SETUSER", "default", "-psync", "-sync"),
     call(master, "client", "KILL", "TYPE", "replica")
   )

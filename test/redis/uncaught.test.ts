@@ -45,7 +45,7 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
       yield* Effect.retry(db.flush, { times: 30 })
       yield* Effect.retry(db.put("other", 1), { times: 30 })
       target.child.kill("SIGSTOP")
-      const got = yield* Effect.fork(Effect.flip(db.get("key")))
+      const got = yield* Effect.forkChild(Effect.flip(db.get("key")))
       yield* redirected(source)
       yield* kill(target)
       expect((yield* Fiber.join(got))._tag).toBe("NoMoreServers")
@@ -57,10 +57,10 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
     Effect.gen(function* () {
       const { options, source, target } = yield* moving()
       const scope = yield* Scope.make()
-      const db = yield* Scope.extend(Redis.make({ ...options, ...patient }), scope)
+      const db = yield* Scope.provide(Redis.make({ ...options, ...patient }), scope)
       yield* db.flush
       target.child.kill("SIGSTOP")
-      const got = yield* Effect.fork(Effect.flip(db.get("key")))
+      const got = yield* Effect.forkChild(Effect.flip(db.get("key")))
       yield* redirected(source)
       yield* Scope.close(scope, Exit.void)
       yield* kill(target)
@@ -79,7 +79,7 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
         redisOptions: { disconnectTimeout: 60_000 }
       })
       const scope = yield* Scope.make()
-      const db = yield* Scope.extend(Redis.make({ client, ...patient }), scope)
+      const db = yield* Scope.provide(Redis.make({ client, ...patient }), scope)
       yield* db.flush
       source.child.kill("SIGSTOP")
       expect((yield* Effect.timeoutOption(db.get("key"), 10))._tag).toBe("None")

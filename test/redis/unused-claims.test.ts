@@ -1,7 +1,7 @@
 /** A load that stores nothing leaves no claim on Redis, and takes none from another load. */
-import * as Persistence from "@effect/experimental/Persistence"
-import { describe, expect, it } from "@effect/vitest"
+import { Persistence } from "effect/persistence"
 import { Deferred, Effect, Fiber, Option, Schema } from "effect"
+import { describe, expect, it } from "@effect/vitest"
 import { Gateway, GhostDB, type GhostDBService, Client as NodeClient, SocketTransport } from "effect-ghostdb"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
 import * as Redis from "effect-ghostdb/Redis"
@@ -33,11 +33,11 @@ const begin = <E>(
 ) =>
   Effect.gen(function* () {
     const [began, result] = [yield* Deferred.make<void>(), yield* Deferred.make<string, string>()]
-    const load = Effect.zipRight(Deferred.succeed(began, undefined), Deferred.await(result))
-    const fiber = yield* Effect.fork(Effect.provideService(run(load), GhostDB, db))
+    const load = Effect.andThen(Deferred.succeed(began, undefined), Deferred.await(result))
+    const fiber = yield* Effect.forkChild(Effect.provideService(run(load), GhostDB, db))
     yield* Deferred.await(began)
     const end = (outcome: Effect.Effect<string, string>) =>
-      Effect.zipRight(Deferred.complete(result, outcome), Fiber.await(fiber))
+      Effect.andThen(Deferred.complete(result, outcome), Fiber.await(fiber))
     return { end, fiber }
   })
 
@@ -77,7 +77,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
       }
       for (const [route, service] of Object.entries(services)) {
         for (const [way, run] of Object.entries(ways)) {
-          yield* Effect.flatMap(Effect.fork(Effect.provideService(run, GhostDB, service)), Fiber.await)
+          yield* Effect.flatMap(Effect.forkChild(Effect.provideService(run, GhostDB, service)), Fiber.await)
           yield* expectClaims(0, `${way} ${route}`)
         }
         const { fiber } = yield* begin(service, (load) => store.getOrElse("a", load))
@@ -96,7 +96,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
         Effect.flatMap(db.get(key), (found) => (Option.isSome(found) ? Effect.succeed(found) : db.get(`old:${key}`)))
       const loads = Effect.all([
         store.getOrElse("stored", value),
-        store.getOrElse("refused", Effect.zipRight(store.delete("refused"), value))
+        store.getOrElse("refused", Effect.andThen(store.delete("refused"), value))
       ])
       yield* Effect.provideService(loads, GhostDB, { ...db, get })
       expect(yield* db.get("s:stored")).toEqual(Option.some("value"))
@@ -113,7 +113,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
       for (const service of [db, client]) {
         yield* call("config", "resetstat")
         yield* call("client", "pause", "60000", "write")
-        const claiming = yield* Effect.fork(backendOf(service).fences([{ key: "a" }, { key: "b" }], false))
+        const claiming = yield* Effect.forkChild(backendOf(service).fences([{ key: "a" }, { key: "b" }], false))
         yield* Effect.repeat(call("info", "clients"), { until: (info) => String(info).includes("blocked_clients:1") })
         yield* Fiber.interrupt(claiming)
         yield* call("client", "unpause")
@@ -135,7 +135,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
         yield* Effect.replicateEffect(backing.get("a"), 2)
         yield* expectClaims(1)
       }).pipe(Effect.provide(GhostDBPersistence.layer()), Effect.provideService(GhostDB, db))
-      yield* Effect.flatMap(Effect.fork(misses), Fiber.join)
+      yield* Effect.flatMap(Effect.forkChild(misses), Fiber.join)
       yield* expectClaims(0)
     })
   )

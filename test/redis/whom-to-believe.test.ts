@@ -199,7 +199,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       yield* call(stranger, "set", "ghostdb:theirs", 1)
 
       for (const { db } of [...running, ...(yield* processesOf(seeds))]) {
-        for (let round = 0; round < 5; round++) yield* Effect.ignore(Effect.zipRight(db.flush, db.put(key, 2)))
+        for (let round = 0; round < 5; round++) yield* Effect.ignore(Effect.andThen(db.flush, db.put(key, 2)))
       }
       expect(yield* call(own.servers[0]!, "get", `ghostdb:${key}`)).toBe("2")
       yield* Effect.forEach(own.servers, (server) => kill(server))
@@ -253,6 +253,6 @@ it.scopedLive.skipIf(!isInstalled)("a node that has hung is asked again after a 
       (spy) => Effect.sync(() => spy.mockRestore())
     )
     const before = yield* questionsTo(replica)
-    yield* poll(Effect.zipRight(db.flush, questionsTo(replica)), (count) => count > before + 3)
+    yield* poll(Effect.andThen(db.flush, questionsTo(replica)), (count) => count > before + 3)
   })
 )

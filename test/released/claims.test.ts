@@ -30,7 +30,7 @@ const startHolder = (release: Release, server: string) =>
 
 /** Starts a holder that takes a note, by which the earlier holders get new marks. */
 const startTaking = (release: Release, server: string) =>
-  Effect.tap(startHolder(release, server), ({ applyNotes }) => Effect.zipRight(write, applyNotes))
+  Effect.tap(startHolder(release, server), ({ applyNotes }) => Effect.andThen(write, applyNotes))
 
 /** Starts a process whose cache is a `GhostDBMemory`. */
 const startInMemory = (release: Release) =>
@@ -44,7 +44,7 @@ const storedClaims = Effect.all({
 })
 
 /** The ids, marks and times differ in each run, so words take their places. */
-const withWords = <Stored extends Effect.Effect.Success<typeof storedClaims>>(
+const withWords = <Stored extends Effect.Success<typeof storedClaims>>(
   stored: Stored,
   began: number
 ): Stored => {
@@ -103,7 +103,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* migrate(release)
           const url = Servers.urlOf(yield* Servers.start(yield* Servers.freePort))
           const addressBy = (code: Release) =>
-            Effect.zipRight(
+            Effect.andThen(
               Effect.scoped(Effect.all([run(`delete from ${claims}`), startHolder(code, url)])),
               value(`select state #>> '{holders,0,address}' from ${claims}`)
             )
@@ -133,7 +133,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           yield* migrate(release)
           const { address } = yield* startNode
           const holders = value(`select jsonb_array_length(state -> 'holders') from ${claims}`)
-          yield* Effect.scoped(Effect.zipRight(startInMemory(sources), startHolder(release, address)))
+          yield* Effect.scoped(Effect.andThen(startInMemory(sources), startHolder(release, address)))
           yield* startInMemory(sources)
           assert.strictEqual(yield* holders, "2")
           yield* startHolder(release, address)
@@ -177,7 +177,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
               const [own, other] = [yield* startNode, yield* startNode]
               const missingFor = (code: Release) =>
                 startHolder(code, own.address).pipe(
-                  Effect.flatMap(({ fill, missingIn }) => Effect.zipLeft(missingIn("reader"), fill("reader"))),
+                  Effect.flatMap(({ fill, missingIn }) => Effect.tap(missingIn("reader"), () => fill("reader"))),
                   Effect.scoped
                 )
               yield* missingFor(first)

@@ -1,5 +1,5 @@
 /** Command lines that releases accepted: every command, option and word. They are parsed, and not run. */
-import { Effect, Either } from "effect"
+import { Effect, Result } from "effect"
 import { commands } from "../../src/cli/commands/definitions.js"
 import { read } from "../../src/cli/line/arguments.js"
 import { valuesOf } from "../../src/cli/line/parameters.js"
@@ -83,16 +83,16 @@ export const accepted: ReadonlyArray<string> = [
 ]
 
 /** Parses a command line, up to where the command would begin its work. */
-const parse = (line: string): Either.Either<unknown, string> =>
+const parse = (line: string): Result.Result<unknown, string> =>
   read(line.split(/\s+/), commands).pipe(
-    Either.mapLeft(({ message }) => message),
-    Either.flatMap((line) => (line._tag === "Run" ? valuesOf(line.command.table, line.given) : Either.right({})))
+    Result.mapError(({ message }) => message),
+    Result.flatMap((line) => (line._tag === "Run" ? valuesOf(line.command.table, line.given) : Result.succeed({})))
   )
 
 /** The command lines that the current command refuses. */
 export const refused = (lines: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<Missing>> =>
   Effect.sync(() =>
     lines.flatMap((line) =>
-      Either.match(parse(line), { onLeft: (reason) => [{ name: `ghostdb ${line}`, reason }], onRight: () => [] })
+      Result.match(parse(line), { onFailure: (reason) => [{ name: `ghostdb ${line}`, reason }], onSuccess: () => [] })
     )
   )

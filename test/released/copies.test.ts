@@ -3,7 +3,8 @@
  * processes.
  */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Request, RequestResolver, Schema } from "effect"
+import * as Requests from "../support/Requests.js"
+import { Effect, Option, Request, Schema } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import { all, settle } from "../support/cache.js"
 import { codeSince, isSince, load, type Release, releases, runsCodeOf, sources } from "./releases.js"
@@ -11,7 +12,7 @@ import { codeSince, isSince, load, type Release, releases, runsCodeOf, sources }
 const storeOf = ({ GhostDB }: Release) =>
   GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 60, expiry: "exact", tags: ["n"], clearable: true })
 
-class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: number }> {}
+class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: number }, string, never> {}
 
 const onEitherClient = (await codeSince(releases[0])).flatMap(({ name, release }) => [
   { name: `${name}, on its client`, before: release, client: release },
@@ -113,7 +114,7 @@ describe.each(withFunctions)("functions and resolvers beside $name", ({ client, 
       Effect.gen(function* () {
         const returning = ({ GhostDB }: Release, result: number) =>
           GhostDB.cachedFunction(() => Effect.succeed(result), {
-            args: Schema.Tuple(Schema.Struct({ id: Schema.Number })),
+            args: Schema.Tuple([Schema.Struct({ id: Schema.Number })]),
             schema: Schema.Number,
             prefix: "f:"
           })
@@ -128,10 +129,10 @@ describe.each(withFunctions)("functions and resolvers beside $name", ({ client, 
     it.effect(`a resolver of ${who} uses a bound store of the other copy`, () =>
       Effect.gen(function* () {
         const store = yield* theirs.GhostDB.forSchema(Schema.String, { prefix: "name:", key: Schema.Number }).bound
-        const source = RequestResolver.fromFunction(({ id }: NameOf) => `user ${id}`)
+        const source = Requests.fromFunction(({ id }: NameOf) => `user ${id}`)
         const resolver = mine.Resolver.cached(source, { store, key: ({ id }) => id })
         yield* store.put(1, "Ann")
-        const names = Effect.forEach([1, 2], (id) => Effect.request(new NameOf({ id }), resolver), { batching: true })
+        const names = Effect.forEach([1, 2], (id) => Effect.request(new NameOf({ id }), resolver), { concurrency: "unbounded" })
         expect(yield* names).toEqual(["Ann", "user 2"])
         expect(yield* store.get(2)).toEqual(Option.some("user 2"))
       }).pipe(Effect.provide(client.GhostDBTest))
@@ -151,7 +152,7 @@ describe.each(withTransactions)("a transaction of $name", ({ inner, outer }) => 
       const stored = Effect.map(outer.Transactions.outside(other.getSomes(["a", "b"])), ({ size }) => size)
       yield* Effect.all([one.put("a", 1), one.put("b", 2)])
       const nested = inner.Transactions.around(Effect.all([one.delete("a"), other.delete("b")]))
-      expect(yield* outer.Transactions.around(Effect.zipRight(nested, stored))).toBe(2)
+      expect(yield* outer.Transactions.around(Effect.andThen(nested, stored))).toBe(2)
       expect(yield* stored).toBe(0)
     }).pipe(Effect.provide(outer.GhostDBTest))
   )
@@ -165,7 +166,7 @@ const withReloads = (await codeSince("0.2.0-8f2ed6e")).flatMap(({ name, release 
 it.effect.each(withReloads)("awaitIdle waits for a reload of $name", ({ client, own }) =>
   Effect.gen(function* () {
     const store = own.GhostDB.forSchema(Schema.Number, { expiry: "exact", staleFor: "1 hour" })
-    yield* Effect.zipRight(store.put("a", 1), store.expire("a", { keepStale: true }))
+    yield* Effect.andThen(store.put("a", 1), store.expire("a", { keepStale: true }))
     expect(yield* store.getOrElse("a", Effect.as(settle, 2))).toBe(1)
     yield* own.GhostDB.awaitIdle
     expect(yield* store.get("a")).toEqual(Option.some(2))

@@ -40,9 +40,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           it.effect(`make them misses for ${who} on another database, ${how}`, () =>
             Effect.gen(function* () {
               const { address } = yield* startNode
-              const reader = yield* Effect.zipRight(migrate, startProcess(reading, address))
+              const reader = yield* Effect.andThen(migrate, startProcess(reading, address))
               yield* Effect.gen(function* () {
-                const writer = yield* Effect.zipRight(migrate, startProcess(writing, address))
+                const writer = yield* Effect.andThen(migrate, startProcess(writing, address))
                 // Each start invalidates the tables, so both processes have hits before the entries are stored.
                 yield* Effect.all([writer.fill("writer"), reader.fill("reader"), writer.fill("shared")])
                 assert.sameMembers(yield* reader.missingIn("shared"), [...readerNames])

@@ -20,7 +20,7 @@ import type * as Request from "effect/Request"
 import type * as RequestResolver from "effect/RequestResolver"
 import type * as Result from "effect/Result"
 import type * as Schedule from "effect/Schedule"
-import type * as Schema from "effect/Schema"
+import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type * as SqlClient from "effect/sql/SqlClient"
 import type * as SqlError from "effect/sql/SqlError"
@@ -218,11 +218,11 @@ export interface Released {
   "NearCache.layer": Calls<(options: ghostdb.NearCacheLayerOptions) => Layer.Layer<ghostdb.GhostDB | ghostdb.NearCache, never, ghostdb.GhostDB>, (typeof ghostdb.NearCache)["layer"], 1>
   "NearCache.together": Calls<<A, E, R>(self: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>, (typeof ghostdb.NearCache)["together"], 1>
   "CacheNode.make": Calls<(options?: ghostdb.CacheNode.CacheNodeOptions) => Effect.Effect<ghostdb.CacheNode.CacheNode>, typeof ghostdb.CacheNode.make, 0 | 1>
-  "NodeServer.ServeError, made by new": Takes<ConstructorParameters<typeof ghostdb.NodeServer.ServeError>[0], Schema.Struct.MakeIn<{ readonly host: Schema.String; readonly port: Schema.Number; readonly cause: Schema.Defect; }>>
+  "NodeServer.ServeError, made by new": Takes<ConstructorParameters<typeof ghostdb.NodeServer.ServeError>[0], Schema.Struct.MakeIn<{ readonly host: Schema.String; readonly port: Schema.Number; readonly cause: Schema.Defect(); }>>
   "NodeServer.ServeError._tag": Gives<"ServeError", ghostdb.NodeServer.ServeError["_tag"]>
   "NodeServer.ServeError.host": Gives<Schema.Struct.Type<{ readonly host: Schema.String; }>, Pick<ghostdb.NodeServer.ServeError, "host">>
   "NodeServer.ServeError.port": Gives<Schema.Struct.Type<{ readonly port: Schema.Number; }>, Pick<ghostdb.NodeServer.ServeError, "port">>
-  "NodeServer.ServeError.cause": Gives<Schema.Struct.Type<{ readonly cause: Schema.Defect; }>, Pick<ghostdb.NodeServer.ServeError, "cause">>
+  "NodeServer.ServeError.cause": Gives<Schema.Struct.Type<{ readonly cause: Schema.Defect(); }>, Pick<ghostdb.NodeServer.ServeError, "cause">>
   "NodeServer.isLoopback": Calls<(host: string) => boolean, typeof ghostdb.NodeServer.isLoopback, 1>
   "NodeServer.make": Calls<(options?: ghostdb.NodeServer.NodeServerOptions) => Effect.Effect<ghostdb.NodeServer.NodeServer, ghostdb.NodeServer.ServeError, Scope.Scope>, typeof ghostdb.NodeServer.make, 0 | 1>
   "NodeServer.cluster": Calls<(options?: ghostdb.NodeServer.NodeServerClusterOptions) => Effect.Effect<ReadonlyArray<ghostdb.NodeServer.NodeServer>, ghostdb.NodeServer.ServeError, Scope.Scope>, typeof ghostdb.NodeServer.cluster, 0 | 1>

@@ -90,7 +90,7 @@ export const startLayers = (release: Release, server: string, tables: ReadonlyAr
 export const startNode = sources.NodeServer.make({ host, port: 0 })
 
 /** A running node. */
-export type Node = Effect.Effect.Success<typeof startNode>
+export type Node = Effect.Success<typeof startNode>
 
 export const claims = "ghostdb.ghostdb_outbox_claims"
 
@@ -99,7 +99,7 @@ export const cacheIdPrefix = "\u0001outbox:cache/"
 
 /** Empties a node and deletes the claims, if the outbox has any, so that the next process is the first on both. */
 export const reset = ({ node }: Node) =>
-  Effect.zipRight(
+  Effect.andThen(
     node.handle("flush", "{}"),
     run(`do $$ begin delete from ${claims}; exception when undefined_table then null; end $$`)
   )
@@ -160,7 +160,7 @@ export const processesOf = <Tables extends Record<string, Rule>, Name extends st
          */
         fill: (store: string) =>
           Effect.forEach(readerNames, (name) => entryOf(store, name).load, { concurrency: "unbounded" }).pipe(
-            Effect.zipRight(missingIn(store)),
+            Effect.andThen(missingIn(store)),
             Effect.repeat({ until: ({ length }) => length === 0 })
           )
       }

@@ -29,7 +29,7 @@ const cases = seeds(400).map((seed) => {
 })
 
 const quietly = <A, E>(self: Effect.Effect<A, E, GhostDB>) =>
-  self.pipe(Effect.provide(GhostDBTest), Effect.provide(Logger.remove(Logger.defaultLogger)))
+  self.pipe(Effect.provide(GhostDBTest), Effect.provide(Logger.layer([])))
 
 describe.each(await codeSince("0.10.0-e14565d"))("$name and the sources", ({ release }) => {
   for (const way of ["value", "failure"]) {
@@ -45,7 +45,7 @@ describe.each(await codeSince("0.10.0-e14565d"))("$name and the sources", ({ rel
               GhostDB.store("s", schema, { ...hour, failure: { schema, ...hour } })
                 .getOrElse("k", load)
                 .pipe(Effect.merge, Effect.map(show))
-            const hit = (by: Release) => Effect.catchAllDefect(read(by, Effect.die("miss")), Effect.succeed)
+            const hit = (by: Release) => Effect.catchDefect(read(by, Effect.die("miss")), Effect.succeed)
             const storedBy = (by: Release) =>
               Effect.all({
                 removed: GhostDB.delete("s:k"),

@@ -3,7 +3,8 @@
  * sources' entries on its own nodes and on Redis.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { Context, Effect, Exit, Layer, Option, Record, Schedule, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Context, Effect, Exit, Layer, Option, Record, Schedule } from "effect"
 import { isInstalled } from "../redis/programs.js"
 import { inProcess } from "../support/clusters.js"
 import { type Kind, type Kinds, kindsOf } from "./entries.js"
@@ -117,7 +118,7 @@ for (const { name, release: before } of await recordsSince(releases[0])) {
           const place = yield* make
           yield* TestClock.setTime(record.at + 60_000)
           const found = yield* forKinds(kinds, place, sources, (kind, name) =>
-            Effect.zipRight(Effect.forEach((entries[name] ?? []).map(adapted), place.write), kind.read(sources))
+            Effect.andThen(Effect.forEach((entries[name] ?? []).map(adapted), place.write), kind.read(sources))
           )
           assert.deepStrictEqual(found, expectedOf(kinds))
         })
@@ -158,7 +159,7 @@ for (const { name, release: before } of await recordsSince(releases[0])) {
             const get = reading.db.get("near")
             yield* eventually(
               "the value is held",
-              Effect.map(Effect.zipRight(get, reading.stats), ({ hits }) => hits > 0)
+              Effect.map(Effect.andThen(get, reading.stats), ({ hits }) => hits > 0)
             )
             yield* writing.db.put("near", 2)
             yield* eventually(

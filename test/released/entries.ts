@@ -2,21 +2,10 @@
  * Every kind of entry that the package stores. Each is written and read by the functions that users call: by those of the current
  * sources, or by those of a release.
  */
-import { RateLimiter } from "@effect/experimental"
-import type { Scope } from "effect"
-import {
-  Clock,
-  Deferred,
-  Effect,
-  Fiber,
-  Option,
-  Redacted,
-  Request,
-  RequestResolver,
-  Schema,
-  Struct,
-  TestClock
-} from "effect"
+import * as TestClock from "../support/TestClock.js"
+import * as Requests from "../support/Requests.js"
+import { RateLimiter } from "effect/persistence"
+import { type Scope, Clock, Deferred, Effect, Fiber, Option, Redacted, Request, Schema, Struct } from "effect"
 import type { GhostDB, JsonEncoded } from "effect-ghostdb"
 import { settle } from "../support/cache.js"
 import { ofNamedStores, patient } from "./namedStores.js"
@@ -31,7 +20,7 @@ export interface Kind {
   readonly expected: unknown
 }
 
-const User = Schema.Struct({ name: Schema.String, since: Schema.Date })
+const User = Schema.Struct({ name: Schema.String, since: Schema.DateFromString })
 const ann = { name: "Ann", since: new Date("2026-01-02T03:04:05.678Z") }
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
 
@@ -116,18 +105,18 @@ const ofAllReleases: Kinds = {
     write: (from) =>
       Effect.gen(function* () {
         const holding = yield* Deferred.make<void>()
-        const computing = Effect.zipRight(Deferred.succeed(holding, undefined), Effect.never)
+        const computing = Effect.andThen(Deferred.succeed(holding, undefined), Effect.never)
         yield* Effect.forkScoped(exact(from).getOrElse("locked", computing, { lock }))
         yield* Deferred.await(holding)
       }),
     // Another process waits for the holder's value.
     read: (from) =>
       Effect.gen(function* () {
-        const waiting = yield* Effect.fork(exact(from).getOrElse("locked", never, { lock }))
+        const waiting = yield* Effect.forkChild(exact(from).getOrElse("locked", never, { lock }))
         yield* settle
         yield* exact(from).put("locked", ann)
         // A command of its own between two steps of the clock: what was sent before it has been answered in time.
-        const pass = Effect.forever(Effect.zipRight(TestClock.adjust("1 second"), exact(from).get("locked")))
+        const pass = Effect.forever(Effect.andThen(TestClock.adjust("1 second"), exact(from).get("locked")))
         return yield* Effect.raceFirst(Fiber.join(waiting), pass)
       }),
     expected: ann
@@ -212,7 +201,7 @@ const madeStale = (prefix: string, end: (store: ReturnType<typeof staleStore>) =
 const ownTags = ({ GhostDB }: Release) => GhostDB.forSchema(User, { prefix: "own:", expiry: "exact", tags: ["own"] })
 
 /** Each key has its place in the list as its value, so that two keys with one text are noticed. */
-const keysOf = <K, I>(name: string, key: Schema.Schema<K, I> & JsonEncoded<I>, keys: ReadonlyArray<K>): Kinds => {
+const keysOf = <K, I>(name: string, key: Schema.ConstraintCodec<K, I> & NoInfer<Schema.Codec<K, I>> & JsonEncoded<I>, keys: ReadonlyArray<K>): Kinds => {
   const store = ({ GhostDB }: Release) => GhostDB.forSchema(Schema.Number, { prefix: `${name}:`, key })
   return {
     [`keys that are ${name}`]: {
@@ -226,7 +215,7 @@ const keysOf = <K, I>(name: string, key: Schema.Schema<K, I> & JsonEncoded<I>, k
 /** Each call has its place in the list as its result, as in {@link keysOf}. */
 const callsWith = <P extends ReadonlyArray<unknown>, I>(
   name: string,
-  args: Schema.Schema<P, I> & JsonEncoded<I>,
+  args: Schema.ConstraintCodec<P, I> & NoInfer<Schema.Codec<P, I>> & JsonEncoded<I>,
   calls: ReadonlyArray<NoInfer<P>>
 ): Kinds => {
   const cached = ({ GhostDB }: Release, result: Effect.Effect<number>) =>
@@ -245,15 +234,15 @@ class ById extends Schema.TaggedClass<ById>()("ById", { id: Schema.Number }) {}
 class ByName extends Schema.TaggedClass<ByName>()("ByName", { name: Schema.String }) {}
 const Query = Schema.Struct({ text: Schema.String, page: Schema.optional(Schema.Number) })
 
-class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: number }> {}
+class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: number }, string, never> {}
 
 /** Asks for two names through a cached resolver. */
 const resolved = ({ GhostDB, Resolver }: Release, nameOf: (id: number) => Effect.Effect<string>) => {
   const key = Schema.Struct({ id: Schema.Number })
   const store = GhostDB.forSchema(Schema.String, { prefix: "resolved:", key, expiry: "exact", tags: ["resolved"] })
-  const source = RequestResolver.fromEffect(({ id }: NameOf) => nameOf(id))
+  const source = Requests.fromEffect(({ id }: NameOf) => nameOf(id))
   const resolver = Resolver.cached(source, { store, key: ({ id }) => ({ id }), ttl: "1 hour" })
-  return Effect.forEach([1, 2], (id) => Effect.request(new NameOf({ id }), resolver), { batching: true })
+  return Effect.forEach([1, 2], (id) => Effect.request(new NameOf({ id }), resolver), { concurrency: "unbounded" })
 }
 
 /** One release takes two of five tokens and the other one more. A token returns after a day. */
@@ -311,7 +300,7 @@ const since7e3bb5f: Kinds = {
   "a value whose tag was expired, and then made stale": {
     write: (from) => staleStore(from, "ended:").put("1", ann),
     end: ({ GhostDB }) =>
-      Effect.zipRight(GhostDB.expireTags(["ended:"]), GhostDB.expireTags(["ended:"], { keepStale: true })),
+      Effect.andThen(GhostDB.expireTags(["ended:"]), GhostDB.expireTags(["ended:"], { keepStale: true })),
     read: (from) => Effect.flip(staleStore(from, "ended:").getOrElse("1", Effect.fail("not served"))),
     expected: "not served"
   },
@@ -336,11 +325,11 @@ const since7e3bb5f: Kinds = {
     write: (from) =>
       Effect.gen(function* () {
         const loading = yield* Deferred.make<void>()
-        const load = Effect.zipRight(Deferred.succeed(loading, undefined), Effect.never)
+        const load = Effect.andThen(Deferred.succeed(loading, undefined), Effect.never)
         yield* Effect.forkScoped(plain(from).getOrElse("claimed", load))
         yield* Deferred.await(loading)
       }),
-    read: (from) => Effect.zipRight(plain(from).getOrElse("claimed", Effect.succeed(ann)), plain(from).get("claimed")),
+    read: (from) => Effect.andThen(plain(from).getOrElse("claimed", Effect.succeed(ann)), plain(from).get("claimed")),
     expected: Option.some(ann)
   },
   "a value under a key that looks like one of the package's": {
@@ -352,36 +341,36 @@ const since7e3bb5f: Kinds = {
   ...keysOf("numbers", Schema.Number, [0, 7, -1.5, 1e21, Number.NaN, Infinity]),
   ...keysOf("booleans or null", Schema.NullOr(Schema.Boolean), [true, false, null]),
   ...keysOf("big integers", Schema.BigInt, [1n, 2n ** 64n]),
-  ...keysOf("dates", Schema.Date, [ann.since, new Date(0)]),
-  ...keysOf("tuples", Schema.Tuple(Schema.String, Schema.Number), [
+  ...keysOf("dates", Schema.DateFromString, [ann.since, new Date(0)]),
+  ...keysOf("tuples", Schema.Tuple([Schema.String, Schema.Number]), [
     ["a", 1],
     ['a",1', 2]
   ]),
   ...keysOf("arrays", Schema.Array(Schema.Number), [[], [1, 2], [2, 1]]),
-  ...keysOf("structs", Schema.Struct({ z: Schema.String, a: Schema.Struct({ on: Schema.Date }) }), [
+  ...keysOf("structs", Schema.Struct({ z: Schema.String, a: Schema.Struct({ on: Schema.DateFromString }) }), [
     { z: "é", a: { on: ann.since } }
   ]),
   ...keysOf("structs with an optional member", Query, [{ text: "a" }, { text: "a", page: 2 }]),
-  ...keysOf("records", Schema.Record({ key: Schema.String, value: Schema.Number }), [{}, { b: 1, a: 2 }]),
+  ...keysOf("records", Schema.Record(Schema.String, Schema.Number), [{}, { b: 1, a: 2 }]),
   ...keysOf("instances of a class", Point, [new Point({ x: 1, y: 2 }), new Point({ x: 2, y: 1 })]),
-  ...keysOf("of a union", Schema.Union(ById, ByName), [new ById({ id: 1 }), new ByName({ name: "1" })]),
+  ...keysOf("of a union", Schema.Union([ById, ByName]), [new ById({ id: 1 }), new ByName({ name: "1" })]),
   ...keysOf("options", Schema.Option(Schema.Number), [Option.none(), Option.some(1)]),
-  ...callsWith("no argument", Schema.Tuple(), [[]]),
-  ...callsWith("a string", Schema.Tuple(Schema.String), [["a"], [""], ['é😀"']]),
-  ...callsWith("a string or a number", Schema.Tuple(Schema.Union(Schema.String, Schema.Number)), [["7"], [7]]),
-  ...callsWith("several arguments", Schema.Tuple(Schema.String, Schema.Number, Schema.NullOr(Schema.Boolean)), [
+  ...callsWith("no argument", Schema.Tuple([]), [[]]),
+  ...callsWith("a string", Schema.Tuple([Schema.String]), [["a"], [""], ['é😀"']]),
+  ...callsWith("a string or a number", Schema.Tuple([Schema.Union([Schema.String, Schema.Number])]), [["7"], [7]]),
+  ...callsWith("several arguments", Schema.Tuple([Schema.String, Schema.Number, Schema.NullOr(Schema.Boolean)]), [
     ["a", 1, true],
     ["a", Number.NaN, null]
   ]),
-  ...callsWith("an optional argument", Schema.Tuple(Schema.String, Schema.optionalElement(Schema.Number)), [
+  ...callsWith("an optional argument", Schema.Tuple([Schema.String, Schema.optionalElement(Schema.Number)]), [
     ["a"],
     ["a", 1]
   ]),
-  ...callsWith("any number of arguments", Schema.Tuple([Schema.String], Schema.Number), [["a"], ["a", 1, 2]]),
-  ...callsWith("a struct", Schema.Tuple(Query), [[{ text: "a" }], [{ page: 2, text: "a" }]]),
+  ...callsWith("any number of arguments", Schema.Tuple([[Schema.String], Schema.Number]), [["a"], ["a", 1, 2]]),
+  ...callsWith("a struct", Schema.Tuple([Query]), [[{ text: "a" }], [{ page: 2, text: "a" }]]),
   ...callsWith(
     "a tuple and an array",
-    Schema.Tuple(Schema.Tuple(Schema.Number, Schema.Number), Schema.Array(Schema.String)),
+    Schema.Tuple([Schema.Tuple([Schema.Number, Schema.Number]), Schema.Array(Schema.String)]),
     [
       [[1, 2], []],
       [
@@ -390,12 +379,12 @@ const since7e3bb5f: Kinds = {
       ]
     ]
   ),
-  ...callsWith("a date and an instance", Schema.Tuple(Schema.Date, Point), [[ann.since, new Point({ x: 1, y: 2 })]]),
-  ...callsWith("a union", Schema.Tuple(Schema.Union(ById, ByName)), [
+  ...callsWith("a date and an instance", Schema.Tuple([Schema.DateFromString, Point]), [[ann.since, new Point({ x: 1, y: 2 })]]),
+  ...callsWith("a union", Schema.Tuple([Schema.Union([ById, ByName])]), [
     [new ById({ id: 1 })],
     [new ByName({ name: "1" })]
   ]),
-  ...callsWith("options", Schema.Tuple(Schema.Option(Schema.String), Schema.OptionFromNullOr(Schema.Number)), [
+  ...callsWith("options", Schema.Tuple([Schema.Option(Schema.String), Schema.OptionFromNullOr(Schema.Number)]), [
     [Option.none(), Option.none()],
     [Option.some("a"), Option.some(1)]
   ]),
@@ -411,7 +400,7 @@ const since7e3bb5f: Kinds = {
     write: ({ GhostDB, Stats }) =>
       GhostDB.forSchema(User, { prefix: "reported:" })
         .getOrElse("1", Effect.succeed(ann))
-        .pipe(Effect.repeatN(2), Effect.provide(Stats.layer({ interval: "1 hour" }))),
+        .pipe(Effect.repeat({ times: 2 }), Effect.provide(Stats.layer({ interval: "1 hour" }))),
     read: ({ GhostDB, Reports }) =>
       Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) =>
         reports.flatMap(({ stores }) =>
@@ -434,7 +423,7 @@ const since8f2ed6e: Kinds = {
     { token: Redacted.make("one") },
     { token: Redacted.make("two") }
   ]),
-  ...keysOf("strings or numbers", Schema.Union(Schema.String, Schema.Number), ["7", 7, "a"])
+  ...keysOf("strings or numbers", Schema.Union([Schema.String, Schema.Number]), ["7", 7, "a"])
 }
 
 /** A store of texts that has the tag of its own name. */
@@ -496,7 +485,7 @@ const since7b125c3: Kinds = {
   "a tag version that was lost, and made again": {
     write: (from) => texts(from, "lost").getOrElse("before", Effect.succeed("before")),
     end: (from) =>
-      Effect.zipRight(
+      Effect.andThen(
         Effect.flatMap(from.GhostDB, (db) => db.delete("\u0001tag:lost")),
         texts(from, "lost").getOrElse("after", Effect.succeed("after"))
       ),
@@ -534,7 +523,7 @@ const since65f182a: Kinds = {
     write: ({ GhostDB, Stats }) =>
       GhostDB.store("reported", User, { ttl: "1 hour", version: 1, readTimeout: "1 minute" })
         .getOrElse("1", Effect.succeed(ann))
-        .pipe(Effect.repeatN(2), GhostDB.auditAll, Effect.provide(Stats.layer({ interval: "1 hour" }))),
+        .pipe(Effect.repeat({ times: 2 }), GhostDB.auditAll, Effect.provide(Stats.layer({ interval: "1 hour" }))),
     read: ({ GhostDB, Reports }) =>
       Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) =>
         reports.flatMap(({ stores }) =>
@@ -575,7 +564,7 @@ const since1e3acdd: Kinds = {
     write: ({ GhostDB, Stats }) => {
       const store = GhostDB.store("reported", User, { ...patient, version: 1 })
       return Effect.all([
-        Effect.repeatN(store.getOrElse("1", Effect.succeed(ann)), 2).pipe(GhostDB.auditAll),
+        Effect.repeat(store.getOrElse("1", Effect.succeed(ann)), { times: 2 }).pipe(GhostDB.auditAll),
         Effect.flip(store.getOrElse("2", Effect.fail("gone"))),
         store.getSomes(["1", "2"])
       ]).pipe(Effect.provide(Stats.layer({ interval: "1 hour" })))
@@ -616,7 +605,7 @@ const sinceC0bb0de: Kinds = {
       const store = GhostDB.store("reported", User, { ...patient, version: 1, tags: () => ["reported"] })
       const read = store.getOrElse("1", Effect.succeed(ann))
       return Effect.all([
-        Effect.repeatN(read, 2).pipe(GhostDB.auditAll),
+        Effect.repeat(read, { times: 2 }).pipe(GhostDB.auditAll),
         Effect.flip(store.getOrElse("2", Effect.fail("gone"))),
         store.getSomes(["1", "2"]),
         Effect.void.pipe(GhostDB.invalidatingTags(["reported"])),
@@ -641,9 +630,9 @@ const sinceC0bb0de: Kinds = {
 
 /** A row as PostgreSQL's drivers give it. */
 const Row = Schema.Struct({
-  at: Schema.DateFromSelf,
-  due: Schema.Union(Schema.DateFromSelf, Schema.DateFromString),
-  count: Schema.BigIntFromSelf,
+  at: Schema.Date,
+  due: Schema.Union([Schema.Date, Schema.DateFromString]),
+  count: Schema.BigInt,
   bytes: Schema.Uint8ArrayFromSelf,
   scores: Schema.Array(Schema.UndefinedOr(Schema.Number))
 })
@@ -672,8 +661,8 @@ const since68d9281: Kinds = {
     read: (from) => Effect.flip(rows(from, "failed-row").getOrElse("1", never)),
     expected: row
   },
-  ...keysOf("dates of a driver", Schema.DateFromSelf, [new Date(0), ann.since]),
-  ...keysOf("bigints of a driver", Schema.BigIntFromSelf, [-1n, 2n ** 63n, 2n ** 63n + 1n]),
+  ...keysOf("dates of a driver", Schema.Date, [new Date(0), ann.since]),
+  ...keysOf("bigints of a driver", Schema.BigInt, [-1n, 2n ** 63n, 2n ** 63n + 1n]),
   ...keysOf("bytes of a driver", Schema.Uint8ArrayFromSelf, [Uint8Array.of(0), Uint8Array.of(0, 255)]),
   ...keysOf("rows of a driver", Row, [row, { ...row, count: 2n ** 63n }]),
   "the result of a memoized function with the schema of a single argument": {

@@ -12,9 +12,9 @@ type Samples = Readonly<Record<string, readonly [schema: unknown, value: unknown
 /** A value in a store and as the result of a function. Each is found only under the same automatic version. */
 const ofSample = (name: string, [given, value]: Samples[string]): Kind => {
   // The schemas of the samples have many types, and a store takes each of them.
-  const schema = given as Schema.Schema<unknown, Json>
+  const schema = given as Schema.Codec<unknown, Json>
   const call = ({ GhostDB }: Release, result: Effect.Effect<unknown>) =>
-    GhostDB.memoize(`${name}()`, () => result, { ...patient, args: Schema.Tuple(), schema })()
+    GhostDB.memoize(`${name}()`, () => result, { ...patient, args: Schema.Tuple([]), schema })()
   const store = ({ GhostDB }: Release) => GhostDB.store(name, schema, patient)
   return {
     write: (from) => Effect.all([store(from).put("1", value), call(from, Effect.succeed(value))]),

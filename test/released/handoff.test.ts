@@ -1,6 +1,7 @@
 /** The filter of written keys between releases. 0.1.0 knows of none: beside it, the owner must lose too much rather than too little. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Option, Schedule, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Option, Schedule } from "effect"
 import * as FakeTransport from "../support/FakeTransport.js"
 import { overflow } from "../support/overflow.js"
 import { codeSince, load, previous, sources } from "./releases.js"
@@ -24,7 +25,7 @@ for (const [name, earlier] of [...clients, [previous, "owner"], [previous, "stan
           : nodes[node === "a" ? "a" : "b"].handle(command, body)
       )
       const connect = Effect.provide(
-        of("client").Client.make({ nodes: ["a", "b"], retry: Schedule.stop, revive: Schedule.stop }),
+        of("client").Client.make({ nodes: ["a", "b"], retry: Schedule.recurs(0), revive: Schedule.recurs(0) }),
         transport
       )
       const db = yield* connect

@@ -43,7 +43,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       if (name !== previous) {
         it.effect.each(Record.keys(schemas))(
           "serve the sources on a %s table, before and after their migration",
-          (shape) => Effect.zipRight(run(...schemas[shape], sql), expectUpgrade(writes)).pipe(isolated())
+          (shape) => Effect.andThen(run(...schemas[shape], sql), expectUpgrade(writes)).pipe(isolated())
         )
       }
 

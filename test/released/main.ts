@@ -3,7 +3,7 @@
  * their words in both editions, command lines, and the routes of the servers. Runs the programs of those releases, too.
  */
 import process from "node:process"
-import { Cause, Effect, Exit, Logger, LogLevel } from "effect"
+import { Cause, Effect, Exit, References } from "effect"
 import { isInstalled } from "../redis/programs.js"
 import { freePort, start } from "../redis/servers.js"
 import * as third from "./0.1.0-7e3bb5f/program.js"
@@ -34,25 +34,25 @@ const withRedis = (part: (url: string) => Effect.Effect<void, unknown>) =>
 
 const programs: Readonly<Record<ReleaseName, Effect.Effect<void, unknown>>> = {
   "0.1.0-61ab8d7": first.program,
-  "0.1.0-450521b": Effect.zipRight(second.program, withRedis(second.onRedis)),
-  "0.1.0-7e3bb5f": Effect.zipRight(third.program, withRedis(third.onRedis)),
-  "0.2.0-8f2ed6e": Effect.zipRight(fourth.program, withRedis(fourth.onRedis)),
-  "0.3.0-7b125c3": Effect.zipRight(fifth.program, withRedis(fifth.onRedis)),
-  "0.4.0-65f182a": Effect.zipRight(sixth.program, withRedis(sixth.onRedis)),
-  "0.5.0-1e3acdd": Effect.zipRight(seventh.program, withRedis(seventh.onRedis)),
-  "0.6.0-f53ebfb": Effect.zipRight(eighth.program, withRedis(eighth.onRedis)),
-  "0.7.0-78c141e": Effect.zipRight(ninth.program, withRedis(ninth.onRedis)),
-  "0.8.0-c0bb0de": Effect.zipRight(tenth.program, withRedis(tenth.onRedis)),
+  "0.1.0-450521b": Effect.andThen(second.program, withRedis(second.onRedis)),
+  "0.1.0-7e3bb5f": Effect.andThen(third.program, withRedis(third.onRedis)),
+  "0.2.0-8f2ed6e": Effect.andThen(fourth.program, withRedis(fourth.onRedis)),
+  "0.3.0-7b125c3": Effect.andThen(fifth.program, withRedis(fifth.onRedis)),
+  "0.4.0-65f182a": Effect.andThen(sixth.program, withRedis(sixth.onRedis)),
+  "0.5.0-1e3acdd": Effect.andThen(seventh.program, withRedis(seventh.onRedis)),
+  "0.6.0-f53ebfb": Effect.andThen(eighth.program, withRedis(eighth.onRedis)),
+  "0.7.0-78c141e": Effect.andThen(ninth.program, withRedis(ninth.onRedis)),
+  "0.8.0-c0bb0de": Effect.andThen(tenth.program, withRedis(tenth.onRedis)),
   "0.9.0-793bfd2": eleventh.program,
-  "0.10.0-e14565d": Effect.zipRight(twelfth.program, twelfthOnV3.program),
-  "0.11.0-68d9281": Effect.zipRight(thirteenth.program, thirteenthOnV3.program)
+  "0.10.0-e14565d": Effect.andThen(twelfth.program, twelfthOnV3.program),
+  "0.11.0-68d9281": Effect.andThen(thirteenth.program, thirteenthOnV3.program)
 }
 
 if (!isInstalled) console.log("skipped: what the programs do on Redis, since redis-server is not installed")
 
 const broken = Effect.forEach(Object.entries(programs), ([release, program]) =>
   program.pipe(
-    Logger.withMinimumLogLevel(LogLevel.None),
+    Effect.provideService(References.MinimumLogLevel, "None"),
     Effect.exit,
     Effect.map((exit) =>
       Exit.isSuccess(exit) ? [] : [{ name: `test/released/${release}/program.ts`, reason: Cause.pretty(exit.cause) }]

@@ -25,7 +25,7 @@ const texts = ({ GhostDB }: Release, name: string) => GhostDB.store(name, Schema
 
 const memoized = ({ GhostDB }: Release, result: Effect.Effect<number>) =>
   GhostDB.memoize("memo:%", () => result, {
-    args: Schema.Tuple(Schema.String, Schema.Struct({ page: Schema.Number })),
+    args: Schema.Tuple([Schema.String, Schema.Struct({ page: Schema.Number })]),
     schema: Schema.Number,
     ...patient
   })

@@ -1,7 +1,7 @@
 /** The outbox of each release is upgraded with its notes. Processes of the previous release may run meanwhile. */
-import { SqlClient } from "@effect/sql"
-import { assert, describe, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Effect, Fiber, Layer, Option, Schema } from "effect"
+import { assert, describe, layer } from "@effect/vitest"
 import * as Outbox from "effect-ghostdb/Outbox"
 import {
   cached,
@@ -100,7 +100,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         Effect.gen(function* () {
           yield* run(oldSql)
           const commit = yield* leaveOpen("lock users in row exclusive mode")
-          const upgrade = yield* Effect.fork(run(currentSql))
+          const upgrade = yield* Effect.forkChild(run(currentSql))
           const waiting = `select bool_or(relation = 'ghostdb_outbox'::regclass and mode = 'AccessExclusiveLock')
           from pg_locks group by pid having bool_or(not granted and relation = 'users'::regclass)`
           assert.strictEqual(yield* Effect.repeat(value(waiting), { until: (isLocked) => isLocked !== null }), "false")

@@ -20,19 +20,19 @@ const startQueries = (release: Release, node: string) =>
 
     // Every read misses until the layer has compared the marks.
     const unique = () => Effect.sync(() => crypto.randomUUID())
-    const probe = inProcess(Outbox.query("probe", unique, { ...options, args: Schema.Tuple() })())
+    const probe = inProcess(Outbox.query("probe", unique, { ...options, args: Schema.Tuple([]) })())
     yield* poll(Effect.all([probe, probe]), ([first, second]) => first === second)
 
     return (loaded: string) => {
       const load = () => Effect.succeed(loaded)
       return Effect.all([
-        Outbox.query("none", load, { ...options, args: Schema.Tuple() })(),
+        Outbox.query("none", load, { ...options, args: Schema.Tuple([]) })(),
         Outbox.query("number", load, { ...options, args: Schema.Number })(1),
         Outbox.query("text", load, { ...options, args: Schema.String })("a:b"),
         Outbox.query("struct", load, { ...options, args: Schema.Struct({ org: Schema.Number }) })({ org: 1 }),
         Outbox.query("list", load, { ...options, args: Schema.Array(Schema.Number) })([1, 2]),
-        Outbox.query("single", load, { ...options, args: Schema.Tuple(Schema.Number) })(1),
-        Outbox.query("pair", load, { ...options, args: Schema.Tuple(Schema.Number, Schema.String) })(1, "a")
+        Outbox.query("single", load, { ...options, args: Schema.Tuple([Schema.Number]) })(1),
+        Outbox.query("pair", load, { ...options, args: Schema.Tuple([Schema.Number, Schema.String]) })(1, "a")
       ]).pipe(inProcess)
     }
   })

@@ -1,6 +1,7 @@
 /** Rate limits during a deploy: 0.1.0 counts with `add` and `get`, and later releases have the server count. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect } from "effect"
 import { isInstalled } from "../redis/programs.js"
 import { inProcess } from "../support/clusters.js"
 import { algorithms, built, passed } from "../support/limits.js"

@@ -8,8 +8,10 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
-import type { SqlClient } from "@effect/sql"
-import { Effect, Layer, Schema, type Scope, TestClock, TestContext } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import type { SqlClient } from "effect/sql"
+import { Effect, Layer, Schema, type Scope } from "effect"
+import { TestClock } from "effect/testing"
 import { build } from "esbuild"
 import { isolated, run, Server } from "../outbox/support.js"
 import { inProcess } from "../support/clusters.js"
@@ -74,7 +76,7 @@ const record = (place: Effect.Effect<Place, never, Scope.Scope>) =>
       yield* TestClock.adjust("1 second")
       yield* run(end(release))
       return [name, yield* entries] as const
-    }).pipe(Effect.scoped, Effect.provide(TestContext.TestContext))
+    }).pipe(Effect.scoped, Effect.provide(TestClock.layer()))
   ).pipe(Effect.map(Object.fromEntries), Effect.runPromise)
 
 const stored = {
@@ -91,9 +93,9 @@ const writeJson = async (
   find: Effect.Effect<unknown, unknown, Scope.Scope | Server | SqlClient.SqlClient>
 ) => {
   const found = await run(...statements).pipe(
-    Effect.zipRight(find),
+    Effect.andThen(find),
     isolated(),
-    Effect.provide(Layer.scoped(Server, Postgres.start())),
+    Effect.provide(Layer.effect(Server, Postgres.start())),
     Effect.runPromise
   )
   writeFileSync(join(out, file), `${JSON.stringify(found, undefined, 2)}\n`)

@@ -2,7 +2,8 @@
 import { readFileSync } from "node:fs"
 import { setTimeout } from "node:timers/promises"
 import { pathToFileURL } from "node:url"
-import { Context, Effect, Layer, type Scope, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Context, Effect, Layer, type Scope } from "effect"
 import * as current from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Outbox from "effect-ghostdb/Outbox"
@@ -78,7 +79,7 @@ export interface Place {
 /** Lets the test's clock go on as that of the servers does: a command may pause before it is sent again. */
 const timePasses = Effect.forkScoped(
   Effect.forever(
-    Effect.zipRight(
+    Effect.andThen(
       Effect.promise(() => setTimeout(10)),
       TestClock.adjust("10 millis")
     )

@@ -1,6 +1,6 @@
 /** A change of the nodes beside a release. The mark of a ring is a stored format, which `marks.test.ts` has at a start. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Context, Effect, Layer, Option, Schema, Stream } from "effect"
+import { Context, Effect, Layer, Option, Schema, Stream, Latch } from "effect"
 import type { GhostDB as Cache } from "effect-ghostdb"
 import { isolated, noPolls, run, serverLayer, session } from "../outbox/support.js"
 import * as Postgres from "../support/postgres.js"
@@ -25,7 +25,7 @@ const marksOn = (nodes: ReadonlyArray<Node>) =>
 const startProcess = (release: Release, nodes: ReadonlyArray<Node>, count: number) =>
   Effect.gen(function* () {
     const { Client, GhostDB, Outbox, SocketTransport } = release
-    const [addresses, isChanged] = [nodes.map(({ address }) => address), yield* Effect.makeLatch()]
+    const [addresses, isChanged] = [nodes.map(({ address }) => address), yield* Latch.make()]
     const client = Client.layer({
       nodes: addresses.slice(0, count),
       changes: Stream.fromEffect(Effect.as(isChanged.await, addresses)),
@@ -51,12 +51,12 @@ const startProcess = (release: Release, nodes: ReadonlyArray<Node>, count: numbe
       cached,
       read,
       /** Reads until all values are cached. */
-      fill: (value: string) => poll(Effect.zipRight(read(value), cached), (all) => all.every((one) => one === value)),
-      write: Effect.zipRight(
+      fill: (value: string) => poll(Effect.andThen(read(value), cached), (all) => all.every((one) => one === value)),
+      write: Effect.andThen(
         run(`insert into todos select generate_series(0, ${ids.length - 1})`),
         inProcess(Outbox.awaitApplied)
       ),
-      follow: Effect.zipRight(
+      follow: Effect.andThen(
         isChanged.open,
         poll(inProcess(GhostDB.ring), (ring) => release.Ring.nodes(ring).length === nodes.length)
       )
@@ -69,7 +69,7 @@ const ringAfterChange = (release: Release, nodes: readonly [Node, Node]) =>
     yield* Effect.forEach(nodes, reset)
     const { follow } = yield* startProcess(release, nodes, 1)
     const [first] = yield* poll(marksOn(nodes), ({ length }) => length > 0)
-    const marks = yield* Effect.zipRight(
+    const marks = yield* Effect.andThen(
       follow,
       poll(marksOn(nodes), (all) => all.some((one) => one !== first))
     )

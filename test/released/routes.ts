@@ -7,8 +7,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs"
 import { dirname, join } from "node:path"
 import process from "node:process"
 import { createInterface } from "node:readline"
-import type { Scope } from "effect"
-import { Effect, Layer, Schedule, Schema } from "effect"
+import { type Scope, Effect, Layer, Schedule, Schema } from "effect"
 import { Client, type Dialect, Gateway, GhostDB, GhostDBTest, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import * as Reports from "../../src/cache/stats/Reports.js"
 import { isInstalled } from "../redis/programs.js"
@@ -381,12 +380,12 @@ const start = (main: string, args: ReadonlyArray<string>, env = {}): Effect.Effe
         })
       ),
       (child) =>
-        Effect.async<void>((resume) => {
+        Effect.callback<void>((resume) => {
           child.once("exit", () => resume(Effect.void))
           if (!child.kill()) resume(Effect.void)
         })
     )
-    return yield* Effect.async<string>((resume) => {
+    return yield* Effect.callback<string>((resume) => {
       const lines = createInterface({ input: child.stdout })
       lines.once("line", (line) => resume(Effect.succeed(line))).once("close", () => resume(Effect.succeed("")))
     })
@@ -432,7 +431,7 @@ const unprinted = (main: string, outputs: ReadonlyArray<Output>) =>
     const connection = ["--nodes", yield* usedNode, "--timeout", "1m"]
     const missing: Array<Missing> = []
     for (const [line, parts, variables = {}] of outputs) {
-      const text = yield* Effect.async<string>((resume) => {
+      const text = yield* Effect.callback<string>((resume) => {
         const args = [main, ...line.split(" "), ...connection]
         const env = { ...process.env, ...variables }
         execFile(process.execPath, args, { env }, (_, stdout, stderr) => resume(Effect.succeed(stdout + stderr)))

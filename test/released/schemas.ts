@@ -12,18 +12,18 @@ interface Tree {
   readonly children: ReadonlyArray<Tree>
 }
 
-const over = (child: () => Schema.Schema<Tree>): Schema.Schema<Tree> =>
+const over = (child: () => Schema.Codec<Tree>): Schema.Codec<Tree> =>
   Schema.Struct({ children: Schema.Array(Schema.suspend(child)) })
 
-const Tree: Schema.Schema<Tree> = over(() => Tree)
-const Even: Schema.Schema<Tree> = over(() => Odd)
-const Odd: Schema.Schema<Tree> = over(() => Even)
+const Tree: Schema.Codec<Tree> = over(() => Tree)
+const Even: Schema.Codec<Tree> = over(() => Odd)
+const Odd: Schema.Codec<Tree> = over(() => Even)
 
 /** Each level is a new schema, so the version depends on where the traversal stops. */
-const endless = (): Schema.Schema<Tree> => over(endless)
+const endless = (): Schema.Codec<Tree> => over(endless)
 
 class Folder extends Schema.Class<Folder>("Folder")({
-  children: Schema.Array(Schema.suspend((): Schema.Schema<Folder, Tree> => Folder))
+  children: Schema.Array(Schema.suspend((): Schema.Codec<Folder, Tree> => Folder))
 }) {}
 
 const tree = { children: [{ children: [] }] }
@@ -33,12 +33,12 @@ export const common = {
   "a number": [Schema.Number, 1.5],
   "a boolean or null": [Schema.NullOr(Schema.Boolean), null],
   anything: [Schema.Unknown, { a: [1] }],
-  literals: [Schema.Literal("é😀", 1, "1", true), 1],
+  literals: [Schema.Literals(["é😀", 1, "1", true]), 1],
   "an integer": [Schema.Int, 1],
   "a string that is not empty": [Schema.NonEmptyString, "a"],
   "a brand": [Schema.String.pipe(Schema.brand("Id")), "a"],
   "a number from a string": [Schema.NumberFromString, 7],
-  "JSON in a string": [Schema.parseJson(Schema.Array(Schema.Number)), [1]],
+  "JSON in a string": [Schema.fromJsonString(Schema.Array(Schema.Number)), [1]],
   "nested structs": [
     Schema.Struct({ z: Schema.String, a: Schema.Struct({ on: Schema.Boolean }) }),
     { z: "", a: { on: true } }
@@ -48,17 +48,17 @@ export const common = {
     { default: 1, examples: 2 }
   ],
   "an optional member": [Schema.Struct({ page: Schema.optional(Schema.Number) }), {}],
-  "a tuple": [Schema.Tuple(Schema.String, Schema.Number), ["a", 1]],
+  "a tuple": [Schema.Tuple([Schema.String, Schema.Number]), ["a", 1]],
   "an array that is not empty": [Schema.NonEmptyArray(Schema.String), ["a"]],
-  "a record": [Schema.Record({ key: Schema.String, value: Schema.Number }), { a: 1 }],
+  "a record": [Schema.Record(Schema.String, Schema.Number), { a: 1 }],
   "a set": [Schema.ReadonlySet(Schema.String), new Set(["a"])],
-  "a map": [Schema.ReadonlyMap({ key: Schema.String, value: Schema.Number }), new Map([["a", 1]])],
+  "a map": [Schema.ReadonlyMap(Schema.String, Schema.Number), new Map([["a", 1]])],
   "an option": [Schema.Option(Schema.Number), Option.some(1)],
   "an option from null": [Schema.OptionFromNullOr(Schema.Number), Option.none()],
   "a class": [Point, new Point({ x: 1, y: 2 })],
-  "a union of classes": [Schema.Union(Paid, Open), new Paid({ cents: 1 })],
+  "a union of classes": [Schema.Union([Paid, Open]), new Paid({ cents: 1 })],
   "a recursive struct": [Tree, tree],
-  "references that are used twice": [Schema.Tuple(Tree, Even, Even, Tree), [tree, tree, tree, tree]],
+  "references that are used twice": [Schema.Tuple([Tree, Even, Even, Tree]), [tree, tree, tree, tree]],
   "structs that contain each other": [Even, tree],
   "a struct without an end": [endless(), tree],
   "a recursive class": [Folder, new Folder({ children: [new Folder({ children: [] })] })]

@@ -38,9 +38,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 )
 
 /** The set-ups share one PGlite, because it takes seconds to start. */
-class Embedded extends Context.Tag("test/released/Embedded")<Embedded, SharedPool.Database>() {}
+class Embedded extends Context.Service<Embedded, SharedPool.Database>()("test/released/Embedded") {}
 
-layer(Layer.scoped(Embedded, pglite), { excludeTestServices: true })("a program of 0.6.0 on PGlite,", (it) => {
+layer(Layer.effect(Embedded, pglite), { excludeTestServices: true })("a program of 0.6.0 on PGlite,", (it) => {
   for (const [setUp, optionsOf] of Object.entries(setUps)) {
     it.effect(`whose layer has ${setUp}, reads its own writes`, () =>
       Effect.gen(function* () {
@@ -49,7 +49,7 @@ layer(Layer.scoped(Embedded, pglite), { excludeTestServices: true })("a program 
           db.transaction(["drop table if exists todos", "drop schema if exists ghostdb cascade"])
         )
         yield* program(db, optionsOf(db))
-      }).pipe(Effect.provide(Logger.remove(Logger.defaultLogger)))
+      }).pipe(Effect.provide(Logger.layer([])))
     )
   }
 })

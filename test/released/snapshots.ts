@@ -3,7 +3,7 @@ import { deepStrictEqual } from "node:assert/strict"
 import { cpSync, mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { Effect, Either, Layer, Logger, LogLevel, type Scope } from "effect"
+import { Effect, Result, Layer, type Scope, References, Clock } from "effect"
 import { Client, type Dialect, GhostDB, type Json, SocketTransport } from "effect-ghostdb"
 import * as Clocks from "../support/Clocks.js"
 import * as Machine from "../support/Machine.js"
@@ -43,8 +43,8 @@ export const on = <A, E>(node: Node, setting: Setting, commands: Effect.Effect<A
     attemptTimeout: "1 minute",
     deadline: "2 minutes"
   })
-  return Logger.withMinimumLogLevel(node(setting), LogLevel.Error).pipe(
-    Effect.zipRight(Effect.provide(commands, Layer.provide(client, SocketTransport.layer))),
+  return Effect.provideService(node(setting), References.MinimumLogLevel, "Error").pipe(
+    Effect.andThen(Effect.provide(commands, Layer.provide(client, SocketTransport.layer))),
     Effect.scoped
   )
 }
@@ -68,7 +68,7 @@ export const lasting = entries.slice(0, 1000)
 export const write = Effect.gen(function* () {
   const forever = yield* GhostDB.putMany(lasting)
   const withTtl = yield* GhostDB.putMany(entries.slice(lasting.length), { ttl: "1 hour" })
-  for (const result of [...forever.values(), ...withTtl.values()]) deepStrictEqual(result, Either.right("STORED"))
+  for (const result of [...forever.values(), ...withTtl.values()]) deepStrictEqual(result, Result.succeed("STORED"))
 })
 
 /** Gives the folder of a node that was killed. Its snapshot has two keys, and "replaced" was written again since. */
@@ -91,11 +91,11 @@ export const sameBoot = Effect.acquireRelease(
 /** Runs an effect so many minutes after the time of the snapshots on record. */
 export const atMinute = <A, E, R>(minutes: number, effect: Effect.Effect<A, E, R>) =>
   Effect.clockWith((real) => {
-    const shift = Date.UTC(2026, 0, 1, 0, minutes) - real.unsafeCurrentTimeMillis()
+    const shift = Date.UTC(2026, 0, 1, 0, minutes) - real.currentTimeMillisUnsafe()
     const clock = Clocks.make({
-      wall: () => real.unsafeCurrentTimeMillis() + shift,
-      monotonic: () => real.unsafeCurrentTimeNanos(),
+      wall: () => real.currentTimeMillisUnsafe() + shift,
+      monotonic: () => real.monotonicTimeNanosUnsafe(),
       sleep: (duration) => real.sleep(duration)
     })
-    return Effect.withClock(effect, clock)
+    return Effect.provideService(effect, Clock.Clock, clock)
   })

@@ -56,7 +56,7 @@ const startSessions = (name: string, release: Release, node: string, table: Tabl
     const applyNotes = inProcess(Outbox.awaitApplied)
     yield* applyNotes
     const fill = inProcess(Effect.forEach([1, 2], load)).pipe(
-      Effect.zipRight(missing),
+      Effect.andThen(missing),
       Effect.repeat({ until: ({ length }) => length === 0 })
     )
     return { applyNotes, fill, missing }
@@ -85,8 +85,8 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           const functions = value(
             "select md5(string_agg(prosrc, '' order by proname)) from pg_proc where proname ^@ 'ghostdb_note_'"
           )
-          const before = yield* Effect.zipRight(run(...schemas.plain, sql), functions)
-          assert.strictEqual(yield* Effect.zipRight(run(currentSql), functions), before)
+          const before = yield* Effect.andThen(run(...schemas.plain, sql), functions)
+          assert.strictEqual(yield* Effect.andThen(run(currentSql), functions), before)
         }).pipe(isolated())
       )
 
@@ -108,7 +108,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
       if (name !== previous) {
         it.effect.each(Record.keys(schemas))(
           "serve the sources on a %s table, before and after their migration",
-          (shape) => Effect.zipRight(run(...schemas[shape], sql), expectUpgrade(writes)).pipe(isolated())
+          (shape) => Effect.andThen(run(...schemas[shape], sql), expectUpgrade(writes)).pipe(isolated())
         )
       }
 
@@ -129,7 +129,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             const secret = yield* startSessions("secret", sources, address, tables.secret)
             type Process = typeof secret
             const startEarlier = (name: "text" | "without") =>
-              Effect.zipRight(
+              Effect.andThen(
                 run(release.Outbox.migration([tables[name]])),
                 startSessions(name, release, address, tables[name])
               )
@@ -141,7 +141,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
                 run(`insert into sessions values ('${token}')`),
                 applying.applyNotes
               ]).pipe(
-                Effect.zipRight(Effect.all([secret.missing, other.missing])),
+                Effect.andThen(Effect.all([secret.missing, other.missing])),
                 Effect.map((all) => all.join(" and "))
               )
 
@@ -198,7 +198,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
                 const table = from.Outbox.table("sessions", { token: "text" }, options)
                 yield* run(from.Outbox.migration([table]))
                 const scope = yield* Effect.acquireRelease(Scope.make(), (scope, exit) => Scope.close(scope, exit))
-                const process = yield* Scope.extend(startSessions(name, from, address, table), scope)
+                const process = yield* Scope.provide(startSessions(name, from, address, table), scope)
                 return { ...process, rule: table.name, stop: Scope.close(scope, Exit.void) }
               })
             const deploys = [
@@ -211,13 +211,13 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
               for (const { applyNotes } of deploys) {
                 for (const change of ["a = a", "a = a + 1", "b = b + 1"]) {
                   yield* Effect.all([applyNotes, ...deploys.map(({ fill }) => fill)])
-                  yield* Effect.zipRight(run(`update sessions set ${change}`), applyNotes)
+                  yield* Effect.andThen(run(`update sessions set ${change}`), applyNotes)
                   for (const { missing } of deploys)
                     assert.deepStrictEqual(yield* missing, skipped.includes(change) ? [] : [1], change)
                 }
               }
               const { rule, stop } = deploys.shift()!
-              yield* Effect.zipRight(stop, run(sources.Outbox.removal(rule)))
+              yield* Effect.andThen(stop, run(sources.Outbox.removal(rule)))
             }
           }).pipe(isolated())
         )

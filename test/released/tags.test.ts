@@ -40,7 +40,7 @@ const processOf = ({ GhostDB }: Package, db: Current.GhostDBService) => {
     load: (key: string) => run(store.getOrElse(key, Effect.succeed(key))),
     /** Runs a load that fails when this effect has ended. */
     failAfter: (meanwhile: Effect.Effect<unknown, unknown>) =>
-      Effect.flip(run(store.getOrElse("failing", Effect.zipRight(Effect.orDie(meanwhile), Effect.fail("down"))))),
+      Effect.flip(run(store.getOrElse("failing", Effect.andThen(Effect.orDie(meanwhile), Effect.fail("down"))))),
     awaitIdle: Effect.suspend(() => run(GhostDB.awaitIdle)),
     expire: (keepStale = false) => run(GhostDB.expireTags(["a"], { keepStale })),
     valid: (...keys: Array<string>) => Effect.map(run(store.getSomes(keys)), (found) => [...found.keys()]),
@@ -129,7 +129,7 @@ for (const [name, server, isSkipped] of [
             const minutesLeftAfter = (meanwhile: Effect.Effect<unknown, unknown>) =>
               Effect.gen(function* () {
                 yield* own.db.delete(ReservedKeys.tag("a"))
-                yield* Effect.zipRight(own.failAfter(meanwhile), own.awaitIdle)
+                yield* Effect.andThen(own.failAfter(meanwhile), own.awaitIdle)
                 const { until } = Option.getOrThrow(yield* own.db.get(ReservedKeys.tag("a"))) as { until: number }
                 return (until - Date.now()) / 60_000
               })

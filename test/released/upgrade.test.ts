@@ -3,7 +3,7 @@ import { mkdtempSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Exit, Fiber, Layer, Logger, LogLevel, Option, Schedule, Schema, Scope, Stream } from "effect"
+import { Context, Effect, Exit, Fiber, Layer, Option, Schedule, Schema, Scope, Stream, Clock, References } from "effect"
 import { type GhostDBService, Ring } from "effect-ghostdb"
 import { freePort } from "../redis/servers.js"
 import * as Clocks from "../support/Clocks.js"
@@ -34,11 +34,11 @@ const longAgo =
     Effect.clockWith((clock) => {
       let behind = 3_600_000
       const earlier = Clocks.make({
-        wall: () => clock.unsafeCurrentTimeMillis() - behind,
-        monotonic: () => clock.unsafeCurrentTimeNanos(),
+        wall: () => clock.currentTimeMillisUnsafe() - behind,
+        monotonic: () => clock.monotonicTimeNanosUnsafe(),
         sleep: (duration) => clock.sleep(duration)
       })
-      return Effect.tap(Effect.withClock(serve(port, snapshot), earlier), () => {
+      return Effect.tap(Effect.provideService(serve(port, snapshot), Clock.Clock, earlier), () => {
         behind = 0
       })
     })
@@ -52,7 +52,7 @@ const slot = Effect.gen(function* () {
   yield* Effect.addFinalizer(() => stop)
   const start = Effect.fnUntraced(function* (serve: Serve) {
     scope = yield* Scope.make()
-    yield* Effect.orDie(Scope.extend(serve(port, snapshot), scope))
+    yield* Effect.orDie(Scope.provide(serve(port, snapshot), scope))
   })
   return { address: `${host}:${port}`, start, stop }
 })
@@ -106,7 +106,7 @@ const untilDead = (db: GhostDBService, nodes: number) =>
   Stream.runHead(Stream.filter(db.topology, ({ dead }) => dead.length === nodes))
 
 const test = (name: string, body: Effect.Effect<void, unknown, Scope.Scope>) =>
-  it.scopedLive(name, () => Logger.withMinimumLogLevel(Effect.scoped(body), LogLevel.Error))
+  it.scopedLive(name, () => Effect.provideService(Effect.scoped(body), References.MinimumLogLevel, "Error"))
 
 for (const name of releases) {
   const release = await load(name)
@@ -153,7 +153,7 @@ for (const name of releases) {
       "one at a time, without load",
       Effect.gen(function* () {
         const { client, slots } = yield* filled
-        for (const { start, stop } of slots) yield* Effect.zipRight(stop, start(current))
+        for (const { start, stop } of slots) yield* Effect.andThen(stop, start(current))
         expect(yield* count(yield* client())).toEqual(kept)
       })
     )
@@ -189,7 +189,7 @@ for (const name of releases) {
           const load = yield* underLoad(db)
           for (const { stop } of slots) yield* stop
           yield* untilDead(db, 3)
-          for (const [at, { start }] of slots.entries()) yield* Effect.zipRight(start(current), untilDead(db, 2 - at))
+          for (const [at, { start }] of slots.entries()) yield* Effect.andThen(start(current), untilDead(db, 2 - at))
           yield* Fiber.interrupt(load)
           expect((yield* count(db)).plain).toBe(all.plain)
         })
@@ -201,7 +201,7 @@ for (const name of releases) {
       Effect.gen(function* () {
         const { client, nodes, slots } = yield* filled
         const [last, ...others] = slots
-        for (const { start, stop } of others) yield* Effect.zipRight(stop, start(current))
+        for (const { start, stop } of others) yield* Effect.andThen(stop, start(current))
         yield* last!.stop
         const ring = Ring.make(nodes, { replicas })
         const [deleted, ...rest] = keys.filter((key) => Ring.owner(ring, key) === last!.address)
@@ -219,7 +219,7 @@ for (const name of releases) {
         const { client, slots } = yield* filled
         const idle = yield* client()
         yield* count(idle)
-        for (const { start, stop } of slots) yield* Effect.zipRight(stop, start(current))
+        for (const { start, stop } of slots) yield* Effect.andThen(stop, start(current))
         const other = yield* client()
         const store = sources.GhostDB.forSchema(Schema.String, { prefix: "raced:", ttl: 60 })
         const slowLoad = Effect.as(inProcess(other)(store.put("a", "new")), "old")

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { FastCheck as fc } from "effect"
+import * as fc from "fast-check"
 import { BlockMemory } from "../../src/server/production/BlockMemory.js"
 import { randomOf } from "../support/workloads.js"
 

@@ -1,5 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Cause, Duration, Effect, Exit, FastCheck as fc, Option, TestClock } from "effect"
+import * as fc from "fast-check"
+import * as TestClock from "../support/TestClock.js"
+import { Cause, Duration, Effect, Exit, Option } from "effect"
 import { CacheNode, type Dialect } from "effect-ghostdb"
 import { goJson, goString } from "../../src/server/node/GoJson.js"
 import * as NodeMetrics from "../../src/server/node/NodeMetrics.js"
@@ -44,12 +46,12 @@ describe("CacheNode", () => {
           yield* TestClock.setTime(start)
           const node = yield* CacheNode.make({ dialect, emulateQuirks: true, metricsInterval: "1 second" })
           const tick = TestClock.adjust("1 second")
-          if (before > 0) yield* Effect.repeatN(tick, before - 1)
+          if (before > 0) yield* Effect.repeat(tick, { times: before - 1 })
           let recorded = false
           for (const exchange of fixtures[dialect]) {
             if (exchange.command === "getSysMetrics" && !recorded) {
               recorded = true
-              yield* Effect.repeatN(tick, after - 1)
+              yield* Effect.repeat(tick, { times: after - 1 })
             }
             const reply = yield* node.handle(exchange.command, bodyOf(exchange.request))
             const comparable = exchange.command === "getSysMetrics" ? systemNumbers : (body: string) => body
@@ -532,7 +534,7 @@ describe("CacheNode", () => {
         { metricsInterval: 300 as never }
       ]) {
         const exit = yield* Effect.exit(CacheNode.make(options))
-        expect(Option.map(Exit.causeOption(exit), Cause.pretty).pipe(Option.getOrElse(() => ""))).toMatch(
+        expect(Option.map(Exit.getCause(exit), Cause.pretty).pipe(Option.getOrElse(() => ""))).toMatch(
           /(keyspaceSize|maxMemory|metricsHistory) must be a whole number of at least 1, not|metricsInterval must be a Duration or its text/
         )
       }

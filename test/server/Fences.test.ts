@@ -1,5 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, FastCheck, TestClock } from "effect"
+import * as FastCheck from "fast-check"
+import * as TestClock from "../support/TestClock.js"
+import { Effect } from "effect"
 import { CacheNode, type Dialect, RaftGroup } from "effect-ghostdb"
 import { Fences } from "../../src/server/node/Fences.js"
 import { WriteHistory } from "../../src/server/node/WriteHistory.js"

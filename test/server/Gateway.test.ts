@@ -14,7 +14,7 @@ contract("a gateway before other nodes", {
   dialect: "v2",
   size: 1,
   servers: "real",
-  layer: Layer.unwrapScoped(Effect.orDie(through())).pipe(Layer.provide(TestCluster.layer({ dialect: "raft" })))
+  layer: Layer.unwrap(Effect.orDie(through())).pipe(Layer.provide(TestCluster.layer({ dialect: "raft" })))
 })
 
 describe("a gateway", () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { FastCheck as fc } from "effect"
+import * as fc from "fast-check"
 import * as GroupState from "../../src/server/simulation/GroupState.js"
 
 type State = GroupState.GroupState

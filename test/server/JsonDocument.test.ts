@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { FastCheck as fc } from "effect"
+import * as fc from "fast-check"
 import { goJson, goString } from "../../src/server/node/GoJson.js"
 import { JsonDocument, nameOf } from "../../src/server/node/JsonDocument.js"
 import { afterPlain, givenUp } from "../../src/server/node/PlainJson.js"

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { FastCheck as fc } from "effect"
+import * as fc from "fast-check"
 import * as Keyspace from "../../src/server/node/Keyspace.js"
 
 const never = Number.POSITIVE_INFINITY

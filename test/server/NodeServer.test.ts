@@ -3,7 +3,8 @@ import * as https from "node:https"
 import * as net from "node:net"
 import * as tls from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Logger, Random, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Logger, Random } from "effect"
 import { NodeServer } from "effect-ghostdb"
 import wireRaft from "../fixtures/wire-raft.json" with { type: "json" }
 import wireV1 from "../fixtures/wire-v1.json" with { type: "json" }
@@ -26,7 +27,7 @@ const post = (
   body: string,
   options: https.RequestOptions & { readonly secure?: boolean } = {}
 ) =>
-  Effect.async<Answer, Error>((resume) => {
+  Effect.callback<Answer, Error>((resume) => {
     const request = (options.secure ? https : http).request(
       { host: "127.0.0.1", port: server.port, path: `/${path}`, method: "POST", agent: false, ...options },
       (response) => {
@@ -48,7 +49,7 @@ const post = (
 /** A connection that a test writes to by hand; `received` grows, `ended` tells how it ended. */
 const connect = (server: NodeServer.NodeServer, secure = false) =>
   Effect.acquireRelease(
-    Effect.async<Connection>((resume) => {
+    Effect.callback<Connection>((resume) => {
       const options = { host: "127.0.0.1", port: server.port }
       const socket = secure
         ? tls.connect({ ...options, ca }, () => resume(Effect.succeed(new Connection(socket))))
@@ -72,7 +73,7 @@ class Connection {
   }
   /** Waits for this many replies. */
   replies(count: number): Effect.Effect<ReadonlyArray<string>> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       const check = () => {
         const replies = this.received.split(/(?=HTTP\/1\.1 )/)
         if (replies.length < count || !replies.at(-1)?.endsWith("}\n")) return
@@ -148,7 +149,7 @@ describe("NodeServer", () => {
       const keys = Array.from({ length: 200 }, (_, i) => `key ${i} é`)
       const bytes = Buffer.from(keys.map((key, i) => raw("put", put(key, `${i} 😀`)) + raw("get", get(key))).join(""))
       for (let at = 0; at < bytes.length; ) {
-        const length = yield* Random.nextIntBetween(1, 700)
+        const length = yield* Random.nextIntBetween(1, 700, { halfOpen: true })
         connection.socket.write(bytes.subarray(at, at + length))
         at += length
       }
@@ -262,7 +263,7 @@ describe("NodeServer", () => {
         Effect.fnUntraced(function* (_, i) {
           const bytes = Buffer.from(valid)
           for (let flips = 0; flips <= i % 6; flips++) {
-            bytes[yield* Random.nextIntBetween(0, bytes.length)] = yield* Random.nextIntBetween(0, 256)
+            bytes[yield* Random.nextIntBetween(0, bytes.length, { halfOpen: true })] = yield* Random.nextIntBetween(0, 256, { halfOpen: true })
           }
           return bytes
         })
@@ -428,9 +429,9 @@ describe("NodeServer", () => {
       Effect.suspend(() => {
         const lines: Array<string> = []
         const collector = Logger.make(({ logLevel, message }) => {
-          lines.push(`${logLevel.label} ${String(message)}`)
+          lines.push(`${logLevel.toUpperCase()} ${String(message)}`)
         })
-        return Effect.as(Effect.provide(effect, Logger.replace(Logger.defaultLogger, collector)), lines)
+        return Effect.as(Effect.provide(effect, Logger.layer([collector])), lines)
       })
     const warning =
       "WARN GhostDB serves on a host that other machines can reach: anyone who reaches it can read and change all its values"

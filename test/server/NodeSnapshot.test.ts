@@ -12,7 +12,8 @@ import {
 import { hostname, tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
-import { Duration, Effect, Exit, Fiber, Scope, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Duration, Effect, Exit, Fiber, Scope } from "effect"
 import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.js"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
 import { ownerOf } from "../../src/server/production/SnapshotOwner.js"
@@ -35,14 +36,14 @@ const start = (file: string, host: string) =>
       interval: Duration.minutes(5),
       onDrop: () => {}
     })
-    const snapshot = yield* Effect.provide(Scope.extend(made, scope), log.layer)
+    const snapshot = yield* Effect.provide(Scope.provide(made, scope), log.layer)
     const found = entries.use("name", 0)
     const value = found === undefined ? undefined : String(found.value)
     if (found === undefined) {
       entries.apply({ _tag: "Put", key: "name", entry: { value: host, expiresAt: Number.POSITIVE_INFINITY } }, 0)
     }
     yield* Effect.provide(
-      Scope.extend(
+      Scope.provide(
         snapshot.begin(() => snapshot.past),
         scope
       ),
@@ -127,8 +128,8 @@ describe("the snapshot of a node", () => {
     Effect.gen(function* () {
       const file = newFile()
       const before = yield* start(file, "a")
-      const stopping = yield* Effect.fork(before.stop)
-      yield* Effect.yieldNow()
+      const stopping = yield* Effect.forkChild(before.stop)
+      yield* Effect.yieldNow
       const after = yield* start(file, "a")
       expect(after.value).toBe("a")
       yield* Fiber.join(stopping)

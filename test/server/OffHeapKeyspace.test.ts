@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "@effect/vitest"
-import { FastCheck as fc } from "effect"
+import * as fc from "fast-check"
 import type { Write } from "../../src/server/node/Keyspace.js"
 import { BlockMemory } from "../../src/server/production/BlockMemory.js"
 import { bucketsAtOnce, OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"

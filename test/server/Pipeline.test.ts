@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, FastCheck as fc } from "effect"
+import * as fc from "fast-check"
+import { Effect } from "effect"
 import { NodeServer } from "effect-ghostdb"
 import { httpNode } from "../support/httpNode.js"
 import { connections, exchange, malformed } from "../support/oddRequests.js"

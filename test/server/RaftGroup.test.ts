@@ -1,5 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, FastCheck as fc, Option, TestClock } from "effect"
+import * as fc from "fast-check"
+import * as TestClock from "../support/TestClock.js"
+import { Effect, Exit, Option } from "effect"
 import { CacheNode } from "effect-ghostdb"
 import * as RaftGroup from "../../src/server/RaftGroup.js"
 

@@ -151,8 +151,8 @@ describe("a snapshot", () => {
       )
       const late = yield* Effect.flip(Snapshot.write(file, filled(), "v2", { limit: Duration.zero }))
       expect(late).toMatchObject({ message: "it takes longer than 0 seconds" })
-      const writing = yield* Effect.fork(Snapshot.write(file, filled(), "v2"))
-      yield* Effect.yieldNow()
+      const writing = yield* Effect.forkChild(Snapshot.write(file, filled(), "v2"))
+      yield* Effect.yieldNow
       yield* Fiber.interrupt(writing)
       expect(readdirSync(join(file, ".."))).toEqual(["node.snapshot"])
       expect(contents((yield* read(file)).entries)).toEqual([["k", "1", never]])

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { connect as connectTls, type TLSSocket } from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
-import { Duration, Effect, Either, Exit, Schedule, Scope } from "effect"
+import { Duration, Effect, Result, Exit, Schedule, Scope, Clock } from "effect"
 import { ok } from "../../src/server/node/ServerDialect.js"
 import { listen } from "../../src/server/production/Listener.js"
 import * as Clocks from "../support/Clocks.js"
@@ -23,7 +23,7 @@ interface Answer {
 }
 
 const ask = (port: number, method: string, path: string, body = "", headers = {}) =>
-  Effect.async<Answer, Error>((resume) => {
+  Effect.callback<Answer, Error>((resume) => {
     const sent = request({ host: "127.0.0.1", port, path, method, headers, agent: false }, (response) => {
       let text = ""
       response.setEncoding("utf8")
@@ -48,7 +48,7 @@ describe("a node for production", () => {
     Effect.gen(function* () {
       const snapshot = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "data", "node.snapshot")
       const first = yield* Scope.make()
-      const { port } = yield* Scope.extend(standalone({ snapshot }), first)
+      const { port } = yield* Scope.provide(standalone({ snapshot }), first)
       yield* ask(port, "POST", "/put", put("k", "é"))
       yield* ask(port, "POST", "/put", put("short", "é", 0))
       yield* Scope.close(first, Exit.void)
@@ -94,8 +94,8 @@ describe("a node for production", () => {
       )
       const before = readFileSync(snapshot)
       const { port } = yield* standalone()
-      const started = yield* Effect.either(Effect.scoped(standalone({ snapshot, port, entries: 1 })))
-      expect(Either.isLeft(started)).toBe(true)
+      const started = yield* Effect.result(Effect.scoped(standalone({ snapshot, port, entries: 1 })))
+      expect(Result.isFailure(started)).toBe(true)
       expect(readFileSync(snapshot).equals(before)).toBe(true)
     })
   )
@@ -114,7 +114,7 @@ describe("a node for production", () => {
   it.scopedLive("answers what it has read before it ends", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.make()
-      const { port } = yield* Scope.extend(standalone(), scope)
+      const { port } = yield* Scope.provide(standalone(), scope)
       const bodies = Array.from({ length: 500 }, (_, i) => raw("put", put(`${i}`, "v")))
       let received = ""
       const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: true })
@@ -124,7 +124,7 @@ describe("a node for production", () => {
       })
       socket.on("end", () => socket.end())
       socket.write(Buffer.concat(bodies))
-      yield* Effect.async<void>((resume) => {
+      yield* Effect.callback<void>((resume) => {
         socket.on("data", (chunk) => {
           received += chunk
           resume(Effect.void)
@@ -213,7 +213,7 @@ describe("a node for production", () => {
       })
       yield* standalone({ tls: { ...serverTls, ca: pem("ca.crt") } }).pipe(
         Effect.provide(layer),
-        Effect.withClock(clock)
+        Effect.provideService(Clock.Clock, clock)
       )
       yield* until(() => lines.at(-1)?.text.includes("the authority of --ca ended on 2119-12-31") === true)
       const count = (warning: string) => lines.filter(({ text }) => text.includes(warning)).length
@@ -236,7 +236,7 @@ describe("a node for production", () => {
       })
       const snapshot = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "node.snapshot")
       const options = { tls: serverTls, snapshot, metricsInterval: Duration.seconds(1) }
-      const { port } = yield* Effect.withClock(standalone(options), clock)
+      const { port } = yield* Effect.provideService(standalone(options), Clock.Clock, clock)
       const ping = raw("ping", "{}", "Connection: close\r\n")
       expect(yield* Effect.promise(() => exchange(port, [ping], pem("ca.crt")))).toContain("Pong!")
       expect(sleeps.filter((time) => time < 60_000)).toEqual([1000])
@@ -282,8 +282,8 @@ describe("a node for production", () => {
       const before = yield* open()
       expect(nameOf(before)).toBe("effect-ghostdb test server")
       // Half of a change: the key is still the old one.
-      const half = yield* Effect.either(renew({ tls: { cert: pem("client.crt"), key: serverTls.key }, tokens: ["t"] }))
-      expect(Either.isLeft(half)).toBe(true)
+      const half = yield* Effect.result(renew({ tls: { cert: pem("client.crt"), key: serverTls.key }, tokens: ["t"] }))
+      expect(Result.isFailure(half)).toBe(true)
       const between = yield* open()
       expect(nameOf(between)).toBe("effect-ghostdb test server")
       yield* renew({ tls: { cert: pem("client.crt"), key: pem("client.key") }, tokens: [] })

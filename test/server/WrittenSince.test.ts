@@ -4,7 +4,8 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { setImmediate } from "node:timers/promises"
 import { afterEach, beforeEach, describe, expect, it } from "@effect/vitest"
-import { Duration, Effect, Exit, Logger, LogLevel, Scope, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Duration, Effect, Exit, Scope, References } from "effect"
 import * as CacheNode from "../../src/server/CacheNode.js"
 import { KeyFilter } from "../../src/server/handoff/KeyFilter.js"
 import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.js"
@@ -25,7 +26,7 @@ const start = (folder: string) =>
     const scope = yield* Scope.make()
     const entries = new OffHeapKeyspace({ keyspaceSize: 100_000, maxMemory: 2 ** 22 })
     const drops: Record<string, number> = {}
-    const snapshot = yield* Scope.extend(
+    const snapshot = yield* Scope.provide(
       NodeSnapshot.make({
         file: join(folder, "1.snapshot"),
         entries,
@@ -40,14 +41,14 @@ const start = (folder: string) =>
     )
     const { log, past } = snapshot
     const node = yield* CacheNode.make({ makeEntries: () => entries, past, log })
-    yield* Scope.extend(snapshot.begin(node.unsafePast), scope)
+    yield* Scope.provide(snapshot.begin(node.unsafePast), scope)
     const send = (command: string, Key: string, Value?: unknown) =>
       node.handle(command, JSON.stringify({ Gobj: { Key, Value, TTL: -1 } }))
     const keys = Effect.map(node.entries, (entries) => entries.map(({ key, value }) => [key, JSON.parse(value)]).sort())
     const handover = (body: object) =>
       Effect.map(node.handle("handover", JSON.stringify(body)), (reply) => JSON.parse(reply.body))
     const deleteFor = (owner: string, Key: string) =>
-      Effect.zipRight(
+      Effect.andThen(
         handover({ Known: Number.MAX_SAFE_INTEGER }),
         Effect.flatMap(handover({ Owner: owner, IsBack: true }), ({ Term }) =>
           node.handle("delete", JSON.stringify({ Gobj: { Key }, Fence: "", Absent: `${owner} ${Term}` }))
@@ -172,7 +173,7 @@ describe("a node that was killed", () => {
       yield* (yield* start(folder)).send("delete", "a")
       const left = killed(folder)
       writeFileSync(join(left, "1.snapshot"), readFileSync(join(left, "1.snapshot")).fill(0, 30, 31))
-      const again = yield* Logger.withMinimumLogLevel(start(left), LogLevel.None)
+      const again = yield* Effect.provideService(start(left), References.MinimumLogLevel, "None")
       expect([yield* again.keys, again.drops]).toEqual([[], { snapshot_unreadable: 3 }])
       expect(readdirSync(left)).toContain("1.snapshot.unread")
       expect(readdirSync(left)).not.toContain("1.snapshot")

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Exit, Fiber, Option, Stream, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Deferred, Effect, Exit, Fiber, Option, Stream } from "effect"
 import { CacheNode, GhostDB, type NodeFault, NoMoreServers, TestCluster, type TestClusterOptions } from "effect-ghostdb"
 
 const layer = (options: TestClusterOptions = {}) => TestCluster.layer({ nodes: 1, ...options })
@@ -35,10 +36,10 @@ describe.concurrent("a fault on a node", () => {
       Effect.gen(function* () {
         const cluster = yield* TestCluster
         yield* cluster.inject("node-1", fault, { command: "put" })
-        const fiber = yield* Effect.fork(Effect.flip(GhostDB.put("key", "value")))
+        const fiber = yield* Effect.forkChild(Effect.flip(GhostDB.put("key", "value")))
         if (after > 0) {
           yield* TestClock.adjust(after - 1)
-          expect(yield* Fiber.poll(fiber)).toEqual(Option.none())
+          expect(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))).toEqual(Option.none())
           yield* TestClock.adjust(1)
         }
         expect(failureOf(yield* Fiber.join(fiber))).toEqual(reasons)
@@ -52,12 +53,12 @@ describe.concurrent("a fault on a node", () => {
       const cluster = yield* TestCluster
       yield* cluster.inject("node-1", { latency: "200 millis" })
       yield* cluster.inject("node-1", { latency: "300 millis" }, { command: "put" })
-      const fiber = yield* Effect.fork(GhostDB.put("key", 1))
+      const fiber = yield* Effect.forkChild(GhostDB.put("key", 1))
       yield* TestClock.adjust("499 millis")
       expect(yield* held).toEqual([])
       yield* TestClock.adjust("1 millis")
       expect(yield* Fiber.join(fiber)).toBe("STORED")
-      const get = yield* Effect.fork(GhostDB.get("key"))
+      const get = yield* Effect.forkChild(GhostDB.get("key"))
       yield* TestClock.adjust("200 millis")
       expect(yield* Fiber.join(get)).toEqual(Option.some(1))
     }).pipe(Effect.provide(one()))
@@ -67,9 +68,9 @@ describe.concurrent("a fault on a node", () => {
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       yield* cluster.inject("node-1", { latency: "5 seconds" }, { times: 1 })
-      const interrupted = yield* Effect.fork(GhostDB.put("key", "late"))
+      const interrupted = yield* Effect.forkChild(GhostDB.put("key", "late"))
       yield* TestClock.adjust("10 millis")
-      expect(Exit.isInterrupted(yield* Fiber.interrupt(interrupted))).toBe(true)
+      expect(Exit.hasInterrupts(yield* Effect.andThen(Fiber.interrupt(interrupted), Fiber.await(interrupted)))).toBe(true)
       expect(yield* GhostDB.put("key", "now")).toBe("STORED")
       yield* TestClock.adjust("4 seconds")
       expect(yield* held).toEqual(['"now"'])
@@ -84,9 +85,9 @@ describe.concurrent("a fault on a node", () => {
       yield* cluster.inject("node-1", "hang")
       yield* cluster.inject("node-1", { latency: "100 millis" })
       const resetting = yield* cluster.inject("node-1", "reset", { command: ["get", "put"] })
-      const reset = yield* Effect.fork(Effect.flip(GhostDB.put("key", 1)))
+      const reset = yield* Effect.forkChild(Effect.flip(GhostDB.put("key", 1)))
       yield* TestClock.adjust("99 millis")
-      expect(yield* Fiber.poll(reset)).toEqual(Option.none())
+      expect(yield* Effect.sync(() => Option.fromNullishOr(reset.pollUnsafe()))).toEqual(Option.none())
       // The ping that follows a reset hangs.
       yield* TestClock.adjust("5 seconds")
       expect(failureOf(yield* Fiber.join(reset))).toContain("Reset")
@@ -130,7 +131,7 @@ describe.concurrent("a fault on a node", () => {
       yield* heal
       expect(yield* answers).toBe(3)
       yield* Effect.scoped(
-        Effect.zipRight(
+        Effect.andThen(
           cluster.injectScoped("node-2", "refuse"),
           Effect.map(answers, (count) => expect(count).toBe(2))
         )
@@ -149,12 +150,12 @@ describe.concurrent("a fault on a node", () => {
       Effect.gen(function* () {
         const cluster = yield* TestCluster
         yield* cluster.inject("node-1", fault, { command: "get" })
-        const uninterruptible = yield* Effect.fork(Effect.uninterruptible(Effect.exit(GhostDB.get("key"))))
+        const uninterruptible = yield* Effect.forkChild(Effect.uninterruptible(Effect.exit(GhostDB.get("key"))))
         yield* TestClock.adjust("5 seconds")
         expect(Exit.isFailure(yield* Fiber.join(uninterruptible))).toBe(true)
 
         yield* TestClock.adjust("2 minutes")
-        const stopped = yield* Effect.fork(Effect.flip(GhostDB.get("key")))
+        const stopped = yield* Effect.forkChild(Effect.flip(GhostDB.get("key")))
         yield* TestClock.adjust("1 millis")
         yield* cluster.stop("node-1")
         yield* TestClock.adjust("1 millis")
@@ -169,7 +170,7 @@ describe.concurrent("a fault on a node", () => {
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       yield* cluster.inject("node-1", { latency: "100 millis" }, { command: "put" })
-      const write = yield* Effect.fork(Effect.flip(GhostDB.put("key", 1)))
+      const write = yield* Effect.forkChild(Effect.flip(GhostDB.put("key", 1)))
       yield* TestClock.adjust("50 millis")
       yield* cluster.start("node-1")
       yield* TestClock.adjust("1 second")
@@ -203,8 +204,8 @@ describe.concurrent("a fault on a node", () => {
         const cluster = yield* TestCluster
         yield* cluster.inject("node-1", { latency: "1 hour" })
         yield* cluster.inject("node-1", "hang", { command: "get" })
-        yield* Effect.forkDaemon(Effect.ensuring(Effect.exit(GhostDB.get("key")), Deferred.succeed(done, undefined)))
-        yield* Effect.forkDaemon(Effect.exit(GhostDB.put("key", 1)))
+        yield* Effect.forkDetach(Effect.ensuring(Effect.exit(GhostDB.get("key")), Deferred.succeed(done, undefined)))
+        yield* Effect.forkDetach(Effect.exit(GhostDB.put("key", 1)))
         yield* TestClock.adjust("1 millis")
       })
       yield* Effect.provide(inside, one())
@@ -288,7 +289,7 @@ describe.concurrent("a partitioned raft cluster", () => {
       const cluster = yield* TestCluster
       expect(yield* GhostDB.put("key", 1)).toBe("STORED")
       yield* cluster.partition(["node-1"])
-      const write = yield* Effect.fork(GhostDB.put("key", 2))
+      const write = yield* Effect.forkChild(GhostDB.put("key", 2))
       yield* TestClock.adjust("2 seconds")
       expect(yield* Fiber.join(write)).toBe("STORED")
       expect([yield* valueOn("node-1"), yield* valueOn("node-2"), yield* valueOn("node-3")]).toEqual([1, 2, 2])

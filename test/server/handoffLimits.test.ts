@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Effect } from "effect"
 import { CacheNode } from "effect-ghostdb"
 import { HintStore } from "../../src/server/handoff/HintStore.js"
 import { madeAt } from "../../src/server/node/TagVersions.js"
@@ -59,7 +60,7 @@ describe("the hints of a fallback node take bounded memory", () => {
         const [node, Key] = [yield* CacheNode.make(), "\u0001tag:a"]
         const get = node.handle("get", JSON.stringify({ Gobj: { Key }, Fence: "" }))
         // The first read may be answered with the request to try the awaited node.
-        const epoch = Effect.map(Effect.zipRight(get, get), ({ body }) => JSON.parse(body).Fence.split("-")[3])
+        const epoch = Effect.map(Effect.andThen(get, get), ({ body }) => JSON.parse(body).Fence.split("-")[3])
         yield* TestClock.adjust("1 second")
         yield* node.handle("handover", JSON.stringify({ Known: 0, Away: 500, Kept: {}, Unreached: { other: 0 } }))
         const before = yield* epoch

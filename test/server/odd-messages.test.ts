@@ -153,7 +153,7 @@ describe("a client", () => {
             ? Effect.succeed({ status: 200, body: reply })
             : nodes[node === "a" ? "a" : "b"].handle(command, body)
         )
-        const db = yield* Effect.provide(Client.make({ nodes: ["a", "b"], retry: Schedule.stop }), transport)
+        const db = yield* Effect.provide(Client.make({ nodes: ["a", "b"], retry: Schedule.recurs(0) }), transport)
         const result = yield* Effect.match(db.get("k"), { onFailure: ({ _tag }) => _tag, onSuccess: Option.isNone })
         // Without a peer's hints, the owner goes into quarantine and misses.
         expect(result, reply.slice(0, 60)).toBe(isHints ? true : "NoMoreServers")

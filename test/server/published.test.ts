@@ -1,14 +1,14 @@
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Option, Schedule, Schema, TestClock } from "effect"
+import * as TestClock from "../support/TestClock.js"
+import { Array as Arr, Effect, Option, Schedule, Schema, SchemaGetter } from "effect"
 import { CacheNode, Dialect, GhostDB, TestCluster } from "effect-ghostdb"
 
 /** Exchanges with a server that holds 5 entries and looks for expired ones every second. */
-const Kept = Schema.parseJson(
-  Schema.Array(
+const Kept = Schema.fromJsonString(Schema.Array(
     Schema.Struct({
       /** Seconds since the exchange before it. */
-      after: Schema.optionalWith(Schema.Number, { default: () => 0 }),
+      after: Schema.optional(Schema.NullOr(Schema.Number)).pipe(Schema.decodeTo(Schema.Number, { decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 0)), encode: SchemaGetter.passthroughSubtype() }), Schema.withConstructorDefault(Effect.sync(() => 0))),
       command: Schema.String,
       request: Schema.Unknown,
       /** 0: the server had ended. */
@@ -16,15 +16,14 @@ const Kept = Schema.parseJson(
       body: Schema.String,
       note: Schema.String
     })
-  )
-)
+  ))
 
 describe("emulateQuirks keeps entries as published servers do", () => {
   for (const dialect of Dialect.literals) {
     it.effect(`${dialect}: the recorded exchanges`, () =>
       Effect.gen(function* () {
         const file = new URL(`../fixtures/kept-${dialect}.json`, import.meta.url)
-        const exchanges = yield* Schema.decode(Kept)(readFileSync(file, "utf8"))
+        const exchanges = yield* Schema.decodeEffect(Kept)(readFileSync(file, "utf8"))
         const node = yield* CacheNode.make({
           dialect,
           emulateQuirks: true,

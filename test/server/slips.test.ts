@@ -136,7 +136,7 @@ describe("a folder that is renamed while its node runs", () => {
         Effect.gen(function* () {
           // The second snapshot shows that all steps of the first one are over.
           const nextSnapshot = Effect.promise(() => vi.waitFor(() => fs.unlinkSync(file), { timeout: 100_000 }))
-          yield* Effect.zipRight(nextSnapshot, nextSnapshot)
+          yield* Effect.andThen(nextSnapshot, nextSnapshot)
           yield* post(address, "put", "new")
         })
       )

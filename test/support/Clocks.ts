@@ -1,4 +1,4 @@
-/** Clocks for tests. Custom clocks are made here, because the two editions of Effect describe a clock differently. */
+/** Replaced because a clock of Effect 4 has both times in nanoseconds. */
 import * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -13,22 +13,26 @@ export interface ClockOptions {
 }
 
 /** A clock whose wall clock and monotonic clock are independent of each other. */
-export const make = ({ monotonic, sleep, wall }: ClockOptions): Clock.Clock => ({
-  [Clock.ClockTypeId]: Clock.ClockTypeId,
-  unsafeCurrentTimeMillis: wall,
-  currentTimeMillis: Effect.sync(wall),
-  unsafeCurrentTimeNanos: monotonic,
-  currentTimeNanos: Effect.sync(monotonic),
-  sleep
-})
+export const make = ({ monotonic, sleep, wall }: ClockOptions): Clock.Clock => {
+  const nanos = () => BigInt(Math.floor(wall() * 1_000_000))
+  return {
+    currentTimeMillisUnsafe: wall,
+    currentTimeMillis: Effect.sync(wall),
+    currentTimeNanosUnsafe: nanos,
+    currentTimeNanos: Effect.sync(nanos),
+    monotonicTimeNanosUnsafe: monotonic,
+    monotonicTimeNanos: Effect.sync(monotonic),
+    sleep
+  }
+}
 
 /** The fiber's clock, with a wall clock that can be set. */
-export const settable = Effect.map(Effect.clock, (clock) => {
+export const settable = Effect.map(Clock.Clock, (clock) => {
   let offset = 0
   return {
     clock: make({
-      wall: () => clock.unsafeCurrentTimeMillis() + offset,
-      monotonic: () => clock.unsafeCurrentTimeNanos(),
+      wall: () => clock.currentTimeMillisUnsafe() + offset,
+      monotonic: () => clock.monotonicTimeNanosUnsafe(),
       sleep: (duration) => clock.sleep(duration)
     }),
     /** Moves the wall clock ahead by `millis`, or back if negative. */

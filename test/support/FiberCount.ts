@@ -1,24 +1,23 @@
-/** Counts the fibers that start, and those that have not ended. */
+/** Replaced because Effect 4 has no supervisors. Its metrics of fibers provide the same information. */
 import * as Effect from "effect/Effect"
-import * as Supervisor from "effect/Supervisor"
+import * as Metric from "effect/Metric"
 
-/** Counts all fibers that start under this supervisor, including those that other fibers start. */
-export class FiberCount extends Supervisor.AbstractSupervisor<void> {
+/** Counts all fibers that start with this service, including those that other fibers start. */
+export class FiberCount implements Metric.FiberRuntimeMetricsService {
   started = 0
   alive = 0
-  readonly value = Effect.void
 
-  override onStart(): void {
+  recordFiberStart(): void {
     this.started++
     this.alive++
   }
 
-  override onEnd(): void {
+  recordFiberEnd(): void {
     this.alive--
   }
 
   /** Runs an effect whose fibers are counted. */
   within<A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
-    return Effect.supervised(effect, this)
+    return Effect.provideService(effect, Metric.FiberRuntimeMetrics, this)
   }
 }

@@ -6,7 +6,8 @@
 import { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import * as Tls from "node:tls"
-import { Array as Arr, type Duration, Effect, FiberId, FiberSet, Option, Queue, type Scope } from "effect"
+import * as Lacking from "../../src/core/runtime/Lacking.js"
+import { Array as Arr, type Duration, Effect, FiberSet, Option, Queue, type Scope } from "effect"
 import { type Json, Ring } from "effect-ghostdb"
 import { hostFor } from "./host.js"
 import { freePort } from "./ports.js"
@@ -52,7 +53,7 @@ const chunked = (body: string): string => {
 const chunkedHead = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
 
 /** Lets the event loop turn, so that written bytes are sent separately, and the client can read them. */
-export const turn = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
+export const turn = Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
 const end =
   (text: (body: string) => string): Behaviour =>
@@ -68,12 +69,12 @@ const send =
 const flood =
   (head: string, piece: string): Behaviour =>
   ({ write }) =>
-    Effect.zipRight(write(head), Effect.forever(Effect.zipRight(write(piece), turn)))
+    Effect.andThen(write(head), Effect.forever(Effect.andThen(write(piece), turn)))
 
 const reset: Behaviour = ({ socket }) => Effect.sync(() => void socket.resetAndDestroy())
 
 /** The delay of the late answer: longer than the attempt timeout of the tests. */
-export const lateness: Duration.DurationInput = "10 seconds"
+export const lateness: Duration.Input = "10 seconds"
 
 /** The ways in which the server can treat a command. For `refuses`, call {@link HostileServer.stop}. */
 export const hostilities = {
@@ -85,7 +86,7 @@ export const hostilities = {
   "closes in the middle of the body": end((body) => http(body).slice(0, -10)),
   "resets the connection": reset,
   "resets in the middle of the body": (exchange) =>
-    Effect.zipRight(exchange.write(http(exchange.body).slice(0, -10)), reset(exchange)),
+    Effect.andThen(exchange.write(http(exchange.body).slice(0, -10)), reset(exchange)),
   "sends garbage": send(() => "\u0000\u0001\u0002 garbage \r\n\r\n garbage"),
   "speaks another protocol": send(() => "SSH-2.0-OpenSSH_9.6\r\n"),
   "declares a Content-Length too short": send((body) => withLength(body, Buffer.byteLength(body) - 10)),
@@ -117,7 +118,7 @@ export const hostilities = {
   "declares an endless body": flood(withLength("", 1e12), "x".repeat(0x4000)),
   "sends endless headers": flood("HTTP/1.1 200 OK\r\n", `X-Long: ${"x".repeat(8000)}\r\n`),
   "sends one header after another": ({ write }) =>
-    Effect.zipRight(write("HTTP/1.1 200 OK\r\n"), Effect.forever(Effect.delay(write("X-More: 1\r\n"), "50 millis"))),
+    Effect.andThen(write("HTTP/1.1 200 OK\r\n"), Effect.forever(Effect.delay(write("X-More: 1\r\n"), "50 millis"))),
   "sends 1 MB of headers": send((body) => http(body, "200 OK", `X-Long: ${"x".repeat(1e6)}\r\n`)),
   "sends endless interim replies": flood("", "HTTP/1.1 100 Continue\r\n\r\n"),
   "sends an interim reply first": send((body) => `HTTP/1.1 100 Continue\r\n\r\n${http(body)}`),
@@ -127,7 +128,7 @@ export const hostilities = {
   "declares no length and never closes": send((body) => `HTTP/1.1 200 OK\r\n\r\n${body}`),
   "answers by HTTP/1.0 without a length": end((body) => `HTTP/1.0 200 OK\r\n\r\n${body}`),
   "sends its reply byte by byte": ({ body, write }) =>
-    Effect.forEach(Buffer.from(http(body)), (byte) => Effect.zipLeft(write(Uint8Array.of(byte)), turn), {
+    Effect.forEach(Buffer.from(http(body)), (byte) => Effect.tap(write(Uint8Array.of(byte)), () => turn), {
       discard: true
     }),
   "sends unasked bytes behind its reply": send((body) => `${http(body)}unasked`),
@@ -209,7 +210,7 @@ export const make = Effect.fnUntraced(function* (
     const exchanges = Effect.runSync(Queue.unbounded<Exchange>())
     let rest: Buffer = Buffer.alloc(0)
     const write = (bytes: string | Uint8Array) =>
-      Effect.async<void>((resume) => {
+      Effect.callback<void>((resume) => {
         sent += bytes.length
         socket.write(bytes, (error) => {
           if (error == null) resume(Effect.void)
@@ -231,7 +232,7 @@ export const make = Effect.fnUntraced(function* (
         rest = rest.subarray(bodyEnd)
         requests.push(request)
         const body = answer(values, command, request.key, Gobj?.Value ?? null)
-        exchanges.unsafeOffer({ request, socket, body, write })
+        Queue.offerUnsafe(exchanges, { request, socket, body, write })
       }
     })
     const fiber = Queue.take(exchanges).pipe(
@@ -245,18 +246,18 @@ export const make = Effect.fnUntraced(function* (
     )
     socket.on("close", () => {
       sockets.delete(socket)
-      fiber.unsafeInterruptAsFork(FiberId.none)
+      Lacking.interruptLater(fiber)
     })
   }
 
   const server = tls === undefined ? Net.createServer(serve) : Tls.createServer(tls, serve)
   const host = hostFor(tls)
   const listen = (port: number) =>
-    Effect.async<void>((resume) => {
+    Effect.callback<void>((resume) => {
       server.once("error", (error) => resume(Effect.die(error)))
       server.listen(port, host, () => resume(Effect.void))
     })
-  const stop = Effect.async<void>((resume) => {
+  const stop = Effect.callback<void>((resume) => {
     server.close(() => resume(Effect.void))
     for (const socket of sockets) socket.destroy()
   })
@@ -299,5 +300,5 @@ export const keysOf = (
   for (let i = 0; keys.length < count; i++) {
     if (Option.contains(Ring.lookup(ring, `key-${i}`), node.address)) keys.push(`key-${i}`)
   }
-  return Arr.isNonEmptyReadonlyArray(keys) ? keys : Arr.of("key-0")
+  return Arr.isReadonlyArrayNonEmpty(keys) ? keys : Arr.of("key-0")
 }

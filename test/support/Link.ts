@@ -118,7 +118,7 @@ export const make = Effect.fnUntraced(function* (
     trickle: (bytes) => Effect.sync(() => tunnels.forEach((tunnel) => tunnel.trickle(bytes))),
     backlog: () => [...tunnels].reduce((sum, tunnel) => sum + tunnel.backlog, 0),
     holding: (command, count) =>
-      Effect.async<void>((resume) => {
+      Effect.callback<void>((resume) => {
         const ready = () => {
           const held = [...tunnels].reduce((sum, tunnel) => sum + tunnel.held(command), 0)
           if (held < count) return

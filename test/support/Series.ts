@@ -1,4 +1,4 @@
-/** All current metric series, as an exporter reads them. */
+/** Replaced because a snapshot of Effect 4 belongs to the registry in the context, and has other records. */
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
 
@@ -11,10 +11,10 @@ export interface Series {
 }
 
 /** All current series. */
-export const all: Effect.Effect<ReadonlyArray<Series>> = Effect.map(Metric.snapshot, (pairs) =>
-  pairs.map(({ metricKey: { name, tags }, metricState }) => ({
-    name,
-    labels: Object.fromEntries(tags.map(({ key, value }) => [key, value])),
-    count: "count" in metricState ? Number(metricState.count) : "value" in metricState ? Number(metricState.value) : 0
+export const all: Effect.Effect<ReadonlyArray<Series>> = Effect.map(Metric.snapshot, (series) =>
+  series.map(({ attributes, id, state }) => ({
+    name: id,
+    labels: { ...attributes },
+    count: "count" in state ? Number(state.count) : "value" in state ? Number(state.value) : 0
   }))
 )

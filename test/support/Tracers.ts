@@ -1,4 +1,4 @@
-/** Tracers for tests. They are made here, because the two editions of Effect describe a span differently. */
+/** Replaced because a tracer of Effect 4 gets the span's options as one record, and need not run the fiber. */
 import * as Tracer from "effect/Tracer"
 
 /** What a test sees of a span while it is open. */
@@ -18,8 +18,7 @@ export interface SpanHandlers {
 /** A tracer that calls `start` with each new span. */
 export const make = (start: (span: SpanView) => SpanHandlers): Tracer.Tracer =>
   Tracer.make({
-    context: (run) => run(),
-    span: (name, parent, context, links, startTime, kind) => {
+    span: ({ annotations, kind, links, name, parent, startTime }) => {
       const attributes = new Map<string, unknown>()
       const handlers = start({ name, kind, attributes })
       return {
@@ -28,10 +27,10 @@ export const make = (start: (span: SpanView) => SpanHandlers): Tracer.Tracer =>
         spanId: name,
         traceId: "trace",
         parent,
-        context,
+        annotations,
         status: { _tag: "Started", startTime },
         attributes,
-        links: [...links],
+        links,
         sampled: true,
         kind,
         end: () => handlers.end?.(),
@@ -46,9 +45,8 @@ export const make = (start: (span: SpanView) => SpanHandlers): Tracer.Tracer =>
 export const keeping = (tracer: Tracer.Tracer) => {
   const spans: Array<Tracer.Span> = []
   const own = Tracer.make({
-    context: tracer.context,
-    span: (...options) => {
-      const span = tracer.span(...options)
+    span: (options) => {
+      const span = tracer.span(options)
       spans.push(span)
       return span
     }

@@ -1,9 +1,9 @@
 import { setImmediate } from "node:timers/promises"
-import { Effect } from "effect"
+import { Effect, Latch } from "effect"
 
 /** An effect that counts its runs. Once its gate is open, it succeeds with the number of runs. */
 export const counter = Effect.gen(function* () {
-  const gate = yield* Effect.makeLatch(true)
+  const gate = yield* Latch.make(true)
   const state = { runs: 0, interrupted: 0 }
   const effect = Effect.suspend(() => {
     const run = ++state.runs
@@ -23,4 +23,4 @@ export const settle = Effect.promise(async () => {
 export const all = { concurrency: "unbounded" } as const
 
 /** The value of an effect, or else its error. */
-export const valueOrError = <A, E, R>(self: Effect.Effect<A, E, R>) => Effect.catchAll(self, Effect.succeed)
+export const valueOrError = <A, E, R>(self: Effect.Effect<A, E, R>) => Effect.catch(self, Effect.succeed)

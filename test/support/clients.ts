@@ -27,7 +27,7 @@ export const embeddedLayer = (
   NodeServer.cluster({ host: hostFor(nodes.tls), ...nodes }).pipe(
     Effect.map((servers) => clientOf(servers, options, transport)),
     Effect.orDie,
-    Layer.unwrapScoped
+    Layer.unwrap
   )
 
 /** The current topology. */

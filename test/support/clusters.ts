@@ -1,27 +1,25 @@
-import { Context, type Duration, Effect, Layer, TestClock } from "effect"
+import * as TestClock from "./TestClock.js"
+import { Context, type Duration, Effect, Layer } from "effect"
 import { type CacheNode, type Dialect, GhostDB, type GhostDBService, NodeServer, TestCluster } from "effect-ghostdb"
 import { clientOf } from "./clients.js"
 import { host } from "./host.js"
 
 /** The nodes behind the client under test: the requests they received, and the values they hold. */
-export class Nodes extends Context.Tag("test/Nodes")<
-  Nodes,
-  {
+export class Nodes extends Context.Service<Nodes, {
     /** Number of requests to all nodes together, since the nodes were made. */
     readonly counts: Effect.Effect<CacheNode.CommandCounts>
     /** Puts a JSON text unchanged, as another client may have written it. */
     readonly write: (key: string, json: string) => Effect.Effect<void>
     /** Time passes, for the client and for the nodes. */
-    readonly pass: (duration: Duration.DurationInput) => Effect.Effect<void>
+    readonly pass: (duration: Duration.Input) => Effect.Effect<void>
     readonly stop: Effect.Effect<void>
     readonly start: Effect.Effect<void>
-  }
->() {}
+  }>()("test/Nodes") {}
 
 const nodesOf = (
   nodes: ReadonlyArray<CacheNode.CacheNode>,
-  control: Pick<Context.Tag.Service<Nodes>, "start" | "stop">
-): Context.Tag.Service<Nodes> => ({
+  control: Pick<Context.Service.Shape<typeof Nodes>, "start" | "stop">
+): Context.Service.Shape<typeof Nodes> => ({
   counts: Effect.map(
     Effect.forEach(nodes, (node) => node.commandCounts),
     (all) => {
@@ -84,7 +82,7 @@ export const observedOverHttp = (dialect: Dialect = "v2"): Layer.Layer<GhostDB |
       )
     ),
     Effect.orDie,
-    Layer.unwrapScoped
+    Layer.unwrap
   )
 
 /**

@@ -3,7 +3,8 @@
  * changes nothing.
  */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Effect, Fiber, Layer, Schema, type Scope, TestClock } from "effect"
+import * as TestClock from "./TestClock.js"
+import { Clock, Effect, Fiber, Layer, Schema, type Scope } from "effect"
 import { GhostDB, NodeServer } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { ownPrefix } from "../redis/observed.js"
@@ -74,7 +75,7 @@ const sceneOn = Effect.fnUntraced(function* (link: Link.Link, direct: GhostDB["T
   return { direct, lookUp, next, offer, peak: () => peak, read, run }
 })
 
-export type Scene = Effect.Effect.Success<ReturnType<typeof sceneOn>> & {
+export type Scene = Effect.Success<ReturnType<typeof sceneOn>> & {
   readonly warnings: () => ReadonlyArray<string>
 }
 

@@ -1,7 +1,8 @@
 /**
  * Combines the test clock with real sockets: the clock moves in steps while a client waits, and network traffic takes no time.
  */
-import { Clock, Effect, TestClock } from "effect"
+import * as TestClock from "./TestClock.js"
+import { Clock, Effect } from "effect"
 
 /**
  * Lets sent data arrive. Client and servers are in this process, so that this takes some turns of the event loop, not a fixed
@@ -16,7 +17,7 @@ export const step = 50
 
 /** Moves the clock step by step until an effect ends, and lets requests arrive between the steps. */
 export const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.raceFirst(effect, Effect.forever(Effect.zipRight(turns, TestClock.adjust(step))))
+  Effect.raceFirst(effect, Effect.forever(Effect.andThen(turns, TestClock.adjust(step))))
 
 /** {@link inTime}, with the milliseconds that it took. */
 export const timed = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<readonly [A, number], E, R> =>

@@ -1,5 +1,5 @@
 /** Calls of a rate limiter. */
-import { RateLimiter } from "@effect/experimental"
+import { RateLimiter } from "effect/persistence"
 import { Context, Effect, Layer } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
@@ -22,7 +22,7 @@ export const passed = (limiter: RateLimiter.RateLimiter, call: Call, times: numb
     () =>
       limiter.consume(call).pipe(
         Effect.as(true),
-        Effect.catchAll((error) =>
+        Effect.catch((error) =>
           error.message === "Rate limit exceeded" ? Effect.succeed(false) : Effect.fail(error)
         )
       ),

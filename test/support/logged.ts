@@ -1,5 +1,6 @@
 import { it } from "@effect/vitest"
-import { Effect, type Scope, TestClock } from "effect"
+import * as TestClock from "./TestClock.js"
+import { Effect, type Scope } from "effect"
 import { type GhostDB, TestCluster } from "effect-ghostdb"
 import { settle } from "./cache.js"
 import { recorder } from "./recorder.js"

@@ -1,7 +1,7 @@
 /** Several servers behind one name, and a program that uses it. */
 import * as Net from "node:net"
 import { setTimeout as sleep } from "node:timers/promises"
-import { Effect } from "effect"
+import { Effect, Clock } from "effect"
 import { Client, Gateway, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Clocks from "./Clocks.js"
 import { listening } from "./listening.js"
@@ -20,13 +20,13 @@ export const nodesOn = Effect.fnUntraced(function* (options: NodeServer.NodeServ
 export const programOf = Effect.fnUntraced(function* (node: string) {
   const { layer, lines } = recorder()
   let skipped = 0n
-  const real = yield* Effect.clock
+  const real = yield* Clock.Clock
   const clock = Clocks.make({
     wall: Date.now,
     monotonic: () => process.hrtime.bigint() + skipped,
     sleep: (duration) => real.sleep(duration)
   })
-  const own = <A, E, R>(self: Effect.Effect<A, E, R>) => Effect.withClock(Effect.provide(self, layer), clock)
+  const own = <A, E, R>(self: Effect.Effect<A, E, R>) => Effect.provideService(Effect.provide(self, layer), Clock.Clock, clock)
   const options = { nodes: [node], attemptTimeout: "1 hour", deadline: "1 day", idleTimeout: "1 day" } as const
   const db = yield* own(Effect.provide(Client.make(options), SocketTransport.layer))
   const warnings = () => lines.filter(({ level }) => level === "WARN").map(({ text }) => text)
@@ -71,7 +71,7 @@ const relayed = (host: string, emulateQuirks: boolean) =>
         .pipe(up)
         .pipe(down)
     })
-    yield* Effect.async<void>((resume) => void relay.listen(port, host, () => resume(Effect.void)))
+    yield* Effect.callback<void>((resume) => void relay.listen(port, host, () => resume(Effect.void)))
     yield* Effect.addFinalizer(() => Effect.sync(() => relay.close()))
     return port
   })

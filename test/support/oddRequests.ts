@@ -1,7 +1,7 @@
 /** Connections full of usual and odd requests, cut at random places, and what a server answers to them. */
 import { connect } from "node:net"
 import * as tls from "node:tls"
-import { FastCheck as fc } from "effect"
+import * as fc from "fast-check"
 import type { Dialect } from "effect-ghostdb"
 
 /** The bytes of a connection, in the pieces in which they are sent. */

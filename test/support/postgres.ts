@@ -65,7 +65,7 @@ export const logs = (
   name: string,
   line: RegExp
 ): Effect.Effect<void> =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     let log = ""
     const read = (chunk: Buffer) => {
       log += chunk

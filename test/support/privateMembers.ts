@@ -1,6 +1,6 @@
 /** The part of test/fixtures/private-members.ts that both editions share. */
-import { Reactivity } from "@effect/experimental"
-import { SqlClient, Statement } from "@effect/sql"
+import { Reactivity } from "effect/reactivity"
+import { SqlClient, Statement } from "effect/sql"
 import { Effect, Layer, Schema, Stream } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as InternalsCheck from "../../src/core/runtime/InternalsCheck.js"
@@ -30,7 +30,7 @@ const rows = GhostDB.forSchema(Schema.String, { prefix: "row:" })
 const afterRollback = Effect.gen(function* () {
   const sql = yield* sqlClient
   const read = (inDatabase: string) => rows.getOrElse("ada", Effect.succeed(inDatabase))
-  yield* Effect.exit(sql.withTransaction(Effect.zipRight(read("rolled back"), Effect.fail("no"))))
+  yield* Effect.exit(sql.withTransaction(Effect.andThen(read("rolled back"), Effect.fail("no"))))
   return [yield* read("committed"), yield* read("not loaded")]
 })
 

@@ -44,7 +44,7 @@ export const logLines = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
     const collector = Logger.make((options) => {
       const { logLevel, message } = options
       const { node = "" } = annotationsOf(options)
-      lines.push(`${logLevel.label} ${String(message)} ${String(node)}`.trimEnd())
+      lines.push(`${logLevel.toUpperCase()} ${String(message)} ${String(node)}`.trimEnd())
     })
-    return Effect.as(Effect.provide(effect, Logger.replace(Logger.defaultLogger, collector)), lines)
+    return Effect.as(Effect.provide(effect, Logger.layer([collector])), lines)
   })

@@ -1,4 +1,6 @@
+/** Replaced because Effect 4 has no `Random.fixed`. */
 import { Effect, Random } from "effect"
 
 /** Runs an effect in which every random number is `number`, from 0 to 1. */
-export const always = (number: number) => Effect.withRandom(Random.fixed([number]))
+export const always = (number: number) =>
+  Effect.provideService(Random.Random, { nextIntUnsafe: () => 0, nextDoubleUnsafe: () => number })

@@ -1,4 +1,4 @@
-import { Layer, type Tracer } from "effect"
+import { Layer, Tracer } from "effect"
 import * as Tracers from "./Tracers.js"
 
 /** A span as the tracer received it. */
@@ -24,5 +24,5 @@ export const recording = () => {
       }
     }
   })
-  return { spans, layer: Layer.setTracer(tracer) }
+  return { spans, layer: Layer.succeed(Tracer.Tracer, tracer) }
 }

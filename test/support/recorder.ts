@@ -13,10 +13,10 @@ export const recorder = () => {
   const logger = Logger.make<unknown, void>((options) => {
     const { cause, logLevel, message } = options
     lines.push({
-      level: logLevel.label,
+      level: logLevel.toUpperCase(),
       text: `${Inspectable.toStringUnknown(message)} ${Inspectable.toStringUnknown(cause)}`,
       annotations: annotationsOf(options)
     })
   })
-  return { lines, layer: Logger.replace(Logger.defaultLogger, logger) }
+  return { lines, layer: Logger.layer([logger]) }
 }

@@ -1,5 +1,7 @@
 /** Runs effects where they cannot be interrupted, and interrupts their fibers nevertheless. */
-import { Deferred, Effect, type Exit, Fiber, Option, TestClock } from "effect"
+import * as TestClock from "./TestClock.js"
+import * as Lacking from "../../src/core/runtime/Lacking.js"
+import { Deferred, Effect, type Exit, Option, Latch } from "effect"
 import { settle } from "./cache.js"
 
 /** Places an effect in a fiber that calls `started` once it is ready to be interrupted. */
@@ -10,8 +12,8 @@ export type Region = <R>(
 
 /** The first region meets interruptions only while it waits; the second begins with one that is pending. */
 export const regions = {
-  "an uninterruptible region": (effect, started) => Effect.uninterruptible(Effect.zipRight(started, effect)),
-  "a finalizer": (effect, started) => Effect.ensuring(Effect.zipRight(started, Effect.never), effect)
+  "an uninterruptible region": (effect, started) => Effect.uninterruptible(Effect.andThen(started, effect)),
+  "a finalizer": (effect, started) => Effect.ensuring(Effect.andThen(started, Effect.never), effect)
 } satisfies Record<string, Region>
 
 /**
@@ -24,17 +26,17 @@ export const despiteInterruptions = <A, E, R>(
   step: Effect.Effect<void> = TestClock.adjust("500 millis")
 ): Effect.Effect<Exit.Exit<A, E>, never, R> =>
   Effect.gen(function* () {
-    const started = yield* Effect.makeLatch(false)
+    const started = yield* Latch.make(false)
     const ended = yield* Deferred.make<Exit.Exit<A, E>>()
     const recorded = Effect.flatMap(Effect.exit(effect), (exit) => Deferred.succeed(ended, exit))
-    const fiber = yield* Effect.forkDaemon(region(Effect.asVoid(recorded), Effect.asVoid(started.open)))
+    const fiber = yield* Effect.forkDetach(region(Effect.asVoid(recorded), Effect.asVoid(started.open)))
     yield* started.await
     yield* settle
     for (let steps = 0; steps < 100; steps++) {
       // The second one reaches the waits of a finalizer that the first has started.
-      yield* Effect.replicateEffect(Effect.zipRight(Fiber.interruptFork(fiber), settle), 2)
+      yield* Effect.replicateEffect(Effect.andThen(Lacking.interruptFork(fiber), settle), 2)
       if (Option.isSome(yield* Deferred.poll(ended))) return yield* Deferred.await(ended)
       yield* step
     }
-    return yield* Effect.dieMessage("the effect does not end")
+    return yield* Effect.die(new Error("the effect does not end"))
   })

@@ -35,7 +35,7 @@ export const client = (nodes: ReadonlyArray<Node>, options: Partial<ClientOption
       ...options
     }),
     SocketTransport.layer
-  ).pipe(Layer.provide(Logger.remove(Logger.defaultLogger)))
+  ).pipe(Layer.provide(Logger.layer([])))
 
 /** Waits for the first topology that fulfils a condition. */
 export const topologyWhere = (holds: (topology: Topology) => boolean) =>
@@ -55,8 +55,8 @@ export const isLive =
 /** The error with which a command fails. Dies if the command succeeds. */
 export const failureOf = <A>(command: Effect.Effect<A, NoMoreServers | KeyError, GhostDB>) =>
   Effect.flip(command).pipe(
-    Effect.filterOrDieMessage((error) => error instanceof NoMoreServers, "not a NoMoreServers"),
-    Effect.orDieWith(() => new Error("the command has succeeded"))
+    Effect.filterOrElse((error) => error instanceof NoMoreServers, () => Effect.die(new Error("not a NoMoreServers"))),
+    (self) => Effect.orDie(Effect.mapError(self, () => new Error("the command has succeeded")))
   )
 
 export const reasonsOf = ({ failures }: NoMoreServers) => failures.map(({ node, reason }) => `${node} ${reason}`)
@@ -65,9 +65,9 @@ export const revivals = { revive: Schedule.spaced("20 millis") }
 
 /** Puts and gets each key, again and again, until it is interrupted; dies at the first wrong answer or failure. */
 const traffic = (keys: ReadonlyArray<string>, rounds: Ref.Ref<number>) =>
-  Effect.forEach(keys, (key) => Effect.zipRight(GhostDB.put(key, key), GhostDB.get(key))).pipe(
+  Effect.forEach(keys, (key) => Effect.andThen(GhostDB.put(key, key), GhostDB.get(key))).pipe(
     Effect.map((values) => assert.deepStrictEqual<unknown>(values, keys.map(Option.some))),
-    Effect.zipRight(Ref.update(rounds, (n) => n + 1)),
+    Effect.andThen(Ref.update(rounds, (n) => n + 1)),
     Effect.repeat(Schedule.spaced("100 millis"))
   )
 
@@ -96,12 +96,12 @@ export const scene = Effect.fnUntraced(function* (options: Partial<ClientOptions
 
 /** Runs `program`, and checks that commands to the other node are unharmed: no failure, no wrong answer, no lost connection. */
 export const unharmed = <A, E>(
-  { context, others, sound }: Effect.Effect.Success<ReturnType<typeof scene>>,
+  { context, others, sound }: Effect.Success<ReturnType<typeof scene>>,
   program: Effect.Effect<A, E, GhostDB>
 ) =>
   Effect.gen(function* () {
     const rounds = yield* Ref.make(0)
-    const fiber = yield* Effect.fork(traffic(others, rounds))
+    const fiber = yield* Effect.forkChild(traffic(others, rounds))
     const result = yield* program
     const before = yield* Ref.get(rounds)
     yield* Effect.raceFirst(

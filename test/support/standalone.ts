@@ -1,5 +1,5 @@
 /** Nodes for production in the test's process. */
-import { Duration, Effect, Layer } from "effect"
+import { Duration, Effect, Layer, Clock } from "effect"
 import { Client, type Dialect, SocketTransport } from "effect-ghostdb"
 import * as StandaloneNode from "../../src/server/StandaloneNode.js"
 import * as Clocks from "./Clocks.js"
@@ -26,15 +26,12 @@ export const standalone = (options: Partial<StandaloneNode.StandaloneNodeOptions
 
 /** The fiber's time, in which background work never begins: a test clock would run each of its steps through hours. */
 const withoutBackground = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.flatMap(Effect.clock, (clock) =>
-    Effect.withClock(
-      self,
-      Clocks.make({
-        wall: () => clock.unsafeCurrentTimeMillis(),
-        monotonic: () => clock.unsafeCurrentTimeNanos(),
+  Effect.flatMap(Clock.Clock, (clock) =>
+    Effect.provideService(self, Clock.Clock, Clocks.make({
+        wall: () => clock.currentTimeMillisUnsafe(),
+        monotonic: () => clock.monotonicTimeNanosUnsafe(),
         sleep: () => Effect.never
-      })
-    )
+      }))
   )
 
 /** A client of that many nodes. */
@@ -42,6 +39,6 @@ export const standaloneLayer = (dialect: Dialect, nodes: number) =>
   withoutBackground(Effect.replicateEffect(standalone({ dialect }), nodes)).pipe(
     Effect.orDie,
     Effect.map((nodes) => Client.layer({ nodes: nodes.map(({ address }) => address) })),
-    Layer.unwrapScoped,
+    Layer.unwrap,
     Layer.provide(SocketTransport.layer)
   )

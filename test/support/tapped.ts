@@ -32,7 +32,7 @@ export const tapped = (tap: Tap, options: GhostDBOptions = {}) =>
       (node, command, body) => tap(command, keyIn(body), post(node, command, body, Infinity)),
       line
     )
-    return yield* Effect.orDie(Effect.provide(Client.make({ retry: Schedule.stop, ...options, nodes }), transport))
+    return yield* Effect.orDie(Effect.provide(Client.make({ retry: Schedule.recurs(0), ...options, nodes }), transport))
   })
 
 /** A tap that runs `effect` when the node has answered a `get`, before the client has the reply. */

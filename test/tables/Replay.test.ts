@@ -16,7 +16,7 @@ const statementsOf = (...texts) => texts.map((text) => ({ text, parameters: [] }
 
 /** Replays of one second at most, whose queries are examined when the test says so. */
 const setUp = Effect.gen(function* () {
-  yield* Effect.zipRight(stopTime, setLimits({ auditDetails: 1000 }))
+  yield* Effect.andThen(stopTime, setLimits({ auditDetails: 1000 }))
   const [sent, examined] = [[], []]
   const run = (text) =>
     Effect.sync(() => {

@@ -1,7 +1,7 @@
 import { rmSync, writeFileSync } from "node:fs"
 import { createServer, get } from "node:http"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
-import { Effect, Layer, Logger, LogLevel, Schema, type Scope } from "effect"
+import { Effect, Layer, Schema, type Scope, References } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { type Browser, chromium, type Page } from "playwright-core"
@@ -80,7 +80,7 @@ const open = (url: string, options: NonNullable<Parameters<Browser["newContext"]
 const rowOf = (page: Page, node: string) => page.locator("#nodes tbody tr", { hasText: node })
 
 /** Reports the client's stores, and waits for the first report: a page that finds none asks again after 30 seconds. */
-const report = Effect.zipRight(
+const report = Effect.andThen(
   Layer.build(Stats.layer({ interval: "1s" })),
   Effect.repeat(Effect.delay(Effect.flatMap(GhostDB, Reports.read), 50), { until: (reports) => reports.length > 0 })
 )
@@ -168,7 +168,7 @@ describe("the page", () => {
       const servers = yield* NodeServer.cluster({ nodes: 2 })
       const context = yield* Layer.build(clientOf(servers, { attemptTimeout: "1m", deadline: "1m" }))
       const stores = { ...sixStores, [`<img src=x>${"long".repeat(30)}`]: causes.none }
-      yield* traffic(stores, 30).pipe(Logger.withMinimumLogLevel(LogLevel.None), Effect.provide(context))
+      yield* traffic(stores, 30).pipe(Effect.provideService(References.MinimumLogLevel, "None"), Effect.provide(context))
       yield* Effect.provide(report, context)
       const { page, problems } = yield* open((yield* ui(servers.map(({ address }) => address))).url)
       const reasons = page.locator("#stores-rows .reasons")
@@ -480,7 +480,7 @@ describe("who may read and write", () => {
       const { running, url } = yield* ui([servers[0]!.address], "--write")
       const other = createServer((_, response) => response.setHeader("content-type", "text/html").end("<p>other"))
       const port = yield* Effect.acquireRelease(
-        Effect.async<number>((resume) => {
+        Effect.callback<number>((resume) => {
           other.listen(0, "127.0.0.1", () => {
             const address = other.address()
             resume(Effect.succeed(typeof address === "object" && address !== null ? address.port : 0))
@@ -530,7 +530,7 @@ describe("who may read and write", () => {
         403
       )
       // `fetch` does not let its caller set the header `Host`.
-      const rebound = yield* Effect.async<number | undefined>((resume) => {
+      const rebound = yield* Effect.callback<number | undefined>((resume) => {
         get(url, { headers: { host: "evil.example" } }, (reply) => resume(Effect.succeed(reply.resume().statusCode)))
       })
       assert.strictEqual(rebound, 421)

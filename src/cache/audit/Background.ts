@@ -4,6 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
+import * as Semaphore from "effect/Semaphore"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import * as ClientContext from "../../core/backend/ClientContext.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import { Lru } from "../../core/runtime/Lru.js"
@@ -41,7 +43,7 @@ class Audits {
   count = 0
   /** How many audits are reloading their keys, or waiting for their turn to do so. */
   rounds = 0
-  readonly inTurn = Effect.unsafeMakeSemaphore(most.loads).withPermits(1)
+  readonly inTurn = Semaphore.makeUnsafe(most.loads).withPermits(1)
   /** The entries that are being audited, so that a popular one has a single audit at a time. */
   readonly places = new Set<string>()
   readonly keysStoppedUntil = new Lru<string, number>(1000)
@@ -106,7 +108,7 @@ class Audit<A, E, R> {
     for (const suspect of this.suspects) audits.places.add(placeOf(suspect))
     return Effect.flatMap(this.#forkRounds(), (first) => {
       const rest = Effect.interruptible(this.#goOnAfter(first))
-      return Effect.map(scope === undefined ? Effect.forkDaemon(rest) : Effect.forkIn(rest, scope), (fiber) => {
+      return Effect.map(scope === undefined ? Effect.forkDetach(rest) : Effect.forkIn(rest, scope), (fiber) => {
         fiber.addObserver(() => {
           this.#keep([])
           audits.count--
@@ -119,7 +121,7 @@ class Audit<A, E, R> {
    * Waits for `task`, which runs the current rounds, then sleeps until the next round is due and starts it. This
    * repeats for as long as some entries still differ from their loads.
    */
-  #goOnAfter(task: Fiber.RuntimeFiber<void>): Effect.Effect<void, never, R> {
+  #goOnAfter(task: Fiber.Fiber<void>): Effect.Effect<void, never, R> {
     return Effect.flatMap(Fibers.stay(Fiber.await(task)), (exit) => {
       const due = this.#due?.[0]
       if (exit._tag === "Failure" || due === undefined || this.suspects.length === 0) return Effect.void
@@ -132,19 +134,19 @@ class Audit<A, E, R> {
    * Forks a fiber that runs the next round, and any further rounds that are due. An audit that fails or takes too long
    * ends without a verdict.
    */
-  #forkRounds(): Effect.Effect<Fiber.RuntimeFiber<void>, never, R> {
+  #forkRounds(): Effect.Effect<Fiber.Fiber<void>, never, R> {
     const { audits, subject } = this
-    const rounds = Effect.gen(this, function* () {
+    const rounds = Effect.gen({ self: this }, function* () {
       do this.#keep(yield* this.#round())
       while (this.suspects.length > 0 && (this.#due?.[0] ?? Infinity) <= Fibers.now(subject.clock))
     })
     const giveUp = (cause: Cause.Cause<unknown> | undefined) => {
       const left = this.suspects
       this.#keep([])
-      if (cause !== undefined && Cause.isInterruptedOnly(cause)) return Effect.void
+      if (cause !== undefined && Cause.hasInterruptsOnly(cause)) return Effect.void
       return Effect.forEach(left, () => Alarm.failed(subject, cause), { discard: true })
     }
-    const limited = Effect.matchCauseEffect(Effect.timeoutOption(Effect.disconnect(rounds), backgroundLimit), {
+    const limited = Effect.matchCauseEffect(Effect.timeoutOption(Lacking.disconnect(rounds), backgroundLimit), {
       onFailure: giveUp,
       onSuccess: (ended) => (Option.isSome(ended) ? Effect.void : giveUp(undefined))
     })
@@ -153,7 +155,7 @@ class Audit<A, E, R> {
   }
 
   #round(): Effect.Effect<ReadonlyArray<Suspect>, never, R> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { subject, visited } = this
       this.#due?.shift()
       const isLast = this.#due?.length === 0

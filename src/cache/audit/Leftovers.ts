@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
-import * as Runtime from "effect/Runtime"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import * as AsyncContext from "../../core/runtime/AsyncContext.js"
 import * as Clocks from "../../core/runtime/Clocks.js"
@@ -41,15 +41,15 @@ export const remember = <A, E, R>(
   subject: Round.Subject<A, E, R>,
   keys: ReadonlyArray<Wanted>
 ): Effect.Effect<void, never, R> =>
-  Effect.map(Effect.runtime<R>(), (runtime) => {
+  Effect.map(Effect.context<R>(), (runtime) => {
     const inContext = AsyncContext.bind((start: () => unknown) => start())
     const asCaller = <B>(effect: Effect.Effect<B, never, R>): Effect.Effect<B> =>
       Effect.acquireUseRelease(
         // `inContext` returns what the function does.
-        Effect.sync(() => inContext(() => Runtime.runFork(runtime)(Effect.interruptible(effect))) as Fiber.Fiber<B>),
+        Effect.sync(() => inContext(() => Effect.runForkWith(runtime)(Effect.interruptible(effect))) as Fiber.Fiber<B>),
         // On Effect 3, a join would give the running test the services of that caller, which may be an earlier test.
         (fiber) => Effect.flatten(Fiber.await(fiber)),
-        (fiber) => Fiber.interruptFork(fiber)
+        (fiber) => Lacking.interruptFork(fiber)
       )
     /** Finds the entries of some keys, and forgets the keys that no later test has to check. */
     const find = (keys: ReadonlyArray<string>) =>
@@ -88,7 +88,7 @@ const isLeftToTables = <A, E, R>(
 
 /** Gives undefined if the effect takes too long. */
 const within = <B, R>(millis: number, effect: Effect.Effect<B, never, R>): Effect.Effect<B | undefined, never, R> =>
-  Effect.raceFirst(Effect.disconnect(effect), Effect.as(Clocks.real().sleep(Duration.millis(millis)), undefined))
+  Effect.raceFirst(Lacking.disconnect(effect), Effect.as(Clocks.real().sleep(Duration.millis(millis)), undefined))
 
 const outdated = <A, E, R>(
   subject: Round.Subject<A, E, R>,
@@ -111,7 +111,7 @@ const outdated = <A, E, R>(
  * driver's plain `Error`, or as an error that has a `cause`.
  */
 const isAboutData = (cause: Cause.Cause<unknown>): boolean =>
-  Option.exists(Cause.failureOption(cause), (error) => {
+  Option.exists(Cause.findErrorOption(cause), (error) => {
     if (Predicate.hasProperty(error, "cause") && error.cause !== undefined) return false
     return !(error instanceof Error) || Predicate.hasProperty(error, "_tag")
   })

@@ -4,7 +4,7 @@
  * compared at the end of the test.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import type { Json } from "../../core/model/Json.js"
@@ -87,14 +87,14 @@ export const checkOutsideTests = (client: Audited.Audited): Effect.Effect<void> 
   const found = findingsOf(client)
   return found[0] === undefined
     ? Effect.void
-    : Effect.zipRight(Audited.report(client, undefined, found), Effect.die(found[0]))
+    : Effect.andThen(Audited.report(client, undefined, found), Effect.die(found[0]))
 }
 
 /** The result of a schema, unless that fails, throws or runs effects. */
 const atOnce = <A, R>(run: () => Effect.Effect<A, unknown, R>): A | undefined => {
   try {
     const result = Fibers.resultOf(run())
-    return result && Either.getOrUndefined(result)
+    return result && Result.getOrUndefined(result)
   } catch {
     return undefined
   }

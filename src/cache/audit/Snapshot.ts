@@ -3,7 +3,7 @@
  * object may fill in by itself when it is read, such as a cached hash.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Equal from "effect/Equal"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
@@ -45,7 +45,7 @@ const isCollection = (part: object): part is Iterable<unknown> =>
     !isWrapper(part) &&
     !(part instanceof Error))
 
-const isWrapper = (part: unknown): boolean => Option.isOption(part) || Either.isEither(part)
+const isWrapper = (part: unknown): boolean => Option.isOption(part) || Result.isResult(part)
 
 /**
  * Whether an object without a class has only data. Any function may keep a cache in such an object, as those of

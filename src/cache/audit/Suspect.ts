@@ -75,7 +75,7 @@ const contentOf = <A, E, R>(
   if (exit === undefined) return Effect.succeed({ _tag: "Absence", json: null })
   if (Exit.isSuccess(exit))
     return Effect.map(entries.encode(key, exit.value), (json) => ({ _tag: "Value", json: JsonValue.copy(json) }))
-  const error = Cause.failureOption(exit.cause)
+  const error = Cause.findErrorOption(exit.cause)
   const cached = Option.isSome(error) ? settings.failures?.encode(key, error.value) : undefined
   if (cached === undefined) return Effect.succeed({ _tag: "Error", json: null })
   return Effect.map(cached, (json) =>

@@ -1,7 +1,7 @@
 /** Compares a key or a value with what its encoded form decodes to, in order to find what the encoding has lost. */
 
 import * as Chunk from "effect/Chunk"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Equal from "effect/Equal"
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
@@ -45,7 +45,7 @@ export const find = (given: unknown, copy: unknown, isStrict = false): Path | un
   if (Equal.isEqual(given) && Equal.isEqual(copy) && given[Equal.symbol](copy)) return undefined
   // An Option or an Either is compared by its members, since its JSON would hide any `Redacted` inside it, and make the
   // order of a Set matter.
-  if (Option.isOption(given) || Either.isEither(given)) return inMembers(given, copy, isStrict)
+  if (Option.isOption(given) || Result.isResult(given)) return inMembers(given, copy, isStrict)
   if (Chunk.isChunk(given) && Chunk.isChunk(copy)) return inList([...given], [...copy], isStrict)
   // The members of a Date or a URL do not show its content.
   const isOpaque = Equal.isEqual(given) || namesOf(given).length === 0
@@ -81,7 +81,7 @@ const roughlySorted = (items: Iterable<unknown>): Array<unknown> => {
     const plain = parts.filter((part) => typeof part === "string" || typeof part === "number")
     return { item, hint: plain.sort().join() }
   })
-  return hinted.sort((one, other) => Order.string(one.hint, other.hint)).map(({ item }) => item)
+  return hinted.sort((one, other) => Order.String(one.hint, other.hint)).map(({ item }) => item)
 }
 
 const inAnyOrder = (given: Array<unknown>, unmatched: Array<unknown>, isStrict: boolean): Path | undefined => {

@@ -5,7 +5,7 @@
 
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
-import type { AST } from "effect/SchemaAST"
+import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaNodes from "./SchemaNodes.js"
 import type { Struct } from "./Shape.js"
 
@@ -13,11 +13,11 @@ import type { Struct } from "./Shape.js"
 type Ancestors = Map<object, object>
 
 /** The value with only what its schema declares. The declared parts stay as they are, whether they fit or not. */
-export const drop = <A>(ast: AST, value: A): A =>
+export const drop = <A>(ast: SchemaAST.AST, value: A): A =>
   // The type of a value comes from its schema, so it has no undeclared properties.
   fromPart(ast, value, new Map()) as A
 
-const fromPart = (ast: AST | undefined, value: unknown, ancestors: Ancestors): unknown => {
+const fromPart = (ast: SchemaAST.AST | undefined, value: unknown, ancestors: Ancestors): unknown => {
   if (ast === undefined || !SchemaNodes.isObject(value) || value instanceof Date) return value
   const shape = SchemaNodes.shape(ast)
   switch (shape._tag) {
@@ -80,7 +80,7 @@ const fromInstance = (struct: Struct, value: object, ancestors: Ancestors): obje
 }
 
 /** The first member of a union that accepts an object, or else the member that the object resembles most. */
-const nearestMember = (union: AST, value: object): AST | undefined => {
+const nearestMember = (union: SchemaAST.AST, value: object): SchemaAST.AST | undefined => {
   const members = SchemaNodes.members(union)
   const distances = members.map((member) => distanceTo(member, value))
   return (
@@ -95,7 +95,7 @@ const nearestMember = (union: AST, value: object): AST | undefined => {
 const far = Number.MAX_VALUE
 
 /** How badly an object matches a schema node, where 0 is the best match. A list is judged by the first object in it. */
-const distanceTo = (ast: AST | undefined, value: object): number => {
+const distanceTo = (ast: SchemaAST.AST | undefined, value: object): number => {
   if (ast === undefined) return Infinity
   const [shape, struct] = [SchemaNodes.shape(ast), SchemaNodes.struct(ast)]
   if (shape._tag === "Union") return Math.min(...shape.members.map((member) => distanceTo(member, value)))

@@ -3,11 +3,11 @@
  * and keeps the value out of error messages.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
-import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
+import * as SchemaIssue from "effect/SchemaIssue"
 import { maxDepth } from "../../core/model/JsonLosses.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Redaction from "../../core/telemetry/Redaction.js"
@@ -40,17 +40,17 @@ export const copy = (json: unknown, depth = maxDepth): unknown => {
 
 /** The result of a schema; the message of its error does not show the value. */
 export const withoutValue = <A, R>(
-  result: Effect.Effect<A, ParseResult.ParseError, R>,
+  result: Effect.Effect<A, Schema.SchemaError, R>,
   ast: SchemaAST.AST
-): Effect.Effect<A, ParseResult.ParseError, R> => {
+): Effect.Effect<A, Schema.SchemaError, R> => {
   const immediate = Fibers.resultOf(result)
   if (immediate === undefined) {
     return Effect.mapError(
-      Effect.catchAllDefect(result, (defect) => Effect.die(Redaction.thrownBySchema(defect))),
+      Effect.catchDefect(result, (defect) => Effect.die(Redaction.thrownBySchema(defect))),
       (error) => Redaction.withoutValue(error, ast)
     )
   }
-  return Either.isLeft(immediate) ? Fibers.fail(Redaction.withoutValue(immediate.left, ast)) : result
+  return Result.isFailure(immediate) ? Fibers.fail(Redaction.withoutValue(immediate.failure, ast)) : result
 }
 
 /**
@@ -58,13 +58,11 @@ export const withoutValue = <A, R>(
  * If a decoder of the user's throws, the effect dies.
  */
 export const decoder = <A, I, R>(
-  schema: Schema.Schema<A, I, R>
-): ((json: unknown) => Effect.Effect<A, ParseResult.ParseError, R>) => {
-  const decode = Schema.decodeUnknown(schema)
+  schema: Schema.Codec<A, I, R, R>
+): ((json: unknown) => Effect.Effect<A, Schema.SchemaError, R>) => {
+  const decode = Schema.decodeUnknownEffect(schema)
   const tooDeep = (json: unknown) =>
-    ParseResult.parseError(
-      new ParseResult.Type(schema.ast, json, `JSON nested more than ${maxDepth} levels deep is not decoded`)
-    )
+    new Schema.SchemaError(new SchemaIssue.InvalidValue({ message: `JSON nested more than ${maxDepth} levels deep is not decoded` }, json))
   return (json) => {
     try {
       if (isPlain(json, maxDepth)) return withoutValue(decode(json), schema.ast)
@@ -78,7 +76,7 @@ export const decoder = <A, I, R>(
 }
 
 /** {@link decoder} for a synchronous schema; none if the value does not decode. */
-export const decoderOption = <A, I>(schema: Schema.Schema<A, I>): ((json: unknown) => Option.Option<A>) => {
+export const decoderOption = <A, I>(schema: Schema.Codec<A, I>): ((json: unknown) => Option.Option<A>) => {
   const decode = Schema.decodeUnknownOption(schema)
   return (json) => {
     if (isPlain(json, maxDepth)) return decode(json)

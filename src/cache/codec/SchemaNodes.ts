@@ -1,11 +1,11 @@
 /** Helpers that inspect and copy a schema's nodes, for code that walks through a schema, or a value alongside it. */
-import type { AST } from "effect/SchemaAST"
+import type * as SchemaAST from "effect/SchemaAST"
 import type { List, Shape, Struct } from "./Shape.js"
 import { guardOf, shapeOf } from "./shapeOf.js"
 
 /** Keeps the answer of a function for each node. */
-export const memoized = <A>(make: (ast: AST) => A): ((ast: AST) => A) => {
-  const known = new WeakMap<AST, A>()
+export const memoized = <A>(make: (ast: SchemaAST.AST) => A): ((ast: SchemaAST.AST) => A) => {
+  const known = new WeakMap<SchemaAST.AST, A>()
   return (ast) => {
     const made = known.get(ast) ?? make(ast)
     known.set(ast, made)
@@ -32,12 +32,12 @@ export const mapped = <List extends ReadonlyArray<unknown>>(
   return items.every((item, at) => item === list[at]) ? list : (items as ReadonlyArray<unknown> as List)
 }
 
-export const shape: (ast: AST) => Shape = /* @__PURE__ */ memoized(shapeOf)
+export const shape: (ast: SchemaAST.AST) => Shape = /* @__PURE__ */ memoized(shapeOf)
 
 const guard = /* @__PURE__ */ memoized(guardOf)
 
 /** Whether a value has a node's type. A filter that throws refuses it. */
-export const accepts = (ast: AST, value: unknown): boolean => {
+export const accepts = (ast: SchemaAST.AST, value: unknown): boolean => {
   try {
     return guard(ast)(value)
   } catch {
@@ -46,13 +46,13 @@ export const accepts = (ast: AST, value: unknown): boolean => {
 }
 
 /** The members of a union, and of the unions among them. Any other node is its own only member. */
-export const members = (ast: AST): ReadonlyArray<AST> => {
+export const members = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   const own = shape(ast)
   return own._tag === "Union" ? own.members.flatMap(members) : [ast]
 }
 
 /** The nodes that describe the parts of a decoded value. */
-export const parts = (ast: AST): ReadonlyArray<AST> => {
+export const parts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   const own = shape(ast)
   if (own._tag === "Struct") return [...own.fields, ...own.records].map(({ type }) => type)
   if (own._tag === "List") return [...own.elements, ...own.rest]
@@ -61,19 +61,19 @@ export const parts = (ast: AST): ReadonlyArray<AST> => {
 }
 
 /** The struct that a node is, or that it has as its only parameter, as a class does. */
-export const struct = (ast: AST): Struct | undefined => {
+export const struct = (ast: SchemaAST.AST): Struct | undefined => {
   const own = shape(ast)
   if (own._tag === "Struct") return own
   const [only, ...others] = own._tag === "Declared" ? own.parameters : []
   return only === undefined || others.length > 0 ? undefined : struct(only)
 }
 
-export const typeOfItem = ({ elements, rest }: List, at: number, length: number): AST | undefined =>
+export const typeOfItem = ({ elements, rest }: List, at: number, length: number): SchemaAST.AST | undefined =>
   elements[at] ?? rest[Math.max(rest.length - (length - at), 0)]
 
 /** The properties of an object that a struct declares, each with its type. */
-export const properties = ({ fields, records }: Struct, value: object): ReadonlyMap<PropertyKey, AST> => {
-  const types = new Map<PropertyKey, AST>()
+export const properties = ({ fields, records }: Struct, value: object): ReadonlyMap<PropertyKey, SchemaAST.AST> => {
+  const types = new Map<PropertyKey, SchemaAST.AST>()
   for (const { name, type } of fields) if (name in value) types.set(name, type)
   for (const { parameter, type } of records) {
     for (const name of Object.keys(value)) {

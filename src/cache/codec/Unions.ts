@@ -4,13 +4,13 @@
  */
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
-import type { AST } from "effect/SchemaAST"
+import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaMessages from "../../core/telemetry/SchemaMessages.js"
 import * as SchemaNodes from "./SchemaNodes.js"
 
 type Path = ReadonlyArray<PropertyKey>
 
-const isText = (ast: AST): boolean => {
+const isText = (ast: SchemaAST.AST): boolean => {
   const shape = SchemaNodes.shape(ast)
   return shape._tag === "Literal" && typeof shape.literal === "string"
 }
@@ -20,7 +20,7 @@ const overlaps = /* @__PURE__ */ SchemaNodes.memoized((ast) => {
   const members = SchemaNodes.members(ast).filter((member) => SchemaNodes.shape(member)._tag !== "Literal")
   // A member without parts (a `Leaf`) may also decode a string literal of the same union: a schema for numbers in
   // strings decodes "all" as NaN.
-  const isBesideLiteral = (member: AST) =>
+  const isBesideLiteral = (member: SchemaAST.AST) =>
     SchemaNodes.shape(member)._tag === "Leaf" && SchemaNodes.members(ast).some(isText)
   if (members.length < 2) return members.some(isBesideLiteral)
   const all = members.map(SchemaNodes.struct).map((struct) => struct && SchemaNodes.discriminants(struct))
@@ -37,7 +37,7 @@ const hasOverlap = /* @__PURE__ */ SchemaNodes.memoized((ast) =>
  * Whether a schema has a union whose members may be taken for each other. The values of other schemas need no
  * comparison.
  */
-export const mayChange = (ast: AST): boolean => {
+export const mayChange = (ast: SchemaAST.AST): boolean => {
   try {
     return hasOverlap(ast)
   } catch {
@@ -50,14 +50,14 @@ export const mayChange = (ast: AST): boolean => {
  * The path of the first part that a union has dropped or given another type. `copy` is `value` after it was encoded and
  * decoded.
  */
-export const changedPart = (ast: AST, value: unknown, copy: unknown): Path | undefined =>
+export const changedPart = (ast: SchemaAST.AST, value: unknown, copy: unknown): Path | undefined =>
   mayChange(ast) ? compare([ast], value, copy, false) : undefined
 
 /**
  * Compares a value with its copy. It follows all members of a union at once, because trying one after the other takes
  * exponential time in a recursive schema.
  */
-const compare = (types: ReadonlyArray<AST>, value: unknown, copy: unknown, isInUnion: boolean): Path | undefined => {
+const compare = (types: ReadonlyArray<SchemaAST.AST>, value: unknown, copy: unknown, isInUnion: boolean): Path | undefined => {
   if (value === undefined || Object.is(value, copy)) return undefined
   if (!isInUnion && !types.some(hasOverlap)) return undefined
   const isDoubtful = isInUnion || types.some(overlaps)
@@ -66,7 +66,7 @@ const compare = (types: ReadonlyArray<AST>, value: unknown, copy: unknown, isInU
     SchemaNodes.isObject(value) &&
     SchemaNodes.isObject(copy) &&
     Object.getPrototypeOf(value) === Object.getPrototypeOf(copy)
-  const acceptsOnlyValue = (member: AST) =>
+  const acceptsOnlyValue = (member: SchemaAST.AST) =>
     SchemaNodes.accepts(member, value) && (copy === undefined || !SchemaNodes.accepts(member, copy))
   if (isDoubtful && !isAlike && members.some(acceptsOnlyValue)) return []
   if (!SchemaNodes.isObject(value) || !SchemaNodes.isObject(copy)) return undefined
@@ -82,9 +82,9 @@ const compare = (types: ReadonlyArray<AST>, value: unknown, copy: unknown, isInU
 /**
  * The properties or items of an object, each with its types in those members of the union that the object may match.
  */
-const partsOf = (members: ReadonlyArray<AST>, value: object) => {
-  const parts = new Map<PropertyKey, { readonly part: unknown; readonly types: ReadonlyArray<AST> }>()
-  const add = (name: PropertyKey, part: unknown, type: AST | undefined) => {
+const partsOf = (members: ReadonlyArray<SchemaAST.AST>, value: object) => {
+  const parts = new Map<PropertyKey, { readonly part: unknown; readonly types: ReadonlyArray<SchemaAST.AST> }>()
+  const add = (name: PropertyKey, part: unknown, type: SchemaAST.AST | undefined) => {
     if (type !== undefined) parts.set(name, { part, types: [...(parts.get(name)?.types ?? []), type] })
     return part
   }

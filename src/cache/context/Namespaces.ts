@@ -10,7 +10,7 @@ import * as Traversals from "./Traversals.js"
 export type { Namespace } from "./CurrentNamespace.js"
 
 /** The namespace in which a fiber reads. */
-export const ofReader = (fiber: Fiber.RuntimeFiber<unknown, unknown>): Namespace => {
+export const ofReader = (fiber: Fiber.Fiber<unknown, unknown>): Namespace => {
   const entered = local.of(fiber) ?? outside
   if (entered.owner === Owners.everybody || !Traversals.mayServeOthers(fiber)) return entered
   return entered.owner === Owners.nobody ? ambiguousOutside : ambiguous

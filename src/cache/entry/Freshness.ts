@@ -1,7 +1,7 @@
 /** Says whether an entry is fresh, stale or expired at a given time. */
 
-import * as Either from "effect/Either"
-import type { ParseError } from "effect/ParseResult"
+import * as Result from "effect/Result"
+import type * as Schema from "effect/Schema"
 import type { Settings } from "../options/Settings.js"
 import type { Found, StoredEntry } from "./EntryFormat.js"
 
@@ -11,7 +11,7 @@ export type Freshness =
   | { readonly _tag: "Stale"; readonly entry: StoredEntry }
   | { readonly _tag: "Failure"; readonly entry: StoredEntry }
   | { readonly _tag: "Absence"; readonly entry: StoredEntry }
-  | { readonly _tag: "Broken"; readonly error: ParseError }
+  | { readonly _tag: "Broken"; readonly error: Schema.SchemaError }
   /** The entry cannot be served. If it holds a value, a load gets it as the previous value. */
   | { readonly _tag: "Expired"; readonly entry: StoredEntry | undefined }
 
@@ -29,8 +29,8 @@ export const of = (
   { refreshAhead, staleFor }: Pick<Settings<never>, "refreshAhead" | "staleFor">,
   random = 1
 ): Freshness => {
-  if (Either.isLeft(found.entry)) return { _tag: "Broken", error: found.entry.left }
-  const stored = found.entry.right
+  if (Result.isFailure(found.entry)) return { _tag: "Broken", error: found.entry.failure }
+  const stored = found.entry.success
   // An entry that `keepStale` has ended is stale at once, even if its writer's clock is ahead of this one.
   const entry =
     Number.isFinite(found.staleSince) || stored.isKept === true

@@ -83,7 +83,7 @@ const besideOthers = Effect.fnUntraced(function* (
   return writes.map((write): Write => {
     const json = read.get(write.key)
     const others = othersIn(
-      json?._tag === "Right" && json.right._tag === "Hit" ? json.right.value : null,
+      json?._tag === "Success" && json.success._tag === "Hit" ? json.success.value : null,
       version,
       oldest
     )
@@ -126,4 +126,4 @@ export const store = (
   )
 }
 
-const isTooLarge = (answer: KeyResult<Written> | undefined) => answer?._tag === "Right" && answer.right === "TOO_LARGE"
+const isTooLarge = (answer: KeyResult<Written> | undefined) => answer?._tag === "Success" && answer.success === "TOO_LARGE"

@@ -6,7 +6,7 @@ import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import * as FiberId from "effect/FiberId"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import type { Backend, Doubt } from "../../core/backend/Backend.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Frame, Framed } from "../context/Frames.js"
@@ -44,7 +44,7 @@ export interface Asker {
    * share a lookup that a near cache may answer.
    */
   readonly caller: {
-    readonly fiber: Fiber.RuntimeFiber<unknown, unknown>
+    readonly fiber: Fiber.Fiber<unknown, unknown>
     readonly clock: Clock.Clock
     readonly loads: ReadonlyArray<unknown>
   }
@@ -149,7 +149,7 @@ export interface WaitList {
   /** The callers wait on this `Deferred`. If they are woken before the flight ends, a new one replaces it. */
   ended: Deferred.Deferred<void>
   /** The timer fiber that wakes the waiting callers when the load counts as hung. */
-  alarm: { fiber: Fiber.RuntimeFiber<void> | undefined } | undefined
+  alarm: { fiber: Fiber.Fiber<void> | undefined } | undefined
   /** The number of waiting callers that had joined before the work began. */
   early: number
   readonly waiters: Set<Waiter>
@@ -180,7 +180,7 @@ export const owned = (flight: Flight): OwnedFlight => flight as OwnedFlight
 export const waitListOf = (flight: Flight): WaitList => {
   const own = owned(flight)
   own.waitList ??= {
-    ended: Deferred.unsafeMake(FiberId.none),
+    ended: Deferred.makeUnsafe(),
     alarm: undefined,
     early: 0,
     waiters: new Set(),
@@ -214,8 +214,8 @@ export const wake = (flight: OwnedFlight, reason: Wake): void => {
   if (waitList === undefined || waitList.waiters.size === 0) return
   if (flight.wokenBy !== "value") flight.wokenBy = reason
   const { ended } = waitList
-  waitList.ended = Deferred.unsafeMake(FiberId.none)
-  Deferred.unsafeDone(ended, Exit.void)
+  waitList.ended = Deferred.makeUnsafe()
+  Lacking.doneLater(ended, Exit.void)
 }
 
 /** Whether a caller who has joined a load late still waits for it. */

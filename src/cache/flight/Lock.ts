@@ -17,6 +17,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
+import * as Latch from "effect/Latch"
 import type { Backend, Read } from "../../core/backend/Backend.js"
 import * as Batch from "../../core/backend/Batch.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
@@ -107,7 +108,7 @@ const make = (backend: Backend, key: string, { lease }: LockSettings): Lock => {
       return after._tag === "Miss" || isOwn(after)
     }),
     releasing: (work) => {
-      const ended = Effect.unsafeMakeLatch()
+      const ended = Latch.makeUnsafe()
       // The releasing fiber starts before the work: a closing client interrupts background loads without waiting for
       // their end.
       const later = Effect.flatMap(Fibers.stay(ended.await), () => (added ? release : Effect.void))

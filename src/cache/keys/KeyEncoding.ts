@@ -34,7 +34,7 @@ const asInText = (part: unknown): unknown =>
 /**
  * Makes the encoder of keys. It throws if a key does not fit the schema, or if its encoded form has lost a part of it.
  */
-export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) => {
+export const make = <K, I>(given: Schema.Codec<K, I>): ((id: K) => Encoded<K>) => {
   let encode: ((id: K) => Encoded<K>) | undefined
   return (id) => {
     // A suspended schema may not be declared yet when a store is made.
@@ -43,18 +43,18 @@ export const make = <K, I>(given: Schema.Schema<K, I>): ((id: K) => Encoded<K>) 
   }
 }
 
-const encoderOf = <K, I>(schema: Schema.Schema<K, I>): ((id: K) => Encoded<K>) => {
+const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) => {
   const encode = (id: K, onExcessProperty: OnExcess) =>
-    Effect.runSyncExit(SafeDecode.withoutValue(Schema.encode(schema)(id, { onExcessProperty }), schema.ast))
+    Effect.runSyncExit(SafeDecode.withoutValue(Schema.encodeEffect(schema)(id, { onExcessProperty }), schema.ast))
 
   // A schema passes some parts through as they are, which the copy must not share with the original.
   const decode = (encoded: unknown, onExcessProperty: OnExcess) =>
     Effect.runSyncExit(
-      Effect.suspend(() => Schema.decodeUnknown(schema)(KeyCopy.plain(encoded, asInText), { onExcessProperty }))
+      Effect.suspend(() => Schema.decodeUnknownEffect(schema)(KeyCopy.plain(encoded, asInText), { onExcessProperty }))
     )
 
   const encodesTo = (id: K, text: string) => {
-    const same = Effect.runSyncExit(Effect.map(Schema.encode(schema)(id), (encoded) => KeyText.of(encoded) === text))
+    const same = Effect.runSyncExit(Effect.map(Schema.encodeEffect(schema)(id), (encoded) => KeyText.of(encoded) === text))
     return Exit.isSuccess(same) && same.value
   }
 

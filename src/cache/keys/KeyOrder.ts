@@ -30,7 +30,7 @@ interface Trial {
 
 const trialOf = (list: List): Trial => {
   const texts = list.map((item) => ({ item, text: KeyText.json(item) }))
-  texts.sort((one, other) => Order.string(one.text, other.text))
+  texts.sort((one, other) => Order.String(one.text, other.text))
   return { list, given: list.slice(), sorted: texts.map(({ item }) => item) }
 }
 

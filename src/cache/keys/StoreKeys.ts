@@ -1,7 +1,7 @@
 /** The keys of a store, as texts in the cluster. Equal keys have one text, and different keys never do. */
 
 import * as Schema from "effect/Schema"
-import type { AST } from "effect/SchemaAST"
+import type * as SchemaAST from "effect/SchemaAST"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import { illegal, kindOf } from "../../core/model/shown.js"
 import { shapeOf } from "../codec/shapeOf.js"
@@ -50,7 +50,7 @@ export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
  * and need not pass the schema's filters. Any other key is encoded. It throws if the encoding fails, or loses something
  * of the key: another key would then get this key's value.
  */
-export const make = <K, I>(prefix: string, schema: Schema.Schema<K, I>): ((id: K) => Fixed<K>) => {
+export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K) => Fixed<K>) => {
   const encode = KeyEncoding.make(schema)
   const hasKinds = isUnion(schema.ast)
   const isPlainList = isListOfPlain(schema.ast)
@@ -105,8 +105,8 @@ const isUnion = (ast: { readonly _tag: string }): boolean =>
   ast._tag === "Refinement" ? isUnion(Reflect.get(ast, "from")) : ast._tag === "Union"
 
 /** Whether a schema is a tuple of strings and numbers, and transforms none. Effect 4 has a transformation as `encoding`. */
-const isListOfPlain = (ast: AST): boolean => {
-  const is = (node: AST, tags: RegExp): boolean =>
+const isListOfPlain = (ast: SchemaAST.AST): boolean => {
+  const is = (node: SchemaAST.AST, tags: RegExp): boolean =>
     String(node._tag) === "Refinement"
       ? is(Reflect.get(node, "from"), tags)
       : tags.test(node._tag) && Reflect.get(node, "encoding") === undefined

@@ -32,7 +32,7 @@ export interface LocalPath {
    * The one entrance. It gives true once every write from before the running fiber's read has been reported, and false
    * if that read must take the shared path.
    */
-  enter<A, R>(use: Use<A, R>, fiber: Fiber.RuntimeFiber<unknown, unknown>): Effect.Effect<boolean>
+  enter<A, R>(use: Use<A, R>, fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<boolean>
   find<A, R>(use: Use<A, R>, key: string): Found | Miss
   /**
    * Starts the watch of a load. `known` has the keys of the tags that it has so far, and may grow. If this process

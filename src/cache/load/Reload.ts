@@ -26,7 +26,7 @@ export const joinOrStart = <A, E, R>(
 ): Effect.Effect<Joined | undefined, never, R> =>
   call.flights.joinOr(call, old, "refresh", (): Effect.Effect<Joined | undefined, never, R> => {
     const { backend, caller, settings } = call
-    const servedFor = old.previous.expiresAt + settings.staleFor - caller.clock.unsafeCurrentTimeMillis()
+    const servedFor = old.previous.expiresAt + settings.staleFor - caller.clock.currentTimeMillisUnsafe()
     const [joinableFor, limit] = [Math.max(servedFor, patience), Load.backgroundLimit]
     const permit = ReloadLimit.acquire(call, old, Math.min(joinableFor, limit))
     if (permit === undefined) return Effect.succeed(undefined)
@@ -51,7 +51,7 @@ const unlessLocked = <A, E, R>(
   const newer = (verdict: Verdict<A, E>): Option.Option<LoadResult<A, E>> => {
     if (verdict._tag !== "Hit" && verdict._tag !== "Failure") return Option.none()
     const { entry } = verdict.found
-    const isNewer = entry._tag === "Right" && entry.right.expiresAt !== previous?.expiresAt
+    const isNewer = entry._tag === "Success" && entry.success.expiresAt !== previous?.expiresAt
     return isNewer ? Option.some(verdict.found) : Option.none()
   }
   const lookup = Effect.map(Load.lookAgain(call, key), newer)

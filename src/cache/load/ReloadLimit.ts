@@ -2,7 +2,7 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as FiberId from "effect/FiberId"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import * as ClientContext from "../../core/backend/ClientContext.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import { Lru } from "../../core/runtime/Lru.js"
@@ -28,14 +28,14 @@ class Batch {
   /** When the last of the keys' reloads is taken for hung, by the monotonic clock. */
   hungAt = -Infinity
   readonly #unready = new Set<Permit>()
-  readonly #allReady = Deferred.unsafeMake<void>(FiberId.none)
+  readonly #allReady = Deferred.makeUnsafe<void>()
 
   add(hungAt: number, onRelease: Permit["release"]): Permit {
     const arrive = () => {
-      if (this.#unready.delete(permit) && this.#unready.size === 0) Deferred.unsafeDone(this.#allReady, Exit.void)
+      if (this.#unready.delete(permit) && this.#unready.size === 0) Lacking.doneLater(this.#allReady, Exit.void)
     }
     const permit: Permit = {
-      ready: Effect.zipRight(Effect.sync(arrive), Deferred.await(this.#allReady)),
+      ready: Effect.andThen(Effect.sync(arrive), Deferred.await(this.#allReady)),
       release: (hasFailed) => {
         arrive()
         if (this.permits.delete(permit)) onRelease(hasFailed)

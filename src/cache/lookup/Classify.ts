@@ -1,8 +1,8 @@
 /** The first step of a lookup: it says what a server's reply means to a call, and decodes the entry that answers it. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
-import type { ParseError } from "effect/ParseResult"
+import type * as Schema from "effect/Schema"
 import type { CommandError } from "../../core/backend/Backend.js"
 import { originOf } from "../../core/backend/Origins.js"
 import * as JsonValue from "../../core/model/JsonValue.js"
@@ -57,19 +57,19 @@ export const ofError = <A, E, R>(
 
 const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Meaning<A, E, R> => {
   const { asked, backend, caller, settings } = call
-  const databases = Either.isRight(found.entry) ? found.entry.right.databases : undefined
+  const databases = Result.isSuccess(found.entry) ? found.entry.success.databases : undefined
   // The load does not get another database's value as the previous one either.
   if (databases !== undefined && Databases.isForeign(backend.context, databases, found.isInvalidated))
     return unusable(found, reasonOfEnded({ ...found, isInvalidated: true }))
   // An entry from before a corrected declaration has missed the changes of the rows that it lacks.
   if (
-    found.entry._tag === "Right" &&
-    settings.query?.isCovered(found.entry.right.tags, asked.idOf(found.key)) === false
+    found.entry._tag === "Success" &&
+    settings.query?.isCovered(found.entry.success.tags, asked.idOf(found.key)) === false
   )
     return unusable(found, "version")
   const { way } = asked
   const reloads = way === "one" || way === "many"
-  const now = caller.clock.unsafeCurrentTimeMillis()
+  const now = caller.clock.currentTimeMillisUnsafe()
   const freshness = Freshness.of(found, now, reloads ? settings : Freshness.withoutReloads, random)
   switch (freshness._tag) {
     case "Fresh":
@@ -94,7 +94,7 @@ const ofEntry = <A, E, R>(call: Call<A, E, R>, found: Found, random: number): Me
 /** Why an entry has ended. */
 export const reasonOfEnded = (found: Found): MissReason => {
   const { compared, entry } = found
-  if (Either.isRight(entry) && entry.right._tag === "Failure" && entry.right.expiresAt === nothing.expiresAt)
+  if (Result.isSuccess(entry) && entry.success._tag === "Failure" && entry.success.expiresAt === nothing.expiresAt)
     return "version"
   const isUnread = (key: string) => {
     const state = compared?.states.get(key)
@@ -107,7 +107,7 @@ export const reasonOfEnded = (found: Found): MissReason => {
   return tagKeys.some(isUnapplied) ? "unapplied" : reasonOfOld(found)
 }
 
-const undecodable = <A, E, R>({ settings }: Call<A, E, R>, found: Found, error: ParseError): Miss<never> => ({
+const undecodable = <A, E, R>({ settings }: Call<A, E, R>, found: Found, error: Schema.SchemaError): Miss<never> => ({
   ...unusable(found, "undecodable"),
   error: settings.onDecodeError === "fail" ? error : undefined
 })
@@ -134,7 +134,7 @@ const ofValue = <A, E, R>(
   if (slot?.store === call.entries.decode) return served(call, found, _tag, slot.value as A, reloaded)
   const decoded = decode(call.entries, found, entry)
   const result = Fibers.resultOf(decoded)
-  if (result !== undefined && Either.isRight(result)) return served(call, found, _tag, result.right, reloaded)
+  if (result !== undefined && Result.isSuccess(result)) return served(call, found, _tag, result.success, reloaded)
   const onSuccess = (value: A) => served(call, found, _tag, value, reloaded)
   return call.settings.onDecodeError === "fail"
     ? Effect.match(decoded, { onSuccess, onFailure: (error) => undecodable(call, found, error) })
@@ -159,14 +159,14 @@ const decode = <A, R>(
   entries: Entries<A, R>,
   { decoded }: Found,
   { json }: StoredEntry
-): Effect.Effect<A, ParseError, R> => {
+): Effect.Effect<A, Schema.SchemaError, R> => {
   const value = entries.decode(json)
   // A schema that runs effects may decode differently for each caller, so only a value that is there at once is shared.
   const result = decoded === undefined ? undefined : Fibers.resultOf(value)
-  if (decoded !== undefined && result !== undefined && Either.isRight(result)) {
-    JsonValue.freezeData(result.right)
-    if (decoded.makeRoom?.(result.right) !== false)
-      Object.assign(decoded, { store: entries.decode, value: result.right })
+  if (decoded !== undefined && result !== undefined && Result.isSuccess(result)) {
+    JsonValue.freezeData(result.success)
+    if (decoded.makeRoom?.(result.success) !== false)
+      Object.assign(decoded, { store: entries.decode, value: result.success })
   }
   return value
 }
@@ -175,7 +175,7 @@ const decode = <A, R>(
  * Turns a decoding failure into `None`. A transparent store (`GhostDB.store`) also logs it, since such a store reads
  * only entries of its own schema version, which ought to decode.
  */
-const orNone = <A, E, R, B>({ backend, entries }: Call<A, E, R>, decoded: Effect.Effect<B, ParseError, R>) =>
+const orNone = <A, E, R, B>({ backend, entries }: Call<A, E, R>, decoded: Effect.Effect<B, Schema.SchemaError, R>) =>
   ValueCodec.orNone(
     entries.isTransparent ? RoundTrip.warnIfUnreadable(backend.context, entries.name.text, decoded) : decoded
   )

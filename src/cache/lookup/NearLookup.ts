@@ -22,7 +22,7 @@ const none: Held = []
 /** Asks memory for keys, and goes on with its replies. `fiber` is the running one. */
 export const consult = <A, E, R, B, F, S>(
   call: Call<A, E, R>,
-  fiber: Fiber.RuntimeFiber<unknown, unknown>,
+  fiber: Fiber.Fiber<unknown, unknown>,
   keys: ReadonlyArray<string>,
   next: (held: Held, options: ReadOptions) => Effect.Effect<B, F, S>
 ): Effect.Effect<B, F, S> => {

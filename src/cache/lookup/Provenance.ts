@@ -1,20 +1,20 @@
 /** Tells from a finished call where its value came from. */
 import * as Duration from "effect/Duration"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import type { Call } from "./Call.js"
 import type { LookupResult } from "./LookupResult.js"
 
 export const resultOf = <A, E, R>(call: Call<A, E, R>, value: A): LookupResult<A> => {
   const { answeredBy, isStale } = call
-  const now = call.caller.clock.unsafeCurrentTimeMillis()
-  if (answeredBy?._tag !== "Found" || Either.isLeft(answeredBy.entry)) {
+  const now = call.caller.clock.currentTimeMillisUnsafe()
+  if (answeredBy?._tag !== "Found" || Result.isFailure(answeredBy.entry)) {
     const expiresAt = answeredBy?._tag === "Loaded" ? answeredBy.expiresAt : undefined
     const [[reason], [notStored]] = [call.missReasons, call.notStoredReasons]
     const reasons = { ...(reason && { reason }), ...(notStored && { notStored }) }
     return { value, outcome: "miss", age: known(0), timeLeft: known((expiresAt ?? Infinity) - now), ...reasons }
   }
-  const { expiresAt, loadedAt } = answeredBy.entry.right
+  const { expiresAt, loadedAt } = answeredBy.entry.success
   return {
     value,
     outcome: isStale ? "stale" : "hit",

@@ -11,7 +11,7 @@ import { shown } from "../../core/model/shown.js"
  * @category errors
  * @since 0.1.0
  */
-export class LoadTimeout extends Schema.TaggedError<LoadTimeout>("effect-ghostdb/LoadTimeout")("LoadTimeout", {
+export class LoadTimeout extends Schema.TaggedError<LoadTimeout>()("LoadTimeout", {
   /** The key, with the store's prefix. */
   key: Schema.String,
   /** Milliseconds that the caller has waited. */

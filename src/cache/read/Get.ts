@@ -1,8 +1,8 @@
 /** `get` and `getMany` of a store. They load nothing, so they answer only with values that are fresh. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
-import type { ParseError } from "effect/ParseResult"
+import type * as Schema from "effect/Schema"
 import type { CommandError } from "../../core/backend/Backend.js"
 import * as Eager from "../../core/runtime/Eager.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -12,7 +12,7 @@ import * as Lookup from "../lookup/Lookup.js"
 import * as NearLookup from "../lookup/NearLookup.js"
 import { errorReply, type Reply, type Verdict } from "../lookup/Verdict.js"
 
-type GetError = CommandError | ParseError
+type GetError = CommandError | Schema.SchemaError
 
 type Got<A, R> = Effect.Effect<Option.Option<A>, GetError, R>
 
@@ -43,14 +43,14 @@ const resultOf = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): Got<A, 
 export const many = <A, E, R>(
   call: Call<A, E, R>,
   keys: ReadonlyArray<string>
-): Effect.Effect<ReadonlyArray<Either.Either<Option.Option<A>, GetError>>, never, R> =>
+): Effect.Effect<ReadonlyArray<Result.Result<Option.Option<A>, GetError>>, never, R> =>
   Effect.flatMap(Lookup.many(call, keys), (verdicts) => {
     const missing = verdicts.filter((verdict) => verdict._tag === "Miss").filter(({ error }) => error === undefined)
     return Eager.map(Lookup.reportOutages(call, missing), () =>
       verdicts.map((verdict) =>
         verdict._tag === "Miss" && verdict.error !== undefined
-          ? Either.left(verdict.error)
-          : Either.right(valueOf(verdict))
+          ? Result.fail(verdict.error)
+          : Result.succeed(valueOf(verdict))
       )
     )
   })

@@ -18,7 +18,7 @@ export interface Hold {
    * Whether a fiber is part of the write. Such a fiber may begin further writes while the client closes. If it
    * closes the client itself, closing does not wait for this hold.
    */
-  readonly includes?: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
+  readonly includes?: (fiber: Fiber.Fiber<unknown, unknown>) => boolean
 }
 
 /**
@@ -47,7 +47,7 @@ export class Holds {
   }
 
   /** Whether a fiber is part of a write that has a hold. */
-  includes(fiber: Fiber.RuntimeFiber<unknown, unknown>): boolean {
+  includes(fiber: Fiber.Fiber<unknown, unknown>): boolean {
     for (const hold of this.#open) if (hold.includes?.(fiber) === true) return true
     return false
   }
@@ -86,7 +86,7 @@ export class Holds {
       return Effect.gen(function* () {
         while (!isLate && !isFree()) {
           yield* free
-          for (let turn = 0; turn < turns; turn++) yield* Effect.yieldNow()
+          for (let turn = 0; turn < turns; turn++) yield* Effect.yieldNow
         }
         clearTimeout(timer)
       })

@@ -6,10 +6,11 @@
 import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
+import * as SchemaGetter from "effect/SchemaGetter"
 import type { Backend, Read } from "../../core/backend/Backend.js"
 import * as Batch from "../../core/backend/Batch.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
@@ -44,9 +45,9 @@ export interface Report {
 }
 
 /** COMPAT(0.3.0, data): A count of audits, which is 0 for the reports of that release. */
-const countOrNone = Schema.optionalWith(Schema.Finite, { nullable: true, default: () => 0 })
+const countOrNone = Schema.optional(Schema.NullOr(Schema.Finite)).pipe(Schema.decodeTo(Schema.Finite, { decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 0)), encode: SchemaGetter.passthroughSubtype() }), Schema.withConstructorDefault(Effect.sync(() => 0)))
 
-const Reasons = Schema.Record({ key: Schema.String, value: Schema.Finite })
+const Reasons = Schema.Record(Schema.String, Schema.Finite)
 
 const Numbers = Schema.Struct({
   store: Schema.String,
@@ -90,7 +91,7 @@ const listed = (backend: Backend) =>
 const reportsOf = Effect.fnUntraced(function* (backend: Backend, processes: ReadonlyArray<string>) {
   const found = yield* backend.getMany([...new Set(processes)].map(ReservedKeys.report), latest)
   const now = yield* Clock.currentTimeMillis
-  const reports = found.map((one) => (Either.isRight(one) ? decodeReport(valueOf(one.right)) : Option.none()))
+  const reports = found.map((one) => (Result.isSuccess(one) ? decodeReport(valueOf(one.success)) : Option.none()))
   return Arr.getSomes(reports).filter(({ until }) => now < until)
 })
 

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Schema from "effect/Schema"
-import type { AST } from "effect/SchemaAST"
+import type * as SchemaAST from "effect/SchemaAST"
 import * as misuse from "../../core/model/misuse.js"
 import { refuseOldSchema } from "../../core/model/oldSchema.js"
 import { illegal } from "../../core/model/shown.js"
@@ -21,7 +21,7 @@ export interface Arguments {
 }
 
 /** The cast is safe, because the signatures of cached functions let the schema need no services. */
-const encoderOf = (list: unknown) => KeyEncoding.make(list as Schema.Schema<Args, unknown>)
+const encoderOf = (list: unknown) => KeyEncoding.make(list as Schema.Codec<Args, unknown>)
 
 const schemaOf = (args: unknown) => {
   refuseOldSchema(args)
@@ -32,7 +32,7 @@ const schemaOf = (args: unknown) => {
 const single = (args: unknown): Arguments => ({
   arity: 1,
   isList: false,
-  encode: encoderOf(Schema.Tuple(schemaOf(args)))
+  encode: encoderOf(Schema.Tuple([schemaOf(args)]))
 })
 
 /** The arguments of a schema that is itself a tuple or an array; otherwise undefined. */
@@ -51,7 +51,7 @@ export const ofCachedFunction = (args: unknown): Arguments => {
 }
 
 /** Whether a node's values are arrays. A declared type, such as that of `Schema.Data`, is asked with a sample. */
-const hasArrays = (ast: AST): boolean => {
+const hasArrays = (ast: SchemaAST.AST): boolean => {
   const shape = SchemaNodes.shape(ast)
   if (shape._tag !== "Declared" || shape.parameters.length === 0) return shape._tag === "List"
   const sample = Object.assign([], { [Equal.symbol]: () => false })

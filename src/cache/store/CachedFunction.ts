@@ -28,7 +28,7 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
    *
    * let runs = 0
    * const render = GhostDB.memoize("page", (path: string) => Effect.sync(() => `${path}, run ${++runs}`), {
-   *   args: Schema.Tuple(Schema.String),
+   *   args: Schema.Tuple([Schema.String]),
    *   schema: Schema.String,
    *   ttl: "1 hour"
    * })
@@ -49,7 +49,7 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
    *
    * let title = "Welcome"
    * const render = GhostDB.memoize("page", (path: string) => Effect.sync(() => `${path}: ${title}`), {
-   *   args: Schema.Tuple(Schema.String),
+   *   args: Schema.Tuple([Schema.String]),
    *   schema: Schema.String,
    *   ttl: "1 hour"
    * })
@@ -72,7 +72,7 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
    *
    * let runs = 0
    * const render = GhostDB.memoize("page", (path: string) => Effect.sync(() => `${path}, run ${++runs}`), {
-   *   args: Schema.Tuple(Schema.String),
+   *   args: Schema.Tuple([Schema.String]),
    *   schema: Schema.String,
    *   ttl: "1 hour"
    * })
@@ -93,7 +93,7 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
    *
    * let runs = 0
    * const render = GhostDB.memoize("page", (path: string) => Effect.sync(() => `${path}, run ${++runs}`), {
-   *   args: Schema.Tuple(Schema.String),
+   *   args: Schema.Tuple([Schema.String]),
    *   schema: Schema.String,
    *   ttl: "1 hour"
    * })
@@ -113,7 +113,7 @@ export interface CachedFunction<Self, P extends ReadonlyArray<unknown>, A, E = n
    * import { GhostDB } from "effect-ghostdb"
    *
    * const render = GhostDB.memoize("page", (path: string) => Effect.succeed(`<h1>${path}</h1>`), {
-   *   args: Schema.Tuple(Schema.String),
+   *   args: Schema.Tuple([Schema.String]),
    *   schema: Schema.String,
    *   ttl: "1 hour"
    * })

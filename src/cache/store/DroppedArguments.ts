@@ -25,7 +25,7 @@ export const warning = <Self, A, E, R>(
   if (declared <= arity) return call
   return (...given) =>
     given.slice(arity, declared).some((arg) => arg !== undefined)
-      ? Effect.zipRight(warn, call(...given))
+      ? Effect.andThen(warn, call(...given))
       : call(...given)
 }
 

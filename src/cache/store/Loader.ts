@@ -105,6 +105,6 @@ const pairsOf = <K, A, E, R>(
 }
 
 const isRecord = <A>(values: unknown): values is { readonly [key: string]: A } =>
-  Predicate.isRecord(values) &&
+  Predicate.isObject(values) &&
   !Predicate.isIterable(values) &&
   [Object.prototype, null].includes(Object.getPrototypeOf(values))

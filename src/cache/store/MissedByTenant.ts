@@ -3,7 +3,7 @@
  * session is such an entry if it is read before its tenant is known, and it would survive the logout.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as ClientContext from "../../core/backend/ClientContext.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
@@ -36,7 +36,7 @@ export const check = (backend: Backend, store: string, keys: ReadonlyArray<strin
   // A near cache must not keep these misses, or a later read of such a key would be answered with the kept miss.
   const options = { strict: true, holdFor: 0 } as const
   return Effect.flatMap(WithReadTimeout.within(backend, readTimeout).getMany(outside, options), (reads) => {
-    if (!reads.some((read) => Either.isRight(read) && read.right._tag === "Hit")) return Effect.void
+    if (!reads.some((read) => Result.isSuccess(read) && read.success._tag === "Hit")) return Effect.void
     storesOf(backend.context).set(store, true)
     return Warnings.missedOutside(backend.context, store)
   })

@@ -1,10 +1,10 @@
 /** A store as its users see it. `Store` makes one. */
 
 import type * as Effect from "effect/Effect"
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import type * as Option from "effect/Option"
-import type { ParseError } from "effect/ParseResult"
 import type * as Types from "effect/Types"
+import type * as Schema from "effect/Schema"
 import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.js"
 import type { DeleteResult, StoreResult } from "../../core/model/GhostDBService.js"
 import type { DurationLike, ShortText, Ttl } from "../../core/model/Ttl.js"
@@ -84,7 +84,7 @@ export type Invalidating<Self = never> = <A, E, R>(write: Effect.Effect<A, E, R>
 export interface StoreOf<
   Self,
   A,
-  E extends ParseError = ParseError,
+  E extends Schema.SchemaError = Schema.SchemaError,
   R = never,
   X extends Expiry = "server",
   G = never,
@@ -134,7 +134,7 @@ export interface StoreOf<
    */
   readonly put: StoreWrite<
     A,
-    Effect.Effect<StoreResult, NoMoreServers | KE | ParseError, Self | R>,
+    Effect.Effect<StoreResult, NoMoreServers | KE | Schema.SchemaError, Self | R>,
     W,
     K,
     PutOptions<A, X, K>
@@ -158,7 +158,7 @@ export interface StoreOf<
    */
   readonly add: StoreWrite<
     A,
-    Effect.Effect<StoreResult, NoMoreServers | KE | ParseError, Self | R>,
+    Effect.Effect<StoreResult, NoMoreServers | KE | Schema.SchemaError, Self | R>,
     W,
     K,
     PutOptions<A, X, K>
@@ -257,7 +257,7 @@ export interface StoreOf<
    * {@link StoreOf.get} for many keys, as one operation: each key's result, or its error, in the order of the keys.
    *
    * @example
-   * import { Effect, Either, Option, Schema } from "effect"
+   * import { Effect, Result, Option, Schema } from "effect"
    * import { GhostDB } from "effect-ghostdb"
    *
    * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
@@ -265,13 +265,13 @@ export interface StoreOf<
    * const program = Effect.gen(function* () {
    *   yield* prices.put("tea", 3)
    *   const results = yield* prices.getMany(["tea", "milk"])
-   *   const shown = [...results.values()].map(Either.match({ onLeft: () => "failed", onRight: Option.getOrNull }))
+   *   const shown = [...results.values()].map(Result.match({ onFailure: () => "failed", onSuccess: Option.getOrNull }))
    *   console.log(shown) // [ 3, null ]
    * })
    */
   readonly getMany: (
     keys: Iterable<K>
-  ) => Effect.Effect<ReadonlyMap<K, Either.Either<Option.Option<A>, OE | KE | E>>, never, Self | R>
+  ) => Effect.Effect<ReadonlyMap<K, Result.Result<Option.Option<A>, OE | KE | E>>, never, Self | R>
   /**
    * {@link StoreOf.getMany}, but only the keys that have a value. Fails as a whole with the first key's error.
    *
@@ -292,19 +292,19 @@ export interface StoreOf<
    * for a key is stored.
    *
    * @example
-   * import { Effect, Either, Schema } from "effect"
+   * import { Effect, Result, Schema } from "effect"
    * import { GhostDB } from "effect-ghostdb"
    *
    * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
    *
    * const program = Effect.gen(function* () {
    *   const results = yield* prices.putMany([["tea", 3], ["milk", 2]], { ttl: "10 minutes" })
-   *   console.log([...results.values()].map(Either.getOrNull)) // [ 'STORED', 'STORED' ]
+   *   console.log([...results.values()].map(Result.getOrNull)) // [ 'STORED', 'STORED' ]
    * })
    */
   readonly putMany: StoreWriteMany<
     A,
-    Effect.Effect<ReadonlyMap<K, Either.Either<StoreResult, NoMoreServers | KE | ParseError>>, never, Self | R>,
+    Effect.Effect<ReadonlyMap<K, Result.Result<StoreResult, NoMoreServers | KE | Schema.SchemaError>>, never, Self | R>,
     W,
     K,
     PutOptions<A, X, K>
@@ -313,7 +313,7 @@ export interface StoreOf<
    * {@link StoreOf.add} for many keys, as one operation: each key's result, or its error.
    *
    * @example
-   * import { Effect, Either, Schema } from "effect"
+   * import { Effect, Result, Schema } from "effect"
    * import { GhostDB } from "effect-ghostdb"
    *
    * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
@@ -321,12 +321,12 @@ export interface StoreOf<
    * const program = Effect.gen(function* () {
    *   yield* prices.put("tea", 3)
    *   const results = yield* prices.addMany([["tea", 4], ["milk", 2]])
-   *   console.log([...results.values()].map(Either.getOrNull)) // [ 'NOT_STORED', 'STORED' ]
+   *   console.log([...results.values()].map(Result.getOrNull)) // [ 'NOT_STORED', 'STORED' ]
    * })
    */
   readonly addMany: StoreWriteMany<
     A,
-    Effect.Effect<ReadonlyMap<K, Either.Either<StoreResult, NoMoreServers | KE | ParseError>>, never, Self | R>,
+    Effect.Effect<ReadonlyMap<K, Result.Result<StoreResult, NoMoreServers | KE | Schema.SchemaError>>, never, Self | R>,
     W,
     K,
     PutOptions<A, X, K>
@@ -335,7 +335,7 @@ export interface StoreOf<
    * {@link StoreOf.delete} for many keys, as one operation: each key's result, or its error.
    *
    * @example
-   * import { Effect, Either, Schema } from "effect"
+   * import { Effect, Result, Schema } from "effect"
    * import { GhostDB } from "effect-ghostdb"
    *
    * const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
@@ -343,12 +343,12 @@ export interface StoreOf<
    * const program = Effect.gen(function* () {
    *   yield* prices.put("tea", 3)
    *   const results = yield* prices.deleteMany(["tea", "milk"])
-   *   console.log([...results.values()].map(Either.getOrNull)) // [ 'REMOVED', 'NOT_FOUND' ]
+   *   console.log([...results.values()].map(Result.getOrNull)) // [ 'REMOVED', 'NOT_FOUND' ]
    * })
    */
   readonly deleteMany: (
     keys: Iterable<K>
-  ) => Effect.Effect<ReadonlyMap<K, Either.Either<DeleteResult, NoMoreServers | KE>>, never, Self>
+  ) => Effect.Effect<ReadonlyMap<K, Result.Result<DeleteResult, NoMoreServers | KE>>, never, Self>
   /**
    * Cache-aside: returns the cached value of a key, or runs the effect and stores its value.
    *
@@ -602,7 +602,7 @@ export interface StoreOf<
    *   yield* prices.put("tea", 3)
    *
    *   // Both keys are read in one batch.
-   *   const found = yield* Effect.forEach(["tea", "milk"], (name) => prices.request(name), { batching: true })
+   *   const found = yield* Effect.forEach(["tea", "milk"], (name) => prices.request(name), { concurrency: "unbounded" })
    *   console.log(found.map(Option.getOrNull)) // [ 3, null ]
    * })
    */

@@ -1,52 +1,48 @@
 /**
- * The method `request` of a store: a `get` that Effect can batch with others.
+ * Makes a store's lookups into requests, which Effect batches. Replaced because resolvers of Effect 4 group their
+ * requests by a key, complete entries, and take services from an entry's context.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Either from "effect/Either"
 import * as Exit from "effect/Exit"
 import type * as Option from "effect/Option"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
+import * as Result from "effect/Result"
 import { groupOf } from "../../core/backend/Service.js"
 import type { GhostDBService } from "../../core/model/GhostDBService.js"
 import * as Callers from "../../core/runtime/Callers.js"
 
-interface Get<K, A, E> extends Request.Request<Option.Option<A>, E> {
+interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly _tag: "effect-ghostdb/Get"
-  // Requests are equal if their members are, and one request cache may hold requests of all stores and clients. `owner`
-  // and `group` keep those apart.
+  // `owner` and `group` keep the requests of different stores and clients apart. Requests are equal if their members
+  // are, and one request cache may hold those of all stores and clients.
   readonly owner: object
   readonly group: string
   readonly key: K
 }
 
-/** Lookups as requests: those of one traversal are sent to the cluster together, without duplicate keys. */
+/** Lookups as requests: concurrent ones are sent to the cluster together, without duplicate keys. */
 export const make = <Self, K, A, E, R>(
-  tag: Context.Tag<Self, GhostDBService>,
-  getMany: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, Either.Either<Option.Option<A>, E>>, never, Self | R>
+  tag: Context.Service<Self, GhostDBService>,
+  getMany: (keys: Iterable<K>) => Effect.Effect<ReadonlyMap<K, Result.Result<Option.Option<A>, E>>, never, Self | R>
 ): ((key: K) => Effect.Effect<Option.Option<A>, E, Self | R>) => {
-  const lookup = Request.tagged<Get<K, A, E>>("effect-ghostdb/Get")
-  const resolver = RequestResolver.makeBatched((lookups: ReadonlyArray<Get<K, A, E>>) =>
-    Effect.flatMap(getMany(lookups.map(({ key }) => key)), (results) =>
-      Effect.forEach(
-        lookups,
-        (lookup) => {
-          const result = results.get(lookup.key)
-          return result === undefined ? Effect.void : Request.complete(lookup, Exit.fromEither(result))
-        },
-        { discard: true }
-      )
-    )
-  )
+  type Lookup = Get<K, A, E, Self | R>
+  const lookup = Request.tagged<Lookup>("effect-ghostdb/Get")
+  const resolver = RequestResolver.makeGrouped<Lookup, string>({
+    key: ({ request }) => request.group,
+    resolver: (entries) =>
+      Effect.map(getMany(entries.map(({ request }) => request.key)), (results) => {
+        for (const entry of entries) {
+          const result = results.get(entry.request.key)
+          if (result === undefined) continue
+          entry.completeUnsafe(Result.match(result, { onFailure: Exit.fail, onSuccess: Exit.succeed }))
+        }
+      }).pipe(Effect.provideContext(entries[0].context))
+  })
   return (key) =>
-    Effect.flatMap(Effect.zip(tag, Effect.context<Self | R>()), ([db, context]) => {
+    Effect.flatMap(Effect.zip(tag, Effect.context<never>()), ([db, context]) => {
       const group = groupOf(db, () => Callers.ofContext(context))
-      return Effect.request(
-        lookup({ owner: resolver, group, key }),
-        RequestResolver.mapInputContext(resolver, (_: Context.Context<never>) => context)
-          // Equal for all requests of one traversal, so that they form a batch.
-          .identified("effect-ghostdb/Get", resolver, group)
-      )
+      return Effect.request(lookup({ owner: resolver, group, key }), resolver)
     })
 }

@@ -79,6 +79,6 @@ export const makingMissing = <A, E, R>(
   return Effect.acquireUseRelease(
     Fibers.forkNow(lifetimes.makeMissing(missing, { entryLifetime, mayShorten: true })),
     (fiber) => load(Effect.map(Fibers.stay(Fiber.join(fiber)), (made) => new Map([...states, ...made]))),
-    (fiber) => Fiber.interrupt(fiber)
+    (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
   )
 }

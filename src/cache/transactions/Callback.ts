@@ -2,7 +2,6 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Runtime from "effect/Runtime"
 import * as misuse from "../../core/model/misuse.js"
 import * as DriverTransactions from "../context/DriverTransactions.js"
 import * as Transaction from "./Transaction.js"
@@ -13,12 +12,12 @@ export type Begin<Tx> = <A>(callback: (tx: Tx) => Promise<A>) => PromiseLike<A>
 export const run = <Tx, A, E, R>(
   begin: Begin<Tx>,
   body: (tx: Tx) => Effect.Effect<A, E, R>
-): Effect.Effect<A, E | Cause.UnknownException, R> => {
+): Effect.Effect<A, E | Cause.UnknownError, R> => {
   const transaction = (onSuccess: () => void) =>
     Effect.uninterruptibleMask((restore) =>
-      Effect.flatMap(Effect.runtime<R>(), (runtime) => {
+      Effect.flatMap(Effect.context<R>(), (runtime) => {
         // The body runs with this fiber's services, through which its stores learn of the transaction.
-        const runPromiseExit = Runtime.runPromiseExit(runtime)
+        const runPromiseExit = Effect.runPromiseExitWith(runtime)
         const interruption = new AbortController()
         const { signal } = interruption
         let ofBody: Promise<Exit.Exit<A, E>> | undefined
@@ -36,24 +35,24 @@ export const run = <Tx, A, E, R>(
           onSuccess()
           return exit.value
         }
-        const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownException>> => {
+        const finish = async (): Promise<Exit.Exit<A, E | Cause.UnknownError>> => {
           try {
             return Exit.succeed(await begin(callback))
           } catch (error) {
             // A library may give up while the body still runs, as Prisma does at its timeout.
             interruption.abort()
             const exit = await ofBody
-            const hasFailed = exit !== undefined && Exit.isFailure(exit) && !Cause.isInterruptedOnly(exit.cause)
+            const hasFailed = exit !== undefined && Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause)
             return exit !== undefined && (hasFailed || (rollBack !== undefined && error === rollBack))
               ? exit
-              : Exit.fail(new Cause.UnknownException(error))
+              : Exit.fail(new Cause.UnknownError(error))
           }
         }
         const finished = finish()
         const end = Effect.promise(() => finished)
         // An interrupted caller still waits for the library's promise, since the transaction would otherwise go on, and
         // might commit after the cache removals were sent.
-        const stop = Effect.zipRight(
+        const stop = Effect.andThen(
           Effect.sync(() => interruption.abort()),
           end
         )

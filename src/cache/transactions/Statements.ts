@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import { perProcess } from "../../core/model/perProcess.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 
@@ -64,7 +65,7 @@ const followedStream = (hook: Hook, statement: Statement, rows: Stream.Stream<un
   Stream.unwrap(
     Fibers.withCaller((fiber) => {
       const after = hook([statement], Fibers.contextOf(fiber))
-      return Effect.succeed(after === undefined ? rows : Stream.ensuringWith(rows, after))
+      return Effect.succeed(after === undefined ? rows : Lacking.ensuringWith(rows, after))
     })
   )
 

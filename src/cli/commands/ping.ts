@@ -3,7 +3,7 @@
 import * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { advice } from "../../client/operator/checkName.js"
@@ -31,7 +31,7 @@ import { Standard } from "../terminal/Standard.js"
 
 interface PingAnswer {
   readonly node: string
-  readonly answer: Either.Either<Probe.Pong, Fault>
+  readonly answer: Result.Result<Probe.Pong, Fault>
   /** A warning that the node's host name leads to several nodes; undefined if there is no sign of that. */
   readonly mistake: string | undefined
 }
@@ -41,9 +41,9 @@ const mistakeCell = (mistake: string): Cell => ({ text: `answers, but its name $
 const warningOf = (mistake: string | undefined) => (mistake === undefined ? {} : { warning: `its name ${mistake}` })
 
 const answerJson = ({ answer, mistake, node }: PingAnswer) =>
-  Either.match(answer, {
-    onLeft: ({ detail, reason }) => ({ node, answers: false, reason, detail }),
-    onRight: ({ dialect, millis }) => ({
+  Result.match(answer, {
+    onFailure: ({ detail, reason }) => ({ node, answers: false, reason, detail }),
+    onSuccess: ({ dialect, millis }) => ({
       node,
       answers: true,
       dialect,
@@ -53,9 +53,9 @@ const answerJson = ({ answer, mistake, node }: PingAnswer) =>
   })
 
 const answerRow = ({ answer, mistake, node }: PingAnswer): ReadonlyArray<Cell> =>
-  Either.match(answer, {
-    onLeft: (fault) => [node, "", "", { text: faultText(fault), style: "red" }],
-    onRight: ({ dialect, millis }) => [
+  Result.match(answer, {
+    onFailure: (fault) => [node, "", "", { text: faultText(fault), style: "red" }],
+    onSuccess: ({ dialect, millis }) => [
       node,
       dialect,
       milliseconds(millis),
@@ -65,7 +65,7 @@ const answerRow = ({ answer, mistake, node }: PingAnswer): ReadonlyArray<Cell> =
 
 /** Fails if some nodes have not answered, or all have refused the request. */
 const complete = (answers: ReadonlyArray<PingAnswer>) => {
-  const silent = answers.flatMap(({ answer, node }) => (Either.isLeft(answer) ? [{ node, ...answer.left }] : []))
+  const silent = answers.flatMap(({ answer, node }) => (Result.isFailure(answer) ? [{ node, ...answer.failure }] : []))
   const names = silent.map(({ node }) => node)
   if (silent.length < answers.length) return allAnswered(names, answers.length)
   const does = silent.every(({ status }) => status !== undefined) ? "accepts the request" : "answers"
@@ -89,7 +89,7 @@ const once = ({ connection, json }: { readonly connection: ConnectionOptions; re
       const check = yield* nameCheck(connection)
       const pinged = yield* Effect.forEach(
         nodes,
-        (node) => Effect.map(Effect.either(probe.ping(node)), (answer) => ({ node, answer })),
+        (node) => Effect.map(Effect.result(probe.ping(node)), (answer) => ({ node, answer })),
         { concurrency: "unbounded" }
       )
       // The check whether a host name leads to several nodes comes after the pings, so that it does not affect their
@@ -97,7 +97,7 @@ const once = ({ connection, json }: { readonly connection: ConnectionOptions; re
       const answers = yield* Effect.forEach(
         pinged,
         ({ answer, node }): Effect.Effect<PingAnswer> =>
-          Effect.map(Either.isRight(answer) ? check(node) : Effect.succeed(undefined), (mistake) => ({
+          Effect.map(Result.isSuccess(answer) ? check(node) : Effect.succeed(undefined), (mistake) => ({
             node,
             answer,
             mistake
@@ -208,7 +208,7 @@ const watch = ({
         [...nodes.values()].every(({ status }) => status !== "unknown")
       )
       yield* Stream.runHead(pinged)
-      yield* Effect.forkScoped(Effect.forever(Effect.zipRight(checkNames, Effect.sleep("5 seconds"))))
-      yield* Effect.forever(Effect.zipRight(show, Effect.sleep(interval))).pipe(Effect.onInterrupt(() => show))
+      yield* Effect.forkScoped(Effect.forever(Effect.andThen(checkNames, Effect.sleep("5 seconds"))))
+      yield* Effect.forever(Effect.andThen(show, Effect.sleep(interval))).pipe(Effect.onInterrupt(() => show))
     }).pipe(Effect.scoped)
   )

@@ -2,7 +2,7 @@
 
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import * as NodesFile from "../../client/discovery/NodesFile.js"
 import type * as Probe from "../../client/operator/Probe.js"
@@ -157,9 +157,9 @@ const allNodes = ({ connection }: RingOptions) =>
 const addresses = (option: string, text: Option.Option<string>) =>
   Option.isNone(text)
     ? Effect.succeed<ReadonlyArray<string>>([])
-    : Either.match(NodesFile.validate(text.value.split(/[,\n]/), `--${option}`), {
-        onLeft: Effect.fail,
-        onRight: ({ nodes }) => Effect.succeed(nodes)
+    : Result.match(NodesFile.validate(text.value.split(/[,\n]/), `--${option}`), {
+        onFailure: Effect.fail,
+        onSuccess: ({ nodes }) => Effect.succeed(nodes)
       })
 
 /** The ring after `--add` and `--remove`; undefined if neither is given. */

@@ -5,7 +5,7 @@
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Owners from "../../cache/context/Owners.js"
 import * as EntryFormat from "../../cache/entry/EntryFormat.js"
 import * as Freshness from "../../cache/entry/Freshness.js"
@@ -102,7 +102,7 @@ const stateOf = Effect.fnUntraced(function* (
     tagKeys: some.map(({ key }) => key)
   }))
   const [all = { isInvalidated: false, staleSince: Infinity }, ...each] = yield* fromEither(
-    Either.all(yield* SeenVersions.check(backend, records))
+    Result.all(yield* SeenVersions.check(backend, records))
   )
   const endedBy = versions.flatMap(({ key, of }, place): ReadonlyArray<EndedBy> => {
     const { isInvalidated, compared, staleSince } = each[place] ?? all
@@ -110,7 +110,7 @@ const stateOf = Effect.fnUntraced(function* (
     const at = state?._tag === "Version" && TagState.isExpiry(state) ? state.at : null
     return isInvalidated || Number.isFinite(staleSince) ? [{ ...of, at, keepsStale: !isInvalidated }] : []
   })
-  const found = { ...all, _tag: "Found" as const, key, json: null, entry: Either.right(entry) }
+  const found = { ...all, _tag: "Found" as const, key, json: null, entry: Result.succeed(entry) }
   const patient = { refreshAhead: 0, staleFor: Infinity }
   const { _tag } = Freshness.of(found, yield* Clock.currentTimeMillis, patient)
   return { state: _tag === "Expired" ? "ended" : _tag === "Stale" ? "stale" : "fresh", endedBy } as const
@@ -128,12 +128,12 @@ export const explain = Effect.fnUntraced(function* (
   prefix: string | undefined
 ) {
   const backend = Service.backendOf(db)
-  const format = Either.isRight(EntryFormat.exact.read(json)) ? EntryFormat.exact : EntryFormat.plain
+  const format = Result.isSuccess(EntryFormat.exact.read(json)) ? EntryFormat.exact : EntryFormat.plain
   const { isExact } = format
   const versions = isExact ? Object.entries(EntryFormat.versionsIn(json)) : []
   const all: Array<Explained> = []
   for (const [version, part] of [[null, json] as const, ...versions]) {
-    const entry = Either.getOrUndefined(format.read(part))
+    const entry = Result.getOrUndefined(format.read(part))
     if (entry === undefined || (entry._tag === "Failure" && entry.expiresAt === EntryFormat.nothing.expiresAt)) continue
     const own = isExact ? (prefix ?? (yield* guessPrefix(backend, key, version, entry))) : undefined
     const prefixes = Owners.recorded(owner, own === undefined ? [] : [own])

@@ -1,5 +1,5 @@
 /** Options that name a file. */
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import { decodeText } from "../../client/discovery/PathOrUrl.js"
 import { UsageError } from "../terminal/exit.js"

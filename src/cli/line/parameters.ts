@@ -2,7 +2,7 @@
  * Describes the arguments and options of commands. The parser, the help and the shell completions read these
  * descriptions.
  */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
 import type { Parser } from "./values.js"
@@ -44,10 +44,10 @@ export const setting = <A>(usage: string, description: string, parse: Parser<A>,
 
 /** A {@link setting} without a default. */
 export const optional = <A>(usage: string, description: string, parse: Parser<A>): Parameter<Option.Option<A>> =>
-  setting(usage, description, (text) => Either.map(parse(text), Option.some), Option.none())
+  setting(usage, description, (text) => Result.map(parse(text), Option.some), Option.none())
 
 export const flag = (name: string, description: string): Parameter<boolean> => ({
-  ...setting(name, description, (text) => Either.right(text === "true"), false),
+  ...setting(name, description, (text) => Result.succeed(text === "true"), false),
   kind: "flag"
 })
 
@@ -59,7 +59,7 @@ export const argument = <A>(self: Parameter<A>): Parameter<A> => ({ ...self, kin
  * may hold anything.
  */
 export const words = (name: string, description: string): Parameter<ReadonlyArray<string>> => ({
-  ...argument(setting<ReadonlyArray<string>>(`${name}...`, description, (text) => Either.right(JSON.parse(text)), [])),
+  ...argument(setting<ReadonlyArray<string>>(`${name}...`, description, (text) => Result.succeed(JSON.parse(text)), [])),
   repeats: true
 })
 
@@ -69,14 +69,14 @@ export const rowsOf = (table: Table): ReadonlyArray<Parameter> =>
   Object.values(table).flatMap((row) => (isParameter(row) ? [row] : rowsOf(row)))
 
 /** Parses the values of all parameters, or says what is wrong with the first that cannot be parsed. */
-export const valuesOf = <T extends Table>(table: T, given: Given): Either.Either<Values<T>, string> => {
-  const values = Record.map(table, (row: Parameter | Table): Either.Either<unknown, string> => {
+export const valuesOf = <T extends Table>(table: T, given: Given): Result.Result<Values<T>, string> => {
+  const values = Record.map(table, (row: Parameter | Table): Result.Result<unknown, string> => {
     if (!isParameter(row)) return valuesOf(row, given)
     const text = given.get(row.name)
-    if (text === undefined) return Either.right(row.absent)
+    if (text === undefined) return Result.succeed(row.absent)
     const source = `--${row.name}${row.variable === undefined ? "" : ` or $${row.variable}`}`
-    return Either.mapLeft(row.parse(text), (expected) => `${source} is ${expected}, not ${JSON.stringify(text)}`)
+    return Result.mapError(row.parse(text), (expected) => `${source} is ${expected}, not ${JSON.stringify(text)}`)
   })
   // The cast is safe, because each member of the table has the value that its own parser made.
-  return Either.all(values) as Either.Either<Values<T>, string>
+  return Result.all(values) as Result.Result<Values<T>, string>
 }

@@ -4,6 +4,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import * as Clock from "effect/Clock"
 import type { RingChanges } from "../../core/backend/RingChanges.js"
 import type { Settings } from "../../core/model/GhostDBConfig.js"
 import type { Role } from "../../core/model/RingId.js"
@@ -61,10 +62,10 @@ export const make = Effect.fnUntraced(function* (
   settings: Settings,
   role: Role
 ): Effect.fn.Return<Cluster, never, Scope.Scope> {
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const dialect = settings.dialect === "auto" ? undefined : settings.dialect
   const ref = yield* StateRef.make(
-    ClusterState.make(nodes, { replicas: settings.replicas, dialect, now: clock.unsafeCurrentTimeMillis() })
+    ClusterState.make(nodes, { replicas: settings.replicas, dialect, now: clock.currentTimeMillisUnsafe() })
   )
   // A ring without its dead nodes takes long to make, so all who read one state share it.
   const ringOfState = new WeakMap<ClusterState.ClusterState, Ring>()

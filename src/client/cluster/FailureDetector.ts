@@ -1,6 +1,7 @@
 /** Decides what a failure means: whether the node is dead, is suspect, or has done nothing wrong. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import type { Dialect } from "../../core/model/Dialect.js"
 import type { Settings } from "../../core/model/GhostDBConfig.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
@@ -237,7 +238,7 @@ const makeChecks = Effect.fnUntraced(function* (
   suspects: Set<string>
 ): Effect.fn.Return<Checks, never, Scope.Scope> {
   const scope = yield* Effect.scope
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const replies = repliesOf(connections)
   const checks = new Map<string, Check>()
 
@@ -256,7 +257,7 @@ const makeChecks = Effect.fnUntraced(function* (
   const run = (node: string, check: Check) => {
     const goesOn = () => !check.answered && ClusterState.isLive(ref.current, node)
     const ask = (): Effect.Effect<unknown> =>
-      Effect.catchAll(ping(node, Infinity), (fault) => {
+      Effect.catch(ping(node, Infinity), (fault) => {
         if (!isTimeout(fault) || !goesOn()) return Effect.void
         return fault.isSilence ? markDead(node, fault) : ask()
       })

@@ -5,6 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import type { Settings } from "../../core/model/GhostDBConfig.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Dialects from "../protocol/Dialects.js"
@@ -61,7 +62,7 @@ export const make = Effect.fnUntraced(function* (
   connections: Connections,
   { attemptTimeout }: Settings
 ): Effect.fn.Return<FallbackWrites, never, Scope.Scope> {
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   /** For each key, the last write on each node that stood in for the owner. The latest write is last. */
   const written = new Map<string, ReadonlyArray<FallbackWrite>>()
 
@@ -80,7 +81,7 @@ export const make = Effect.fnUntraced(function* (
       if (dialect === undefined || !strays(state, key, written.get(key) ?? []).includes(write)) return Effect.void
       const deadline = Fibers.now(clock) + attemptTimeout * headroom
       return request(connections, write.node, Dialects.protocols[dialect].delete(key), deadline).pipe(
-        Effect.zipRight(forget(key, write)),
+        Effect.andThen(forget(key, write)),
         Effect.ignore
       )
     })
@@ -98,11 +99,11 @@ export const make = Effect.fnUntraced(function* (
     return deleteStrays
   })
   if (connections.isolatesCallers !== true) {
-    yield* ref.until(isDue).pipe(Effect.zipRight(cleanNow), Effect.forever, Fibers.forkScoped)
+    yield* ref.until(isDue).pipe(Effect.andThen(cleanNow), Effect.forever, Fibers.forkScoped)
   }
   return {
     cleanInPassing: Effect.suspend(() =>
-      isDue(ref.current) ? Effect.asVoid(Effect.forkDaemon(Effect.interruptible(cleanNow))) : Effect.void
+      isDue(ref.current) ? Effect.asVoid(Effect.forkDetach(Effect.interruptible(cleanNow))) : Effect.void
     ),
     writing: (key, node) => {
       const others = written.get(key)?.filter((write) => write.node !== node) ?? []

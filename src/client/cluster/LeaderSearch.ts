@@ -2,8 +2,8 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import type { Settings } from "../../core/model/GhostDBConfig.js"
 import type { NodeFailure } from "../../core/model/GhostDBError.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -51,8 +51,8 @@ export const make = Effect.fnUntraced(function* (
   { attemptTimeout, leaderLease, port }: Settings
 ): Effect.fn.Return<LeaderSearch, never, Scope.Scope> {
   const scope = yield* Effect.scope
-  const clock = yield* Effect.clock
-  const runtime = yield* Effect.runtime()
+  const clock = yield* Clock.Clock
+  const runtime = yield* Effect.context()
   const now = () => Fibers.now(clock)
   const parts = { ref, handshake, timedOut, unanswered, connections, now }
   let refusals: ReadonlyMap<string, NodeFailure> = new Map()
@@ -86,7 +86,7 @@ export const make = Effect.fnUntraced(function* (
       renewAt = askedAt + leaderLease / 2
       const until = askedAt + leaderLease
       const { after } = yield* ref.update((self) => ClusterState.leaderFound(self, node, { asked, until }))
-      return Option.fromNullable(after.leader)
+      return Option.fromNullishOr(after.leader)
     }
     if (votes.isLed) yield* Fibers.forkIn(scope)(probeDead(endsAt))
     searchAgainAt = now() + minSearchInterval
@@ -130,8 +130,8 @@ export const make = Effect.fnUntraced(function* (
             : ref
                 .update((self) => ClusterState.disconnected(self, leader))
                 .pipe(
-                  Effect.zipRight(fault.reason === "AttemptTimeout" ? unanswered(leader) : Effect.void),
-                  Effect.zipRight(searches.run("leader", Infinity))
+                  Effect.andThen(fault.reason === "AttemptTimeout" ? unanswered(leader) : Effect.void),
+                  Effect.andThen(searches.run("leader", Infinity))
                 )
       })
     )
@@ -143,7 +143,7 @@ export const make = Effect.fnUntraced(function* (
       const { leader } = ref.current
       if (at < renewAt || leader === undefined) return
       renewAt = at + leaderLease / 2
-      Runtime.runFork(runtime)(Fibers.forkIn(scope)(renew(leader, at)))
+      Effect.runForkWith(runtime)(Fibers.forkIn(scope)(renew(leader, at)))
     }
   }
 })
@@ -199,7 +199,7 @@ const followVotes = Effect.fnUntraced(function* (
     const isNamed = (node: string) => hostOf(node, port) === host
     const named = nodes.filter(isNamed)
     return RaftMembers.refreshDialects(members, named, endsAt).pipe(
-      Effect.zipRight(RaftMembers.findLeading(members, named, endsAt, isBelieved)),
+      Effect.andThen(RaftMembers.findLeading(members, named, endsAt, isBelieved)),
       Effect.flatMap((found) =>
         Option.isSome(found)
           ? Effect.succeed(found)

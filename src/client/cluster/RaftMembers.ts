@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import type { Fault, NodeFailure } from "../../core/model/GhostDBError.js"
 import type * as Protocol from "../protocol/Protocol.js"
 import type { Connections } from "../transport/Transport.js"
@@ -92,11 +93,11 @@ export const poll = Effect.fnUntraced(function* (
           if (address !== undefined) votes.add(address)
           else if (isOfAnotherDialect(self, node)) votes.dismiss()
           const { elected } = votes
-          if (elected !== undefined) Deferred.unsafeDone(majority, Exit.succeed(Option.some(elected)))
+          if (elected !== undefined) Lacking.doneLater(majority, Exit.succeed(Option.some(elected)))
         }
       ),
     { concurrency: "unbounded", discard: true }
-  ).pipe(Effect.ensuring(Deferred.succeed(majority, Option.none())), Effect.fork)
+  ).pipe(Effect.ensuring(Deferred.succeed(majority, Option.none())), Effect.forkChild)
   return { votes, majority: Deferred.await(majority), complete: Effect.asVoid(Fiber.await(voting)) }
 })
 

@@ -4,6 +4,7 @@
 
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import * as Deadlines from "../../core/runtime/Deadlines.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import type { Connections } from "../transport/Transport.js"
@@ -24,7 +25,7 @@ export interface Delays {
 export const make = Effect.fnUntraced(function* (
   connections: Connections
 ): Effect.fn.Return<Delays, never, Scope.Scope> {
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const deadlines = yield* Deadlines.make(false)
   /** The node of each delay, by the function that ends it. */
   const waiting = new Map<() => void, string>()
@@ -60,8 +61,8 @@ export const make = Effect.fnUntraced(function* (
     delay: connections.isolatesCallers === true ? (_, millis) => Effect.sleep(millis) : untilWoken,
     connections: {
       ...connections,
-      interrupt: (node) => Effect.zipRight(connections.interrupt(node), wake(node)),
-      release: (node) => Effect.zipRight(connections.release(node), wake(node))
+      interrupt: (node) => Effect.andThen(connections.interrupt(node), wake(node)),
+      release: (node) => Effect.andThen(connections.release(node), wake(node))
     }
   }
 })

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import type { Dialect } from "../../core/model/Dialect.js"
 import type { Redirect } from "../../core/model/Fallback.js"
 import type { Settings } from "../../core/model/GhostDBConfig.js"
@@ -59,7 +60,7 @@ export const make = Effect.fnUntraced(function* (
   connections: Connections,
   settings: Settings
 ): Effect.fn.Return<Revival, never, Scope.Scope> {
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const deadline = () => Fibers.now(clock) + settings.attemptTimeout * headroom
 
   // Empties a node. The outcome in the reply is ignored: a server that has miscounted its entries reports an error, but
@@ -104,7 +105,7 @@ export const make = Effect.fnUntraced(function* (
   const returns = yield* shared(8, (node) =>
     lookFor(node, (handOff) =>
       ClusterState.isLive(ref.current, node)
-        ? Effect.catchAll(handOff, (fault) =>
+        ? Effect.catch(handOff, (fault) =>
             fault.reason === "BadReply" ? Effect.fail(blamingRoute(fault)) : Effect.void
           )
         : revive(node, handOff)

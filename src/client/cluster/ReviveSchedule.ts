@@ -38,7 +38,7 @@ export const make = (
 
   const ping = (run: Effect.Effect<unknown>) => {
     dueAt = Infinity
-    return Effect.zipRight(run, advance)
+    return Effect.andThen(run, advance)
   }
 
   const step = Effect.suspend(() => {
@@ -57,7 +57,7 @@ export const make = (
     inBackground: Effect.forever(step),
     inPassing: Effect.suspend(() => {
       if (ref.current.counts.dead === 0) dueAt = Infinity
-      else if (Fibers.now(clock) >= dueAt) return ping(Effect.forkDaemon(Effect.interruptible(probe)))
+      else if (Fibers.now(clock) >= dueAt) return ping(Effect.forkDetach(Effect.interruptible(probe)))
       else if (ref.current.deaths > deaths) return advance
       return Effect.void
     }).pipe(Effect.uninterruptible)

@@ -3,8 +3,8 @@
  * so even a script with one command hears of a difference. Times are milliseconds of the monotonic clock.
  */
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import * as RingId from "../../core/model/RingId.js"
 import * as Ring from "../../core/ring/Ring.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -52,9 +52,9 @@ export const make = Effect.fnUntraced(function* (
   connections: Connections,
   { claims, onDifference }: RingId.Role
 ): Effect.fn.Return<RingCheck, never, Scope.Scope> {
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const scope = yield* Effect.scope
-  const runtime = yield* Effect.runtime()
+  const runtime = yield* Effect.context()
   /**
    * The nodes that support the comparison of rings. For each, `agreed` is the last ring id on which it agreed with this
    * client, and `differsSince` is when the two began to differ.
@@ -94,7 +94,7 @@ export const make = Effect.fnUntraced(function* (
         (claim) => request(connections, node, reminder(claim), remindAt),
         (id) => id
       )
-      Runtime.runFork(runtime)(Fibers.forkIn(scope)(Effect.interruptible(Effect.ignore(reminded))))
+      Effect.runForkWith(runtime)(Fibers.forkIn(scope)(Effect.interruptible(Effect.ignore(reminded))))
     }
   }
 

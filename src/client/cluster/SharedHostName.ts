@@ -4,8 +4,8 @@
  * the other nodes. Times are milliseconds of the monotonic clock.
  */
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import * as Fence from "../../core/model/Fence.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Dialects from "../protocol/Dialects.js"
@@ -128,9 +128,9 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Namesakes, never, Scope.Scope> {
   const { names } = connections
   if (names === undefined || onMistake === undefined) return { used: () => {}, forget: () => {} }
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const scope = yield* Effect.scope
-  const runtime = yield* Effect.runtime()
+  const runtime = yield* Effect.context()
   const nodes = new Map<string, Watched>()
 
   const look = Effect.fnUntraced(function* (node: string, watched: Watched) {
@@ -154,7 +154,7 @@ export const make = Effect.fnUntraced(function* (
       // For an IP address, `dueAt` stays infinite, so the node is never checked again.
       watched.dueAt = Infinity
       nodes.set(node, watched)
-      Runtime.runFork(runtime)(Fibers.forkIn(scope)(Effect.interruptible(look(node, watched))))
+      Effect.runForkWith(runtime)(Fibers.forkIn(scope)(Effect.interruptible(look(node, watched))))
     },
     forget: (node) => void nodes.delete(node)
   }

@@ -6,8 +6,8 @@
  * One request and one probe for each node are enough for that, so no more are kept here.
  */
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import type { Waiting } from "../../core/backend/CircuitBreaker.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
 import { parse } from "../../core/model/JsonCodec.js"
@@ -71,7 +71,7 @@ export const make = Effect.fnUntraced(function* ({
   probe
 }: Options): Effect.fn.Return<Abandoned, never, Scope.Scope> {
   const scope = yield* Effect.scope
-  const runFork = Runtime.runFork(yield* Effect.runtime())
+  const runFork = Effect.runForkWith(yield* Effect.context())
   const inquiries = new Map<string, Inquiry>()
   let isClosed = false
   yield* Effect.addFinalizer(() =>
@@ -169,8 +169,8 @@ const burstTime = 100
  * take the place of retries: each burst of failed attempts counts once towards `failureThreshold`.
  */
 export const isolated = Effect.fnUntraced(function* (cluster: Cluster): Effect.fn.Return<Abandoned> {
-  const clock = yield* Effect.clock
-  const runFork = Runtime.runFork(yield* Effect.runtime())
+  const clock = yield* Clock.Clock
+  const runFork = Effect.runForkWith(yield* Effect.context())
   /** When the present burst of each node ends, by the monotonic clock. */
   const bursts = new Map<string, number>()
   return {

@@ -1,6 +1,6 @@
 /** The commands that take no key, on nodes. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import type { Admin } from "../../core/backend/Backend.js"
 import type { NoMoreServers } from "../../core/model/GhostDBError.js"
@@ -37,9 +37,9 @@ const broadcast = <A>(
           : runOn(env, recorder, node, toRequest, wantsLeader, startedAt)
       )
     let nodes = yield* live
-    if (nodes.length === 0) nodes = yield* Effect.zipRight(env.cluster.probeDead(deadline), live)
+    if (nodes.length === 0) nodes = yield* Effect.andThen(env.cluster.probeDead(deadline), live)
     const runOnAll = (nodes: ReadonlyArray<ClusterState.NodeState>) =>
-      Effect.forEach(nodes, ({ node }) => Effect.map(Effect.either(runOnNode(node)), (answer) => ({ node, answer })), {
+      Effect.forEach(nodes, ({ node }) => Effect.map(Effect.result(runOnNode(node)), (answer) => ({ node, answer })), {
         concurrency: "unbounded"
       })
     const answers = yield* runOnAll(nodes)
@@ -49,10 +49,10 @@ const broadcast = <A>(
       answers.push(...(yield* runOnAll((yield* live).filter(({ node }) => !asked.has(node)))))
     }
     const answered = answers.flatMap(({ answer, node }) =>
-      Either.isRight(answer) ? [{ node, data: answer.right }] : []
+      Result.isSuccess(answer) ? [{ node, data: answer.success }] : []
     )
     if (answered.length > 0) return { answered, complete: answered.length === answers.length }
-    const failures = answers.flatMap(({ answer }) => (Either.isLeft(answer) ? answer.left.failures : []))
+    const failures = answers.flatMap(({ answer }) => (Result.isFailure(answer) ? answer.failure.failures : []))
     const dead = ClusterState.deaths(env.cluster.state.current)
     return yield* noMoreServers(failures.length > 0 ? [...new Set(failures)] : dead)
   })

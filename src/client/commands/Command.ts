@@ -57,7 +57,7 @@ export interface Environment {
   /** A command runs this before it fails for lack of a node's answer: see {@link beforeFailing}. */
   readonly beforeFailing: Effect.Effect<void>
   /** Whether a command of the fiber has a span. */
-  readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
+  readonly isTraced: (fiber: Fiber.Fiber<unknown, unknown>) => boolean
 }
 
 /** Builds a command's request for a dialect. */
@@ -275,7 +275,7 @@ export const noMoreServers = (failures: ReadonlyArray<NodeFailure>): NoMoreServe
  * answers take no turn of the event loop either.
  */
 export const beforeFailing = (isInProcess: boolean): Effect.Effect<void> =>
-  isInProcess ? Effect.yieldNow() : Fibers.async<void>((resume) => EventLoop.inLaterTurn(() => resume(Effect.void)))
+  isInProcess ? Effect.yieldNow : Fibers.async<void>((resume) => EventLoop.inLaterTurn(() => resume(Effect.void)))
 
 /** Records in the metrics that a command has failed because its key is invalid, and returns the error. */
 export const refuse = (recorder: Telemetry.Recorder, error: KeyError): KeyError => {

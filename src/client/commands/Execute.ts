@@ -163,10 +163,10 @@ class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers |
     command.recorder.succeeded(decoded.answer, elapsed(env, command.startedAt))
     env.cluster.answered(node, command.startedAt)
     const done = Effect.succeed(decoded.answer)
-    if (this.isOversized) return Effect.zipRight(this.warnOversized, done)
+    if (this.isOversized) return Effect.andThen(this.warnOversized, done)
     // A success clears the node's recent failures. `suspects` is read when the reply arrives, since other commands may
     // have failed after this command was sent.
-    return env.cluster.suspects.has(node) ? Effect.zipRight(env.cluster.succeeded(node), done) : done
+    return env.cluster.suspects.has(node) ? Effect.andThen(env.cluster.succeeded(node), done) : done
   }
 
   onFault(fault: Fault | Protocol.Redirected): CommandResult<A> {
@@ -212,7 +212,7 @@ export const runUnkeyed = <A>(
   command: Command<A>,
   first?: FirstAttempt
 ): Effect.Effect<A, NoMoreServers> =>
-  Effect.withFiberRuntime((fiber) =>
+  Effect.withFiber((fiber) =>
     Effect.catchTag(
       env.isTraced(fiber)
         ? traced(env, command.recorder, undefined, (addEvent) => runWithFailover(env, command, first, addEvent))

@@ -1,8 +1,7 @@
 /** Sends single requests so that they can outlive their callers, for which `Abandoned.ts` has the reason. */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as FiberId from "effect/FiberId"
-import * as Runtime from "effect/Runtime"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
 import { type Body, type JsonText, type Reply, textOf } from "../../core/model/Wire.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -27,7 +26,7 @@ export const make = (connections: Connections, abandoned: Abandoned): Pick<Envir
     body: Body,
     send: (body: () => JsonText | undefined) => Effect.Effect<Reply, Fault>
   ): Effect.Effect<Reply, Fault> =>
-    Effect.flatMap(Effect.runtime<never>(), (runtime) =>
+    Effect.flatMap(Effect.context<never>(), (runtime) =>
       Fibers.async<Reply, Fault>((resume) => {
         let isAbandoned = false
         let onOutcome: OnOutcome | undefined
@@ -35,12 +34,12 @@ export const make = (connections: Connections, abandoned: Abandoned): Pick<Envir
           Effect.tap((reply) => Effect.sync(() => onOutcome?.(reply))),
           Effect.tapError((fault) => Effect.sync(() => onOutcome?.(fault)))
         )
-        const fiber = Runtime.runFork(runtime)(Effect.interruptible(sent))
+        const fiber = Effect.runForkWith(runtime)(Effect.interruptible(sent))
         fiber.addObserver(resume)
         return Effect.suspend(() => {
           isAbandoned = true
-          onOutcome = abandoned.keep(node, command, () => fiber.unsafeInterruptAsFork(FiberId.none))
-          if (onOutcome === undefined) return Effect.asVoid(Fiber.interrupt(fiber))
+          onOutcome = abandoned.keep(node, command, () => Lacking.interruptLater(fiber))
+          if (onOutcome === undefined) return Effect.asVoid(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
           // The request may have ended already, or may end in a defect.
           fiber.addObserver(() => onOutcome?.())
           return Effect.void

@@ -1,6 +1,6 @@
 /** The commands on keys, on nodes. Each makes its request, and has `Execute` or `Batches` run it. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Fiber from "effect/Fiber"
 import type { Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../../core/backend/Backend.js"
 import * as Batch from "../../core/backend/Batch.js"
@@ -125,7 +125,7 @@ export const commands = (
         (results) =>
           results.map(
             (result) =>
-              Either.isRight(result) && result.right._tag === "Miss" && result.right.fence?.text === Fence.stillHolds
+              Result.isSuccess(result) && result.success._tag === "Miss" && result.success.fence?.text === Fence.stillHolds
           )
       )
   }
@@ -192,8 +192,8 @@ const fences = (env: Environment, forkWrite: ForkWrite): Commands["fences"] => {
 /** Runs a request to its end even if the caller is interrupted, and then runs `undo` in the background. */
 const outlivingCaller = (request: Effect.Effect<void>, undo: Effect.Effect<void>, forkWrite: ForkWrite) =>
   Effect.uninterruptibleMask((restore) =>
-    Effect.flatMap(Effect.forkDaemon(Effect.interruptible(request)), (fiber) =>
-      Effect.onInterrupt(restore(Fiber.join(fiber)), () => forkWrite(Effect.zipRight(Fiber.await(fiber), undo)))
+    Effect.flatMap(Effect.forkDetach(Effect.interruptible(request)), (fiber) =>
+      Effect.onInterrupt(restore(Fiber.join(fiber)), () => forkWrite(Effect.andThen(Fiber.await(fiber), undo)))
     )
   )
 

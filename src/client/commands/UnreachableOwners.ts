@@ -4,7 +4,7 @@
  * value when any client delivers the hint.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { Results } from "../../core/backend/Backend.js"
 import { runMany } from "./Batches.js"
 import { type Environment, now } from "./Command.js"
@@ -25,7 +25,7 @@ export const leavingHints = <A>(
     return Effect.tap(write(timed), (results) => {
       const withheld = keys.filter((key, at) => {
         const result = results[at]
-        const hasFailed = result !== undefined && Either.isLeft(result) && result.left._tag === "NoMoreServers"
+        const hasFailed = result !== undefined && Result.isFailure(result) && result.failure._tag === "NoMoreServers"
         return hasFailed && routeKey(env, env.cluster.state.current, key, "write", now(env)) === "gone"
       })
       if (withheld.length === 0) return Effect.void

@@ -2,13 +2,14 @@
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Ref from "effect/Ref"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import type { NodesFileError } from "../../core/model/GhostDBError.js"
 import * as HttpError from "../../core/model/HttpError.js"
 import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
@@ -65,7 +66,7 @@ const readPipe = (fs: Files, file: string) =>
     const over = Effect.sync(() => {
       isOver = true
     })
-    return Effect.forkDaemon(Effect.ensuring(fs.readFileString(file), over)).pipe(
+    return Effect.forkDetach(Effect.ensuring(fs.readFileString(file), over)).pipe(
       Effect.flatMap(Fiber.join),
       Effect.onInterrupt(() =>
         Effect.ignore(Effect.repeat(Effect.scoped(fs.open(file, { flag: "r+" })), { until: () => isOver }))
@@ -95,7 +96,7 @@ export interface PinnedFile {
  */
 export const pin = (path: Paths, file: string): PinnedFile => {
   // `resolve` throws if the working directory has been removed.
-  const workingDirectory = () => Either.getOrUndefined(Either.try(() => path.resolve()))
+  const workingDirectory = () => Result.getOrUndefined(Result.try(() => path.resolve()))
   const start = path.parse(file).root === "" ? workingDirectory() : undefined
   // The parts are not normalized, since `..` after a symbolic link does not undo that link.
   return { file, locate: () => (start === undefined || start === workingDirectory() ? file : start + path.sep + file) }
@@ -120,7 +121,7 @@ const readContent = (fs: Files, { file, locate }: PinnedFile, timeout: number): 
     (read) => Fibers.timeoutOption(read, timeout),
     Effect.flatMap((content) => {
       if (Option.isSome(content)) return Effect.succeed(content.value)
-      const reason = `cannot be read within ${Duration.format(Duration.decode(timeout))}`
+      const reason = `cannot be read within ${Duration.format(Duration.fromInputUnsafe(timeout))}`
       return Effect.fail(nodesFileError(redact(file), { reason }))
     })
   )
@@ -161,11 +162,11 @@ const eventsIn = (
   warn: (cause: Cause.Cause<unknown>) => Effect.Effect<void>
 ): Stream.Stream<void> =>
   Stream.concat(
-    Stream.void,
+    Stream.succeed(undefined),
     Stream.map(changes(path, matters), () => undefined)
   ).pipe(
     // `fs.watch` throws if the system has no watches left, which shows as a defect in the stream.
-    Stream.catchAllCause((cause) => Stream.execute(warn(cause))),
+    Lacking.catchFailure((cause) => Stream.fromEffectDrain(warn(cause))),
     Stream.repeat(rewatch)
   )
 
@@ -187,7 +188,7 @@ export const watch = Effect.fnUntraced(function* (
     const warn = (cause: Cause.Cause<unknown>) => {
       const reasons = Cause.prettyErrors(cause).map(({ message }) => message)
       const message = `${shown}: watching failed, trying again: ${reasons.join("; ")}`
-      return Effect.whenEffect(
+      return Effect.when(
         Effect.logWarning(message),
         Ref.modify(lastWarning, (last) => [last !== message, message])
       )
@@ -215,8 +216,8 @@ export const watch = Effect.fnUntraced(function* (
       Stream.fromQueue(moved)
     )
     return {
-      triggers: Stream.flatMap(starts, () => watch, { switch: true }),
-      read: Effect.delay(Effect.zipRight(follow, Effect.either(read)), debounce)
+      triggers: Stream.switchMap(starts, () => watch),
+      read: Effect.delay(Effect.andThen(follow, Effect.result(read)), debounce)
     }
   })
   return yield* watched({ file: shown, content: yield* read, readings }, options)

@@ -25,8 +25,8 @@ const changesIn = Effect.fnUntraced(function* (directory: string, matters: (chan
   const events = yield* Queue.sliding<Effect.Effect<void, Error>>(1)
   const start = () =>
     watch(directory, (_, name) => {
-      if (matters(name ?? "")) Queue.unsafeOffer(events, Effect.void)
-    }).on("error", (error) => Queue.unsafeOffer(events, Effect.fail(error)))
+      if (matters(name ?? "")) Queue.offerUnsafe(events, Effect.void)
+    }).on("error", (error) => Queue.offerUnsafe(events, Effect.fail(error)))
   yield* Effect.acquireRelease(Effect.try({ try: start, catch: asError }), (watcher) =>
     Effect.sync(() => watcher.close())
   )
@@ -80,7 +80,7 @@ const files: Files = {
  * Streams the changes in a directory. Events of other files are dropped in the watcher's callback, so they cost no step
  * of the stream.
  */
-export const changes: Changes = (directory, matters) => Stream.unwrapScoped(changesIn(directory, matters))
+export const changes: Changes = (directory, matters) => Stream.unwrap(changesIn(directory, matters))
 
 /** Watches a file. A relative path starts at the working directory of this call, however often the effect runs. */
 export const watchLocal = (

@@ -12,9 +12,9 @@
  * GhostDB's Python and JavaScript SDKs take each line for a node: a file that they share has no comments and no blank
  * lines, and for the JavaScript SDK no final newline.
  */
-import type * as FileSystem from "@effect/platform/FileSystem"
-import type * as HttpClient from "@effect/platform/HttpClient"
-import type * as Path from "@effect/platform/Path"
+import type * as FileSystem from "effect/FileSystem"
+import type * as HttpClient from "effect/http/HttpClient"
+import type * as Path from "effect/Path"
 import * as Effect from "effect/Effect"
 import type { NodesFileError } from "../../core/model/GhostDBError.js"
 import type { WatchFileOptions } from "./FileWatch.js"

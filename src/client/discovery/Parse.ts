@@ -1,7 +1,7 @@
 /**
  * Parses a nodes file or a list of addresses, and reports a problem as a `NodesFileError`.
  */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { NodesFileError } from "../../core/model/GhostDBError.js"
 import * as Lines from "./Lines.js"
 
@@ -14,8 +14,8 @@ export const nodesFileError = (file: string, problem: Lines.Problem): NodesFileE
   return error
 }
 
-const orError = (file: string, result: Lines.Result): Either.Either<Lines.Parsed, NodesFileError> =>
-  result.ok ? Either.right(result.parsed) : Either.left(nodesFileError(file, result.problem))
+const orError = (file: string, result: Lines.Result): Result.Result<Lines.Parsed, NodesFileError> =>
+  result.ok ? Result.succeed(result.parsed) : Result.fail(nodesFileError(file, result.problem))
 
 /**
  * Reads the content of a nodes file. Blanks around an address, empty lines, all three line endings, a byte-order mark,
@@ -28,7 +28,7 @@ const orError = (file: string, result: Lines.Result): Either.Either<Lines.Parsed
  * @category reading
  * @since 0.1.0
  */
-export const parse = (file: string, content: string): Either.Either<Lines.Parsed, NodesFileError> =>
+export const parse = (file: string, content: string): Result.Result<Lines.Parsed, NodesFileError> =>
   orError(file, Lines.ofContent(content))
 
 /**
@@ -38,5 +38,5 @@ export const parse = (file: string, content: string): Either.Either<Lines.Parsed
  * @category reading
  * @since 0.1.0
  */
-export const validate = (addresses: Iterable<string>, name = "nodes"): Either.Either<Lines.Parsed, NodesFileError> =>
+export const validate = (addresses: Iterable<string>, name = "nodes"): Result.Result<Lines.Parsed, NodesFileError> =>
   orError(name, Lines.ofList(addresses))

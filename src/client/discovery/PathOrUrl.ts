@@ -1,5 +1,5 @@
 /** The source of a nodes file, a path or a URL: which of them it is, how it may be shown, and its text. */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { isRedisUrl, ofRedis } from "../../core/model/NodeAddress.js"
 import { validate } from "./Parse.js"
 
@@ -43,7 +43,7 @@ export const redact = (source: string): string => {
   return URL.canParse(url) ? withoutSecrets(new URL(url)) : hiddenUrl
 }
 
-const isAddress = (path: string): boolean => /[:,]|^[\d.]+$/.test(path) && Either.isRight(validate(path.split(",")))
+const isAddress = (path: string): boolean => /[:,]|^[\d.]+$/.test(path) && Result.isSuccess(validate(path.split(",")))
 
 /** Advice for a path that looks like a mistake, such as a misspelt URL or a node's address. Otherwise undefined. */
 export const mistaken = (path: string): string | undefined => {

@@ -1,6 +1,6 @@
 /** Reads and watches a nodes file with the program's `FileSystem` and `Path`. */
-import * as FileSystem from "@effect/platform/FileSystem"
-import * as Path from "@effect/platform/Path"
+import * as FileSystem from "effect/FileSystem"
+import * as Path from "effect/Path"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../../core/model/GhostDBError.js"

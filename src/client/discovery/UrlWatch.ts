@@ -1,21 +1,22 @@
 /**
  * Fetches a nodes file from a URL, and polls it for changes.
  */
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
-import * as HttpClient from "@effect/platform/HttpClient"
-import type * as HttpClientError from "@effect/platform/HttpClientError"
-import * as HttpClientRequest from "@effect/platform/HttpClientRequest"
-import type * as HttpClientResponse from "@effect/platform/HttpClientResponse"
+import * as FetchHttpClient from "effect/http/FetchHttpClient"
+import * as HttpClient from "effect/http/HttpClient"
+import type * as HttpClientError from "effect/http/HttpClientError"
+import * as HttpClientRequest from "effect/http/HttpClientRequest"
+import type * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
-import * as Encoding from "effect/Encoding"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Ref from "effect/Ref"
 import type * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import * as Base64 from "effect/encoding/Base64"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import { fromEither } from "../../core/model/fromEither.js"
 import type { NodesFileError } from "../../core/model/GhostDBError.js"
 import * as HttpError from "../../core/model/HttpError.js"
@@ -52,15 +53,15 @@ interface NodesUrl {
 }
 
 const decodeUserInfo = (text: string): string =>
-  Either.getOrElse(
-    Either.try(() => decodeURIComponent(text)),
+  Result.getOrElse(
+    Result.try(() => decodeURIComponent(text)),
     () => text
   )
 
-const parseUrl = (source: string): Either.Either<NodesUrl, NodesFileError> => {
+const parseUrl = (source: string): Result.Result<NodesUrl, NodesFileError> => {
   const text = bareUrl(source)
   if (!isUrl(source) || !URL.canParse(text)) {
-    return Either.left(
+    return Result.fail(
       nodesFileError(hiddenUrl, { reason: isRedisUrl(text) ? ofRedis : "not a valid http or https URL" })
     )
   }
@@ -69,11 +70,11 @@ const parseUrl = (source: string): Either.Either<NodesUrl, NodesFileError> => {
   const credentials =
     url.username === "" && url.password === ""
       ? undefined
-      : Encoding.encodeBase64(`${decodeUserInfo(url.username)}:${decodeUserInfo(url.password)}`)
+      : Base64.encode(`${decodeUserInfo(url.username)}:${decodeUserInfo(url.password)}`)
   url.username = ""
   url.password = ""
   url.hash = ""
-  return Either.right({ shown, url, authorization: credentials && `Basic ${credentials}` })
+  return Result.succeed({ shown, url, authorization: credentials && `Basic ${credentials}` })
 }
 
 const redirections: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
@@ -81,15 +82,15 @@ const redirections: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
 const mostRedirections = 10
 
 /** The target of a redirect, or why it is refused. A redirect from https to http is never followed. */
-const redirected = ({ authorization, shown, url }: NodesUrl, location: string): Either.Either<NodesUrl, string> => {
-  if (!URL.canParse(location, url.href)) return Either.left("the server redirects to what is not a URL")
+const redirected = ({ authorization, shown, url }: NodesUrl, location: string): Result.Result<NodesUrl, string> => {
+  if (!URL.canParse(location, url.href)) return Result.fail("the server redirects to what is not a URL")
   const target = new URL(location, url.href)
   if (url.protocol === "https:" && target.protocol === "http:")
-    return Either.left(
+    return Result.fail(
       "the server redirects from https to http: refused, since anyone on the way could change the nodes"
     )
-  return Either.map(
-    Either.mapLeft(parseUrl(target.href), () => "the server redirects to another protocol"),
+  return Result.map(
+    Result.mapError(parseUrl(target.href), () => "the server redirects to another protocol"),
     (next) => ({
       ...next,
       shown,
@@ -135,7 +136,7 @@ const fetchUrl = (
   const fail = (reason: string) => nodesFileError(source.shown, { reason })
   const content = (response: HttpClientResponse.HttpClientResponse) =>
     response.stream.pipe(
-      Stream.mapAccumEffect(0, (before, bytes) => {
+      Lacking.mapAccumEffect(0, (before, bytes) => {
         const size = before + bytes.length
         return size > maximumBytes
           ? Effect.fail(fail(`the reply is over ${maximumBytes} bytes`))
@@ -161,9 +162,9 @@ const fetchUrl = (
         return Effect.fail(fail(`the server answers HTTP ${response.status}`))
       return redirects === mostRedirections
         ? Effect.fail(fail("the server redirects again and again"))
-        : Either.match(redirected(from, location), {
-            onLeft: (reason) => Effect.fail(fail(reason)),
-            onRight: (next) => fetch(next, redirects + 1)
+        : Result.match(redirected(from, location), {
+            onFailure: (reason) => Effect.fail(fail(reason)),
+            onSuccess: (next) => fetch(next, redirects + 1)
           })
     })
   return withoutRedirects(fetch(source, 0)).pipe(
@@ -176,7 +177,7 @@ const fetchUrl = (
     (fetched) => Fibers.timeoutOption(fetched, timeout),
     Effect.flatMap(
       Option.match({
-        onNone: () => Effect.fail(fail(`no reply within ${Duration.format(Duration.decode(timeout))}`)),
+        onNone: () => Effect.fail(fail(`no reply within ${Duration.format(Duration.fromInputUnsafe(timeout))}`)),
         onSome: Effect.succeed
       })
     )
@@ -222,7 +223,7 @@ export const watchUrl = Effect.fnUntraced(function* (
   const source = yield* fromEither(parseUrl(url))
   const client = HttpClient.withScope(
     // Tracing is off, since the spans would contain the whole URL with its secrets.
-    HttpClient.withTracerDisabledWhen(yield* HttpClient.HttpClient, () => true)
+    HttpClient.transformResponse(yield* HttpClient.HttpClient, Effect.provideService(HttpClient.TracerDisabledWhen, () => true))
   )
   const timeout = durationMillis("timeout", options?.timeout ?? "10 seconds")
   const fetch = (cached?: Cached) => fetchUrl(client, source, timeout, cached)
@@ -233,7 +234,7 @@ export const watchUrl = Effect.fnUntraced(function* (
       Effect.flatMap(fetch),
       Effect.tap((cached) => Ref.set(last, cached)),
       Effect.map(({ content }) => content),
-      Effect.either
+      Effect.result
     )
   }))
   const result = yield* watched({ file: source.shown, content: first.content, readings, doubt }, options)

@@ -3,12 +3,14 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Equivalence from "effect/Equivalence"
-import { identity } from "effect/Function"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
+import * as Latch from "effect/Latch"
+import * as Lacking from "../../core/runtime/Lacking.js"
+import * as Function from "effect/Function"
 import { fromEither } from "../../core/model/fromEither.js"
 import type { NodesFileError } from "../../core/model/GhostDBError.js"
 import * as NodeList from "../../core/model/NodeList.js"
@@ -66,14 +68,11 @@ export const load = (file: string, content: string): Effect.Effect<Parsed, Nodes
   )
 
 /** One reading of a source: its content, or why there is none. */
-export type Reading = Either.Either<string, NodesFileError>
+export type Reading = Result.Result<string, NodesFileError>
 
-const sameReading = Either.getEquivalence({
-  left: Equivalence.mapInput(Equivalence.string, (error: NodesFileError) => error.message),
-  right: Equivalence.string
-})
+const sameReading = Result.makeEquivalence(Equivalence.String, Equivalence.mapInput(Equivalence.String, (error: NodesFileError) => error.message))
 
-const endsOpen = (reading: Reading): boolean => Either.isRight(reading) && !/[\r\n]$/.test(reading.right)
+const endsOpen = (reading: Reading): boolean => Result.isSuccess(reading) && !/[\r\n]$/.test(reading.success)
 
 /** How a source is read again and again. */
 export interface Readings {
@@ -96,18 +95,18 @@ export interface Source {
 }
 
 /** The monotonic time in milliseconds. It measures intervals, since setting the wall clock does not change it. */
-export const monotonicMillis = Effect.map(Clock.currentTimeNanos, (nanos) => Number(nanos) / 1e6)
+export const monotonicMillis = Effect.map(Clock.monotonicTimeNanos, (nanos) => Number(nanos) / 1e6)
 
 /**
  * Makes an alarm, whose `ticks` emits at the time given to `set`. Setting a new time replaces one that is still
  * pending.
  */
-const makeAlarm = Effect.map(Effect.makeLatch(false), (isSet) => {
+const makeAlarm = Effect.map(Latch.make(false), (isSet) => {
   let at = 0
   const tick = isSet.await.pipe(
-    Effect.zipRight(monotonicMillis),
+    Effect.andThen(monotonicMillis),
     Effect.flatMap((now) => Effect.sleep(Math.max(at - now, 0))),
-    Effect.zipRight(isSet.close)
+    Effect.andThen(isSet.close)
   )
   return {
     set: (time: number) =>
@@ -115,7 +114,7 @@ const makeAlarm = Effect.map(Effect.makeLatch(false), (isSet) => {
         at = time
         return isSet.open
       }),
-    ticks: Stream.repeatEffect(tick)
+    ticks: Stream.fromEffectRepeat(tick)
   }
 })
 
@@ -135,7 +134,7 @@ export const watched = Effect.fnUntraced(function* (
   if (options?.onWarnings !== undefined) yield* options.onWarnings(warnings)
   const confirmAfter = durationMillis("confirmRemovals", options?.confirmRemovals ?? "2 seconds")
   const initial: WatchState = {
-    reading: Either.right(content),
+    reading: Result.succeed(content),
     listed: Option.some(nodes),
     removals: NodeRemovals.make(nodes)
   }
@@ -146,7 +145,7 @@ export const watched = Effect.fnUntraced(function* (
         const reason = doubt?.(present, nodes)
         return reason === undefined ? Effect.succeed(Option.some(nodes)) : Effect.fail(nodesFileError(file, { reason }))
       }),
-      Effect.catchAll((error) =>
+      Effect.catch((error) =>
         Effect.as(Effect.logWarning(`${error.message}; the nodes stay as they are`), Option.none())
       )
     )
@@ -165,7 +164,7 @@ export const watched = Effect.fnUntraced(function* (
     return Stream.merge(triggers, alarm.ticks, { haltStrategy: "left" }).pipe(
       Stream.buffer({ capacity: 1, strategy: "sliding" }),
       Stream.mapEffect(() => read),
-      Stream.mapAccumEffect(initial, (last, reading) =>
+      Lacking.mapAccumEffect(initial, (last, reading) =>
         Effect.gen(function* () {
           const state = yield* next(last, reading)
           const confirmAt = NodeRemovals.confirmAt(state.removals, confirmAfter)
@@ -173,9 +172,8 @@ export const watched = Effect.fnUntraced(function* (
           const nodes = NodeRemovals.nodes(state.removals)
           const isChanged = !NodeList.equals(nodes, NodeRemovals.nodes(last.removals))
           return [state, isChanged ? Option.some(nodes) : Option.none()] as const
-        })
-      ),
-      Stream.filterMap(identity)
+        })),
+      Stream.filterMap((input) => Result.fromOption((Function.identity)(input), () => undefined))
     )
   })
   return { nodes, changes: Stream.unwrap(changes) }

@@ -1,6 +1,6 @@
 /** Waits for a source of nodes that is not there yet: what writes or serves it may start after the program. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../../core/model/GhostDBError.js"
@@ -48,28 +48,28 @@ export const awaited = Effect.fnUntraced(function* (
 
   if (withoutNodes === undefined) {
     for (let pause = shortest; ; pause = Math.min(pause * 1.5, longest)) {
-      const reading = yield* Effect.either(source)
-      if (Either.isRight(reading)) return reading.right
+      const reading = yield* Effect.result(source)
+      if (Result.isSuccess(reading)) return reading.success
       const left = end - (yield* monotonicMillis)
-      if (left <= 0 || !isAbsent(reading.left)) return yield* Effect.fail(reading.left)
-      yield* explain(reading.left.message, `trying again for ${Math.ceil(left / 1000)} s`)
+      if (left <= 0 || !isAbsent(reading.failure)) return yield* Effect.fail(reading.failure)
+      yield* explain(reading.failure.message, `trying again for ${Math.ceil(left / 1000)} s`)
       yield* Effect.sleep(Math.min(pause, left))
     }
   }
 
   const without = "until the nodes are there, commands answer as in an outage"
-  const first = yield* Fibers.timeoutOption(Effect.either(source), withoutNodes.startAfter)
+  const first = yield* Fibers.timeoutOption(Effect.result(source), withoutNodes.startAfter)
   if (Option.isSome(first)) {
-    if (Either.isRight(first.value)) return first.value.right
-    if (!isAbsent(first.value.left)) return yield* Effect.fail(first.value.left)
-    yield* explain(first.value.left.message, without)
+    if (Result.isSuccess(first.value)) return first.value.success
+    if (!isAbsent(first.value.failure)) return yield* Effect.fail(first.value.failure)
+    yield* explain(first.value.failure.message, without)
   } else yield* explain(`${name}: no answer yet`, without)
   const later = Effect.gen(function* () {
     for (let pause = shortest; ; pause = Math.min(pause * 1.5, longest)) {
       yield* Effect.sleep((yield* monotonicMillis) < end ? pause : withoutNodes.every)
-      const reading = yield* Effect.either(source)
-      if (Either.isRight(reading)) return reading.right
-      yield* explain(reading.left.message, without)
+      const reading = yield* Effect.result(source)
+      if (Result.isSuccess(reading)) return reading.success
+      yield* explain(reading.failure.message, without)
     }
   })
   return {

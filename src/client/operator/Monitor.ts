@@ -14,7 +14,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as FiberMap from "effect/FiberMap"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
@@ -95,20 +95,20 @@ export const make = Effect.fnUntraced(function* ({
     Effect.suspend(() =>
       state.current.nodes.get(node)?.status === "live"
         ? probe.ping(node)
-        : Effect.zipRight(probe.ping(node), probe.ping(node))
+        : Effect.andThen(probe.ping(node), probe.ping(node))
     )
 
   const probeOnce = (node: string) =>
-    Effect.flatMap(Effect.either(measuredPing(node)), (answer) => {
-      if (Either.isLeft(answer))
-        return state.update((self, now) => MonitorState.unanswered(self, node, answer.left, now))
-      const { dialect } = answer.right
-      const alive = state.update((self, now) => MonitorState.answered(self, node, answer.right, now))
+    Effect.flatMap(Effect.result(measuredPing(node)), (answer) => {
+      if (Result.isFailure(answer))
+        return state.update((self, now) => MonitorState.unanswered(self, node, answer.failure, now))
+      const { dialect } = answer.success
+      const alive = state.update((self, now) => MonitorState.answered(self, node, answer.success, now))
       if (!metrics) return alive
       const count = Effect.orElseSucceed(probe.nodeSize(node, dialect), () => Option.none<number>()).pipe(
         Effect.flatMap((entries) => state.update((self, now) => MonitorState.counted(self, node, entries, now)))
       )
-      return alive.pipe(Effect.zipRight(count), Effect.zipRight(readRows(node, dialect)))
+      return alive.pipe(Effect.andThen(count), Effect.andThen(readRows(node, dialect)))
     })
 
   const loops = yield* FiberMap.make<string>()
@@ -122,7 +122,7 @@ export const make = Effect.fnUntraced(function* ({
     Effect.gen(function* () {
       const left = [...state.current.nodes.keys()].filter((node) => !next.includes(node))
       yield* state.update((self, now) => MonitorState.reloaded(self, next, now))
-      yield* Effect.forEach(left, (node) => Effect.zipRight(FiberMap.remove(loops, node), probe.release(node)))
+      yield* Effect.forEach(left, (node) => Effect.andThen(FiberMap.remove(loops, node), probe.release(node)))
       yield* Effect.forEach(next, follow, { discard: true })
     })
   yield* Fibers.forkScoped(Stream.runForEach(changes, reload))

@@ -98,7 +98,7 @@ export const make = Effect.fnUntraced(function* ({
   const connections = yield* transport.connect({ ...settings, attemptTimeout: limit * 0.9 })
   const late: Fault = {
     reason: "AttemptTimeout",
-    detail: `no answer within ${Duration.format(Duration.decode(limit))}`
+    detail: `no answer within ${Duration.format(Duration.fromInputUnsafe(limit))}`
   }
 
   /** Whether the node speaks TLS. A certificate error or a TLS alert counts as a yes. */
@@ -124,7 +124,7 @@ export const make = Effect.fnUntraced(function* ({
         )
 
   const ask = <A>(node: string, question: Omit<Protocol.Request<A>, "whenTooLarge">) =>
-    Effect.timeoutFail(request(connections, node, question), { duration: limit, onTimeout: () => late })
+    Effect.timeoutOrElse(request(connections, node, question), { duration: limit, orElse: () => Effect.fail(late) })
   const asking =
     <A>(toRequest: (protocol: Protocol.Protocol) => Protocol.Request<A>) =>
     (node: string, dialect: Dialect) =>
@@ -132,8 +132,8 @@ export const make = Effect.fnUntraced(function* ({
 
   return {
     ping: (node) =>
-      Effect.flatMap(Clock.currentTimeNanos, (start) => {
-        const elapsed = Effect.map(Clock.currentTimeNanos, (now) => Number(now - start) / 1e6)
+      Effect.flatMap(Clock.monotonicTimeNanos, (start) => {
+        const elapsed = Effect.map(Clock.monotonicTimeNanos, (now) => Number(now - start) / 1e6)
         return Effect.matchEffect(ask(node, Dialects.ping), {
           onFailure: (fault) =>
             Effect.flatMap(elapsed, (millis) => Effect.flip(explained(node, fault, limit - millis))),

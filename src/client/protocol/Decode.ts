@@ -85,17 +85,14 @@ export const flushOutcome = (message: string): Decoded<FlushResult> =>
 
 /** Whether a document answers some command on a key, in any dialect. */
 export const answersKey: (document: unknown) => boolean = Schema.is(
-  Schema.Union(
-    Schema.Struct({ Message: Schema.Literal("OK", "CACHE_MISS", "STORED", "NOT_STORED", "REMOVED", "NOT_FOUND") }),
-    Schema.Struct({ Key: Schema.String, Value: Schema.String })
-  )
+  Schema.Union([Schema.Struct({ Message: Schema.Literals(["OK", "CACHE_MISS", "STORED", "NOT_STORED", "REMOVED", "NOT_FOUND"]) }), Schema.Struct({ Key: Schema.String, Value: Schema.String })])
 )
 
 /** The most rows of metrics in a reply. A server keeps some thousand. */
 const mostRows = 100_000
 
 /** Makes a reader for rows of metrics. A server that has none yet sends `null`. */
-const rows = <Row, I>(row: Schema.Schema<Row, I>): DocumentReader<ReadonlyArray<Row>> => {
+const rows = <Row, I>(row: Schema.Codec<Row, I>): DocumentReader<ReadonlyArray<Row>> => {
   const decode = Schema.decodeUnknownOption(Schema.NullOr(Schema.Array(row)))
   return (document) => {
     if (Array.isArray(document) && document.length > mostRows) return bad(`more than ${mostRows} rows of metrics`)
@@ -136,7 +133,7 @@ export const fromJson =
  * redirect in its place. `dialect` is only for the error message.
  */
 export const enveloped = <T, I>(
-  envelope: Schema.Schema<T, I> & { readonly fields: Schema.Struct.Fields },
+  envelope: Schema.ConstraintCodec<T, I> & NoInfer<Schema.Codec<T, I>> & { readonly fields: Schema.Struct.Fields },
   dialect: Dialect
 ): (<A>(read: (reply: T) => Decoded<A>) => DocumentReader<A>) => {
   const fits = Schema.is(envelope)

@@ -24,7 +24,7 @@ import { hasFence } from "./Extensions.js"
 import { type Decoded, memberOf, membersOf, onKeys, type Protocol, unkeyed } from "./Protocol.js"
 
 /** The envelope of v2 and raft replies, which write a TTL as a number or as a decimal string. */
-const envelopeOf = <T extends number | string>(TTL: Schema.Schema<T>) =>
+const envelopeOf = <T extends number | string>(TTL: Schema.Codec<T>) =>
   Schema.Struct({
     // The value comes from parsed JSON, so it is not walked again.
     Gobj: Schema.Struct({ Value: Schema.Any, TTL }),

@@ -1,7 +1,7 @@
 /**
  * A transport over Effect's `HttpClient`. Its implementation, `overHttpClient.ts`, is loaded on demand.
  */
-import type * as HttpClient from "@effect/platform/HttpClient"
+import type * as HttpClient from "effect/http/HttpClient"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Transport } from "./Transport.js"
@@ -38,7 +38,7 @@ export const layerWith = ({
   concurrency = 16
 }: HttpClientTransportOptions): Layer.Layer<Transport, never, HttpClient.HttpClient> =>
   // Loaded when it is needed: HttpClient takes long to load, and most programs use another transport.
-  Layer.unwrapEffect(
+  Layer.unwrap(
     Effect.map(
       Effect.promise(() => import("./overHttpClient.js")),
       ({ layer }) => layer(concurrency)

@@ -4,8 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as FiberId from "effect/FiberId"
 import type * as Scope from "effect/Scope"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
 import type { Reply } from "../../core/model/Wire.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -35,12 +35,12 @@ export const make: Effect.Effect<InFlight, never, Scope.Scope> = Effect.map(Effe
             const end = (exit: Exit.Exit<Reply, Fault>) => {
               if (!requests.delete(end)) return
               if (requests.size === 0 && byNode.get(node) === requests) byNode.delete(node)
-              fiber.unsafeInterruptAsFork(FiberId.none)
+              Lacking.interruptLater(fiber)
               resume(exit)
             }
             requests.add(end)
             fiber.addObserver(end)
-            return Effect.sync(() => end(Exit.interrupt(FiberId.none)))
+            return Effect.sync(() => end(Exit.interrupt()))
           })
         )
       )

@@ -1,7 +1,8 @@
 /** What the client adds to transports that can only `post`: requests in order, exchanges, and many posts at once. */
 import * as Effect from "effect/Effect"
-import * as FiberId from "effect/FiberId"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
 import type { JsonText, Reply } from "../../core/model/Wire.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -56,7 +57,7 @@ export interface ManyConnections extends Connections {
 export const withPostMany = (connections: Connections): Effect.Effect<ManyConnections, never, Scope.Scope> => {
   const { post, postMany, handlesEarlier } = connections
   if (postMany !== undefined && handlesEarlier === true) return Effect.succeed({ ...connections, postMany })
-  return Effect.map(Effect.all([Effect.scope, Effect.clock]), ([scope, clock]) => {
+  return Effect.map(Effect.all([Effect.scope, Clock.Clock]), ([scope, clock]) => {
     /** The node of each batch of posts, by the function that ends them. */
     const open = new Map<() => void, string>()
     const endAll = (node: string) =>
@@ -98,7 +99,7 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
         Effect.map((fiber) => {
           const end = () => {
             open.delete(end)
-            fiber.unsafeInterruptAsFork(FiberId.none)
+            Lacking.interruptLater(fiber)
             for (const index of waiting) fail(index, ended)
           }
           open.set(end, node)
@@ -121,8 +122,8 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
           exchanges,
           deadline
         ),
-      interrupt: (node) => Effect.zipRight(connections.interrupt(node), endAll(node)),
-      release: (node) => Effect.zipRight(connections.release(node), endAll(node))
+      interrupt: (node) => Effect.andThen(connections.interrupt(node), endAll(node)),
+      release: (node) => Effect.andThen(connections.release(node), endAll(node))
     }
   })
 }

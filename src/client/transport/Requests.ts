@@ -6,8 +6,8 @@
 
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as FiberId from "effect/FiberId"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
 import { defaults, isTlsSet } from "../../core/model/GhostDBConfig.js"
 import type { Fault } from "../../core/model/GhostDBError.js"
 import { format, parseAddress } from "../../core/model/NodeAddress.js"
@@ -110,7 +110,7 @@ export const make = Effect.fnUntraced(function* (
   if (ignored.length > 0) {
     yield* Effect.logWarning(`GhostDB ignores ${ignored.join(", ")}: this transport leaves connections to the platform`)
   }
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   const nodes = new Map<string, NodeRequests>()
   const now = () => Fibers.now(clock)
   const deadlines = yield* Deadlines.make(true)
@@ -148,7 +148,7 @@ export const make = Effect.fnUntraced(function* (
 
   return {
     post: (send, address, command, body, deadline = Infinity, { urgent = false } = {}) =>
-      Effect.async<Reply, Fault>((resume) => {
+      Effect.callback<Reply, Fault>((resume) => {
         if (isClosed) return resume(Exit.fail(closed))
         const node = nodeOf(address)
         if (isolatesCallers) dropGone(node)
@@ -187,7 +187,7 @@ export const make = Effect.fnUntraced(function* (
         const timer = ownTimers.add(deadline, (fault) => end(Exit.fail(fault)))
         if (urgent) start()
         else if (!node.turns.take(start)) ownTimers.waiting(timer)
-        return Effect.sync(() => end(Exit.interrupt(FiberId.none)))
+        return Effect.sync(() => end(Exit.interrupt()))
       }),
     replyCount: (address) => nodes.get(address)?.replyCount ?? 0,
     interrupt: (address) => drop(address, foundDead),

@@ -212,9 +212,7 @@ export interface Connections {
  * @category service
  * @since 0.1.0
  */
-export class Transport extends Context.Tag("effect-ghostdb/Transport")<
-  Transport,
-  {
+export class Transport extends Context.Service<Transport, {
     /**
      * The connections close with the scope. `onDisconnect` is called when a connection to a node is lost, refused or
      * reset, before its requests fail: the node may have been restarted. It is called with `isIdle` when this side
@@ -225,5 +223,4 @@ export class Transport extends Context.Tag("effect-ghostdb/Transport")<
       settings: TransportSettings,
       onDisconnect?: (node: string, isIdle?: boolean) => void
     ) => Effect.Effect<Connections, never, Scope.Scope>
-  }
->() {}
+  }>()("effect-ghostdb/Transport") {}

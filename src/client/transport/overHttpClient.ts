@@ -1,19 +1,18 @@
 /**
  * The implementation of `HttpClientTransport`. It is a module of its own because `HttpClient` takes long to load.
  */
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
-import * as Headers from "@effect/platform/Headers"
-import * as HttpBody from "@effect/platform/HttpBody"
-import * as HttpClient from "@effect/platform/HttpClient"
-import type * as HttpClientError from "@effect/platform/HttpClientError"
-import * as HttpClientRequest from "@effect/platform/HttpClientRequest"
-import type * as HttpClientResponse from "@effect/platform/HttpClientResponse"
+import * as FetchHttpClient from "effect/http/FetchHttpClient"
+import * as Headers from "effect/http/Headers"
+import * as HttpBody from "effect/http/HttpBody"
+import * as HttpClient from "effect/http/HttpClient"
+import type * as HttpClientError from "effect/http/HttpClientError"
+import * as HttpClientRequest from "effect/http/HttpClientRequest"
+import type * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
 import * as Redacted from "effect/Redacted"
-import * as Runtime from "effect/Runtime"
 import * as Stream from "effect/Stream"
 import type { Fault } from "../../core/model/GhostDBError.js"
 import * as HttpError from "../../core/model/HttpError.js"
@@ -61,7 +60,7 @@ const connections = (
     const count = Requests.counter(onProgress)
     return response.stream.pipe(
       // `fetch` fails with this error for a reply that cannot have a body, such as a 204.
-      Stream.catchAll((error) => (HttpError.reasonOf(error) === "EmptyBody" ? Stream.empty : Stream.fail(error))),
+      Stream.catch((error) => (HttpError.reasonOf(error) === "EmptyBody" ? Stream.empty : Stream.fail(error))),
       Stream.mapEffect((chunk) =>
         count(chunk.length) > settings.maxReplyBytes ? Effect.fail(tooLarge) : Effect.succeed(chunk)
       ),
@@ -74,7 +73,7 @@ const connections = (
       Effect.flatMap((response) =>
         Effect.map(text(response, onProgress), (body) => ({ status: response.status, body }))
       ),
-      Effect.catchAll((error) => {
+      Effect.catch((error) => {
         const status = statusIn(error)
         if (status !== undefined) return Effect.succeed({ status, body: "" })
         return Effect.fail("_tag" in error ? faultOf(error) : error)
@@ -82,8 +81,8 @@ const connections = (
       // Tracing is off, because the spans of the HttpClient and its middleware would expose the headers.
       Effect.withTracerEnabled(false),
       (exchanged) =>
-        Effect.flatMap(Headers.currentRedactedNames, (names) =>
-          Effect.locally(exchanged, Headers.currentRedactedNames, [...names, ...secretNames])
+        Effect.flatMap(Headers.CurrentRedactedNames, (names) =>
+          Effect.provideService(exchanged, Headers.CurrentRedactedNames, [...names, ...secretNames])
         )
     )
   return {
@@ -91,9 +90,9 @@ const connections = (
     // Each request runs in its own fiber, which nobody has to wait for, with the caller's span and fiber refs. It is
     // interruptible even if the caller is not.
     post: (...request) =>
-      Effect.flatMap(Effect.runtime<never>(), (runtime) => {
+      Effect.flatMap(Effect.context<never>(), (runtime) => {
         const send: Requests.Send = (url, json, signal, onProgress) =>
-          Runtime.runPromiseExit(runtime)(Effect.interruptible(exchange(url, json, onProgress)), { signal })
+          Effect.runPromiseExitWith(runtime)(Effect.interruptible(exchange(url, json, onProgress)), { signal })
         return post(send, ...request)
       })
   }

@@ -6,7 +6,7 @@
  * versions. So members may only be added, as optional ones. Any other change takes the next {@link version}.
  */
 import type * as Effect from "effect/Effect"
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type * as Answer from "../model/Answer.js"
@@ -120,7 +120,7 @@ export interface Backend extends Commands {
    * So that near cache also hides the memory of one beneath it.
    */
   readonly peek?:
-    | (((key: string, caller?: Fiber.RuntimeFiber<unknown, unknown>) => Read | undefined) & {
+    | (((key: string, caller?: Fiber.Fiber<unknown, unknown>) => Read | undefined) & {
         readonly memory?: Memory | undefined
       })
     | undefined
@@ -139,7 +139,7 @@ export interface Memory {
   /** True if the near cache is consistent, and heeds the option `trustsMemory`. */
   readonly isConsistent?: boolean | undefined
   /** Whether memory may answer the running fiber now, only after {@link confirm}, or not at all, as inside a load. */
-  readonly accessOf: (caller: Fiber.RuntimeFiber<unknown, unknown>) => "open" | "unconfirmed" | "closed"
+  readonly accessOf: (caller: Fiber.Fiber<unknown, unknown>) => "open" | "unconfirmed" | "closed"
   /** Waits for a confirmation, and says whether it has come. `readTimeout` is in milliseconds. */
   readonly confirm: (readTimeout: number | undefined) => Effect.Effect<boolean>
   /** Runs a read with `skipsMemory` in the place of one from memory, so that the caller's read group goes on as after that. */
@@ -314,7 +314,7 @@ export type CommandError = NoMoreServers | KeyError
  * @category models
  * @since 0.1.0
  */
-export type KeyResult<A> = Either.Either<A, NoMoreServers | KeyError>
+export type KeyResult<A> = Result.Result<A, NoMoreServers | KeyError>
 
 export type Results<A> = Effect.Effect<ReadonlyArray<KeyResult<A>>>
 

@@ -1,6 +1,6 @@
 /** Helpers for the arguments and the results of commands on many keys. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import { fromEither } from "../model/fromEither.js"
@@ -67,27 +67,27 @@ export const zip = <K, A>(keys: Iterable<K>, results: ReadonlyArray<A>): Readonl
 
 /** Unwraps the result of a batch of one key: the effect succeeds or fails with that key's result. */
 export const only = <A, E, R>(
-  results: Effect.Effect<ReadonlyArray<Either.Either<A, E>>, never, R>
+  results: Effect.Effect<ReadonlyArray<Result.Result<A, E>>, never, R>
 ): Effect.Effect<A, E, R> =>
   Effect.flatMap(results, ([result]) =>
-    result === undefined ? Effect.dieMessage("a command has no result") : fromEither(result)
+    result === undefined ? Effect.die(new Error("a command has no result")) : fromEither(result)
   )
 
 /**
  * Wraps the outcome of a single-key command as the results of a batch of one key. This lets a back end send such a
  * batch by its faster single-key path.
  */
-export const ofOne = <A, E>(command: Effect.Effect<A, E>): Effect.Effect<ReadonlyArray<Either.Either<A, E>>> =>
-  Effect.match(command, { onFailure: (error) => [Either.left(error)], onSuccess: (answer) => [Either.right(answer)] })
+export const ofOne = <A, E>(command: Effect.Effect<A, E>): Effect.Effect<ReadonlyArray<Result.Result<A, E>>> =>
+  Effect.match(command, { onFailure: (error) => [Result.fail(error)], onSuccess: (answer) => [Result.succeed(answer)] })
 
 /** Keeps the values that exist, or gives the first error in the order of the keys. */
 export const somes = <K, A, E>(
-  results: ReadonlyMap<K, Either.Either<Option.Option<A>, E>>
-): Either.Either<ReadonlyMap<K, A>, E> => {
+  results: ReadonlyMap<K, Result.Result<Option.Option<A>, E>>
+): Result.Result<ReadonlyMap<K, A>, E> => {
   const values = new Map<K, A>()
   for (const [key, result] of results) {
-    if (Either.isLeft(result)) return Either.left(result.left)
-    if (result.right._tag === "Some") values.set(key, result.right.value)
+    if (Result.isFailure(result)) return Result.fail(result.failure)
+    if (result.success._tag === "Some") values.set(key, result.success.value)
   }
-  return Either.right(values)
+  return Result.succeed(values)
 }

@@ -44,7 +44,7 @@ export interface ClientContext {
   readonly snapshotRestarts?: SnapshotRestarts | undefined
   /** Only a client of nodes has this. Redis moves its keys with their values. */
   readonly ringChanges?: RingChanges | undefined
-  readonly isTraced: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => boolean
+  readonly isTraced: (fiber: Fiber.Fiber<unknown, unknown>) => boolean
   readonly registry: Registry.Registry
   /**
    * The listeners that are told of each write before it is sent. Each copy of the package that loads values through
@@ -86,13 +86,13 @@ export const open = <A, E, R>(
     const tasks = new Tasks(true)
     yield* Effect.addFinalizer(() => Effect.sync(() => Object.assign(tasks, { isClosed: true })))
     const forkWrite = yield* BackgroundWrites.make((write) => fork({ scope: connections, tasks }, write))
-    return yield* Scope.extend(start({ scope: yield* childScope, forkWrite, tasks }), connections)
+    return yield* Scope.provide(start({ scope: yield* childScope, forkWrite, tasks }), connections)
   })
 
 export const make = (settings: Omit<ClientContext, "writeListeners" | "eventListeners">): ClientContext => {
   // Prometheus sees no increase in the first sample of a series, so these counters start at 0. Otherwise an alert would
   // miss the first outage or dropped removal.
-  for (const series of [outages, droppedRemovals]) series.unsafeUpdate(0, settings.registry)
+  for (const series of [outages, droppedRemovals]) series.updateUnsafe(0, settings.registry)
   return { ...settings, writeListeners: [], eventListeners: new Set() }
 }
 
@@ -154,10 +154,10 @@ export const fork = <A, E, R>(
   context: Place,
   effect: Effect.Effect<A, E, R>,
   onEnd: (exit: Exit.Exit<A, E>) => void = () => {}
-): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> => {
+): Effect.Effect<Fiber.Fiber<A, E>, never, R> => {
   const { scope } = context
   const own = Effect.interruptible(Fibers.interruptible(effect))
-  return Effect.tap(scope === undefined ? Effect.forkDaemon(own) : Effect.forkIn(own, scope), (fiber) =>
+  return Effect.tap(scope === undefined ? Effect.forkDetach(own) : Effect.forkIn(own, scope), (fiber) =>
     Effect.sync(() => {
       tasksOf(context).add(fiber)
       fiber.addObserver(onEnd)

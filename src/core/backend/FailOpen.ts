@@ -1,6 +1,6 @@
 /** Middleware for failing open: an outage of the cache counts as a miss, or as a write that was dropped. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import { Miss, type Written } from "../model/Answer.js"
 import type { NoMoreServers } from "../model/GhostDBError.js"
@@ -24,8 +24,8 @@ export const orElse = <A>(
 ): Results<A> => {
   const outages = results.filter(Outage.isOutageResult)
   if (outages[0] === undefined) return Fibers.succeed(results)
-  const answers = results.map((result) => (Outage.isOutageResult(result) ? Either.right(answer(result.left)) : result))
-  return Effect.as(Outage.record(context, outages[0].left, outages.length), answers)
+  const answers = results.map((result) => (Outage.isOutageResult(result) ? Result.succeed(answer(result.failure)) : result))
+  return Effect.as(Outage.record(context, outages[0].failure, outages.length), answers)
 }
 
 /** The back end that never fails with `NoMoreServers`, unless a command is `strict`. It records each outage. */

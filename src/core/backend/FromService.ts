@@ -8,7 +8,7 @@
  * no such place, its callers share no result.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { Hit, Miss } from "../model/Answer.js"
@@ -63,7 +63,7 @@ interface Adapted {
 const concurrency = 128
 
 const each = <I, A>(items: ReadonlyArray<I>, command: (item: I) => Effect.Effect<A, CommandError>): Results<A> =>
-  Effect.forEach(items, (item) => Effect.either(command(item)), { concurrency: items.length > 1 ? concurrency : 1 })
+  Effect.forEach(items, (item) => Effect.result(command(item)), { concurrency: items.length > 1 ? concurrency : 1 })
 
 /**
  * Makes the back end of a user's service. `spreads` is the back end of the client that the service has spread, as in `{
@@ -236,14 +236,14 @@ const read = Effect.fnUntraced(function* (adapted: Adapted, key: string, options
       }
     })
   }
-  const result = yield* Effect.either(call(context, { get }, () => service.get(key)))
+  const result = yield* Effect.result(call(context, { get }, () => service.get(key)))
   if (steps.length > 0) adapted.hasClient = true
-  else if (Either.isRight(result) && Option.isSome(result.right)) adapted.hasClient = false
+  else if (Result.isSuccess(result) && Option.isSome(result.success)) adapted.hasClient = false
   const origin = originFrom(adapted, key, steps)
-  if (Either.isLeft(result)) {
-    return yield* Effect.fail(isOutage(result.left) ? withOrigin(result.left, origin) : result.left)
+  if (Result.isFailure(result)) {
+    return yield* Effect.fail(isOutage(result.failure) ? withOrigin(result.failure, origin) : result.failure)
   }
-  const found = result.right
+  const found = result.success
   if (Option.isSome(found)) {
     const hit = answer?._tag === "Hit" ? answer : undefined
     adapted.rewritesValues ||= hit?.value !== found.value
@@ -345,7 +345,7 @@ const store = Effect.fnUntraced(function* (
       const own = isSameEntry ? options : { ...options, fill: undefined }
       const sent = send(backend, entry.key, (via) => via[command]([{ ...entry, fence: place?.fence }], own))
       return Effect.map(sent, (results) => {
-        const written = results[0] && Either.getOrUndefined(results[0])
+        const written = results[0] && Result.getOrUndefined(results[0])
         isRefused ||= isSameEntry && written === "REFUSED"
         // `TOO_LARGE` counts under any key: without a fence, a put whose key the wrapper has changed cannot be matched.
         isTooLarge ||= written === "TOO_LARGE"

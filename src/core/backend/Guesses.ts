@@ -2,7 +2,7 @@
  * A read of many keys may include guesses: keys that its caller will probably need. A wrong guess must not make the
  * read depend on another server, so the read does not wait long for the guesses alone.
  */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { Miss } from "../model/Answer.js"
 import type { Deadlines } from "../runtime/Deadlines.js"
 import type { KeyResult, Read, ReadManyOptions } from "./Backend.js"
@@ -11,7 +11,7 @@ import type { KeyResult, Read, ReadManyOptions } from "./Backend.js"
 const grace = 50
 
 /** The result for a guess that a read has not waited for. */
-export const unread: KeyResult<Read> = /* @__PURE__ */ Either.right(
+export const unread: KeyResult<Read> = /* @__PURE__ */ Result.succeed(
   /* @__PURE__ */ Object.assign(/* @__PURE__ */ new Miss(), { isUnread: true })
 )
 

@@ -33,7 +33,7 @@ const local = /* @__PURE__ */ Fibers.inherited<Interceptor | undefined>(
 
 export const current: Effect.Effect<Interceptor | undefined> = local.get
 
-export const of: (fiber: Fiber.RuntimeFiber<unknown, unknown>) => Interceptor | undefined = local.of
+export const of: (fiber: Fiber.Fiber<unknown, unknown>) => Interceptor | undefined = local.of
 
 export const within = <A, E, R>(
   interceptor: Interceptor | undefined,

@@ -1,7 +1,7 @@
 /** Commands that continued without the cache: each is counted, and a warning is logged at most once a minute for a node. */
 
 import * as Effect from "effect/Effect"
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import * as Metric from "effect/Metric"
 import type { NoMoreServers } from "../model/GhostDBError.js"
 import * as ClientMetrics from "../telemetry/ClientMetrics.js"
@@ -14,8 +14,8 @@ import { warn } from "./WarningLog.js"
 export const isOutage = (error: unknown): error is NoMoreServers =>
   typeof error === "object" && error !== null && "_tag" in error && error._tag === "NoMoreServers"
 
-export const isOutageResult = <A>(result: KeyResult<A>): result is Either.Left<NoMoreServers, A> =>
-  result._tag === "Left" && isOutage(result.left)
+export const isOutageResult = <A>(result: KeyResult<A>): result is Result.Failure<A, NoMoreServers> =>
+  result._tag === "Failure" && isOutage(result.failure)
 
 const isDown = "GhostDB does not answer: going on without the cache"
 const isCongested =
@@ -23,8 +23,8 @@ const isCongested =
 
 /** Counts and logs that no node has served `count` commands, whose callers continue without the cache. */
 export const record = (context: ClientContext.ClientContext, error: NoMoreServers, count = 1): Effect.Effect<void> =>
-  Effect.zipRight(
-    Metric.incrementBy(ClientMetrics.outages, count),
+  Effect.andThen(
+    Metric.update(ClientMetrics.outages, count),
     warn(context, Congestion.isCauseOf(error) ? isCongested : isDown, error.message, {
       subject: ["node", error.failures[0]?.node]
     })

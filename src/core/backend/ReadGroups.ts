@@ -13,7 +13,7 @@ import * as EffectInternals from "../runtime/EffectInternals.js"
 import * as Fibers from "../runtime/Fibers.js"
 import * as HttpInternals from "../runtime/HttpInternals.js"
 
-type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
+type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 /** A group begins afresh after this many milliseconds, so that a loop inside it does not keep its confirmation. */
 const maxAge = 1000

@@ -1,6 +1,6 @@
 /** Derives the public service from a back end, and finds the back end of any service. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
 import { toOption, toStoreResult } from "../model/Answer.js"
@@ -69,7 +69,7 @@ export const make = (backend: Backend): GhostDBService => {
 
 const toAnswer = (read: Read) => Effect.succeed(toOption(read))
 
-const read = (backend: Backend, key: string, fiber: Fiber.RuntimeFiber<unknown, unknown>) => {
+const read = (backend: Backend, key: string, fiber: Fiber.Fiber<unknown, unknown>) => {
   if (Interception.of(fiber) !== undefined)
     return Effect.flatMap(
       intercepted((via) => via.get(backend, key)),
@@ -83,7 +83,7 @@ const read = (backend: Backend, key: string, fiber: Fiber.RuntimeFiber<unknown, 
 export const get = (
   service: GhostDBService & Derived,
   key: string,
-  fiber: Fiber.RuntimeFiber<unknown, unknown>
+  fiber: Fiber.Fiber<unknown, unknown>
 ): ReturnType<GhostDBService["get"]> => {
   const derived = service[id]
   return derived?.members !== undefined && service.get === derived.members.get
@@ -113,7 +113,7 @@ const afterWarnings = <A>(
   write: Results<A>
 ): Results<A> => {
   const warnings = entries.flatMap(({ key, value }) => lossesOf(context).warnings(name, key, value))
-  return warnings.length === 0 ? write : Effect.zipRight(logWarnings(warnings), write)
+  return warnings.length === 0 ? write : Effect.andThen(logWarnings(warnings), write)
 }
 
 const adapters = /* @__PURE__ */ perProcess(`${version}/adapters`, () => new WeakMap<GhostDBService, Backend>())
@@ -172,7 +172,7 @@ export const getMany = (backend: Backend, keys: Iterable<string>): ByKey<Option.
   return Effect.map(backend.getMany(distinct.map(ReservedKeys.ofUser)), (results) =>
     Batch.zip(
       distinct,
-      results.map((result) => Either.map(result, toOption))
+      results.map((result) => Result.map(result, toOption))
     )
   )
 }
@@ -190,7 +190,7 @@ export const storeMany = (
   return Effect.map(afterWarnings(backend, `${command}Many`, checked, backend[command](entries)), (results) =>
     Batch.zip(
       distinct.keys(),
-      results.map((result) => Either.map(result, toStoreResult))
+      results.map((result) => Result.map(result, toStoreResult))
     )
   )
 }

@@ -31,7 +31,7 @@ export class Subscribers {
   /** Each run of this stream gets the messages from its start on. */
   stream(): Stream.Stream<Invalidation> {
     const subscribe = (queue: Queue.Queue<Invalidation>) => {
-      const offer: Receive = (message) => void Queue.unsafeOffer(queue, message)
+      const offer: Receive = (message) => void Queue.offerUnsafe(queue, message)
       const begin = Effect.sync(() => {
         this.#streams++
         this.#add(offer)
@@ -44,7 +44,7 @@ export class Subscribers {
       })
       return Effect.acquireRelease(begin, () => end)
     }
-    return Stream.unwrapScoped(Effect.flatMap(Queue.unbounded<Invalidation>(), subscribe))
+    return Stream.unwrap(Effect.flatMap(Queue.unbounded<Invalidation>(), subscribe))
   }
 
   /**
@@ -52,7 +52,7 @@ export class Subscribers {
    * have to cross. They come in a microtask, since a read that one resumes must not run inside the channel's code.
    */
   listen(receive: Receive): Effect.Effect<never> {
-    return Effect.async<never>((resume) => {
+    return Effect.callback<never>((resume) => {
       const pending: Array<Timed> = []
       const deliver = () => {
         try {

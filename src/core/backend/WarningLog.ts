@@ -1,5 +1,6 @@
 /** Logs a client's warnings so that they do not flood the log: at most once a minute, or only once. */
 import * as Effect from "effect/Effect"
+import * as Clock from "effect/Clock"
 import { escaped } from "../model/shown.js"
 import * as Fibers from "../runtime/Fibers.js"
 import { keptMessages, LogThrottle } from "../runtime/LogThrottle.js"
@@ -21,7 +22,7 @@ export const warn = (
   reason: string,
   { log = Effect.logWarning, subject }: { readonly log?: typeof Effect.logWarning; readonly subject?: Subject } = {}
 ): Effect.Effect<void> =>
-  Effect.flatMap(Effect.clock, (clock) => {
+  Effect.flatMap(Clock.Clock, (clock) => {
     const admitted = throttleOf(context).admit(message, Fibers.now(clock), subject?.[1])
     if (admitted === undefined) return Effect.void
     const named = subject?.[1] === undefined ? {} : { [subject[0]]: escaped(subject[1]) }

@@ -9,7 +9,7 @@ import * as Schema from "effect/Schema"
  * @category models
  * @since 0.1.0
  */
-export const Dialect = Schema.Literal("v1", "v2", "raft")
+export const Dialect = Schema.Literals(["v1", "v2", "raft"])
 
 /**
  * The dialect of one server version.

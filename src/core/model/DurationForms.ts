@@ -1,6 +1,32 @@
-/** The forms of a duration besides a `Duration` and its text. Only the edition for Effect 4 has any. */
+/**
+ * The forms of a duration besides a `Duration` and its text. Replaced because programs for Effect 4 write
+ * `{ minutes: 5 }`, and pass on values of the type `Duration.Input`.
+ */
+import type * as Duration from "effect/Duration"
+import * as Predicate from "effect/Predicate"
 
-export type OtherForm = never
+export type OtherForm = Exclude<Duration.Input, Duration.Duration | string | number>
 
-/** Whether a value is an `OtherForm` of a duration, which on Effect 3 is never the case. */
-export const isOtherForm = (_: unknown): _ is OtherForm => false
+const units: ReadonlySet<string> = /* @__PURE__ */ new Set<keyof Duration.DurationObject>([
+  "weeks",
+  "days",
+  "hours",
+  "minutes",
+  "seconds",
+  "milliseconds",
+  "microseconds",
+  "nanoseconds"
+])
+
+const isAmount = (amount: unknown) => typeof amount === "number" && !Number.isNaN(amount)
+
+/**
+ * Whether a value is a valid `OtherForm`. It refuses `NaN` and misspelt units, which Effect would silently read as
+ * zero.
+ */
+export const isOtherForm = (input: unknown): input is OtherForm => {
+  if (Array.isArray(input)) return input.length === 2 && input.every(isAmount)
+  if (!Predicate.isObject(input)) return typeof input === "bigint"
+  const given = Object.entries(input).filter(([, amount]) => amount !== undefined)
+  return given.length > 0 && given.every(([unit, amount]) => units.has(unit) && isAmount(amount))
+}

@@ -1,7 +1,7 @@
 /** The options of the client and their defaults. */
 
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
@@ -222,7 +222,7 @@ export const defaults: Settings = {
   port: 7991,
   protocol: "http",
   replicas: 1,
-  retry: Schedule.exponential("20 millis").pipe(Schedule.jittered, Schedule.intersect(Schedule.recurs(2))),
+  retry: Schedule.exponential("20 millis").pipe(Schedule.jittered, (self) => Schedule.max([self, Schedule.recurs(2)])),
   revive: Schedule.spaced("1 second").pipe(Schedule.jittered),
   attemptTimeout: 1000,
   deadline: 5000,
@@ -260,11 +260,11 @@ const whole =
   (value: unknown) =>
     typeof value === "number" && Number.isSafeInteger(value) && value >= min && value <= max
 const longerThan0 = (value: unknown) => typeof value === "number" && value > 0
-const isObject: (value: unknown) => boolean = Predicate.isRecord
+const isObject: (value: unknown) => boolean = Predicate.isObject
 
 /** Names the member of `tls` that has the wrong type. It shows no value, since any of them may be the key. */
 const tlsProblem = (tls: unknown): string | undefined => {
-  if (!Predicate.isRecord(tls)) return `tls must be an object, not ${kindOf(tls)}`
+  if (!Predicate.isObject(tls)) return `tls must be an object, not ${kindOf(tls)}`
   const { ca = "", cert = "", key } = tls
   const authorities = Array.isArray(ca) ? ca.map((text, at) => [`ca[${at}]`, text]) : [["ca", ca]]
   const [wrong] = authorities.concat([["cert", cert]]).filter(([, text]) => typeof text !== "string")
@@ -321,8 +321,8 @@ const millis = (input: DurationLike | ShortText): number => Option.getOrElse(par
  * @category functions
  * @since 0.1.0
  */
-export const resolve = (options: GhostDBOptions): Either.Either<Settings, string> => {
-  if (!isObject(options)) return Either.left(`the options must be an object, not ${kindOf(options)}`)
+export const resolve = (options: GhostDBOptions): Result.Result<Settings, string> => {
+  if (!isObject(options)) return Result.fail(`the options must be an object, not ${kindOf(options)}`)
   const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
   const inMillis = durations.flatMap((name) => {
     const value = options[name]
@@ -331,14 +331,14 @@ export const resolve = (options: GhostDBOptions): Either.Either<Settings, string
   // The cast is safe because each option is checked below.
   const settings = { ...defaults, ...given, ...Object.fromEntries(inMillis) } as Settings
   const problem = tlsProblem(settings.tls)
-  if (problem !== undefined) return Either.left(problem)
+  if (problem !== undefined) return Result.fail(problem)
   for (const [expected, ok, names] of rules) {
     for (const name of names) {
       if (ok(settings[name])) continue
-      return Either.left(`${name} must be ${expected}, not ${shown(options[name])}`)
+      return Result.fail(`${name} must be ${expected}, not ${shown(options[name])}`)
     }
   }
-  return Either.map(RequestHeaders.resolve(settings.headers), (headers) => ({ ...settings, headers }))
+  return Result.map(RequestHeaders.resolve(settings.headers), (headers) => ({ ...settings, headers }))
 }
 
 /**
@@ -348,7 +348,7 @@ export const resolve = (options: GhostDBOptions): Either.Either<Settings, string
  * @since 0.1.0
  */
 export const resolveOrDie = (options: GhostDBOptions): Effect.Effect<Settings> =>
-  Effect.orDieWith(fromEither(resolve(options)), (problem) => illegal(problem))
+  Effect.orDie(Effect.mapError(fromEither(resolve(options)), (problem) => illegal(problem)))
 
 /**
  * Whether an option of TLS differs from its default.

@@ -27,20 +27,7 @@ import { escaped, quoted, shown } from "./shown.js"
  * @category errors
  * @since 0.1.0
  */
-export const FailureReason = Schema.Literal(
-  "Refused",
-  "Unreachable",
-  "UnknownHost",
-  "ConnectTimeout",
-  "Reset",
-  "AttemptTimeout",
-  "BadReply",
-  "NotLeader",
-  "Deadline",
-  "ReplyTooLarge",
-  "QueueTimeout",
-  "Overloaded"
-)
+export const FailureReason = Schema.Literals(["Refused", "Unreachable", "UnknownHost", "ConnectTimeout", "Reset", "AttemptTimeout", "BadReply", "NotLeader", "Deadline", "ReplyTooLarge", "QueueTimeout", "Overloaded"])
 
 /**
  * Why a node did not serve a command.
@@ -69,7 +56,7 @@ export const NodeFailure = Schema.Struct({
    * requests. The node, or a proxy in front of it, is alive, so nothing is counted against it. 400 also stands for a
    * node's `INVALID_REQUEST_ERR`. Absent in all other failures.
    */
-  status: Schema.optionalWith(Schema.Number, { exact: true })
+  status: Schema.optionalKey(Schema.Number)
 })
 
 /**
@@ -147,7 +134,7 @@ const adviceOn = ({ detail, node, reason, status }: NodeFailure): string | undef
  * @category errors
  * @since 0.1.0
  */
-export class NoMoreServers extends Schema.TaggedError<NoMoreServers>("effect-ghostdb/NoMoreServers")("NoMoreServers", {
+export class NoMoreServers extends Schema.TaggedError<NoMoreServers>()("NoMoreServers", {
   failures: Schema.Array(NodeFailure)
 }) {
   override get message(): string {
@@ -179,9 +166,9 @@ export class NoMoreServers extends Schema.TaggedError<NoMoreServers>("effect-gho
  * @category errors
  * @since 0.1.0
  */
-export class KeyError extends Schema.TaggedError<KeyError>("effect-ghostdb/KeyError")("KeyError", {
+export class KeyError extends Schema.TaggedError<KeyError>()("KeyError", {
   key: Schema.Unknown,
-  reason: Schema.Literal("NotAString", "NotWellFormed", "Empty")
+  reason: Schema.Literals(["NotAString", "NotWellFormed", "Empty"])
 }) {
   override get message(): string {
     switch (this.reason) {
@@ -201,15 +188,15 @@ export class KeyError extends Schema.TaggedError<KeyError>("effect-ghostdb/KeyEr
  * @category errors
  * @since 0.1.0
  */
-export class NodesFileError extends Schema.TaggedError<NodesFileError>("effect-ghostdb/NodesFileError")(
+export class NodesFileError extends Schema.TaggedError<NodesFileError>()(
   "NodesFileError",
   {
     /** The path or URL, as given. */
     file: Schema.String,
     /** The line's number, from 1; absent when the error is not about one line. */
-    line: Schema.optionalWith(Schema.Number, { exact: true }),
+    line: Schema.optionalKey(Schema.Number),
     /** The text of the line, without the line break. */
-    text: Schema.optionalWith(Schema.String, { exact: true }),
+    text: Schema.optionalKey(Schema.String),
     /** A short description of the problem. */
     reason: Schema.String
   }

@@ -63,7 +63,7 @@ export interface Malformed {
 }
 
 const Texts = Schema.Array(Schema.String)
-const Ages = Schema.Record({ key: Schema.String, value: Schema.Finite })
+const Ages = Schema.Record(Schema.String, Schema.Finite)
 
 /**
  * The members of all messages. On the wire a message has no `_tag`: the members that are present tell the messages
@@ -84,7 +84,7 @@ const members = {
   Unreached: Schema.optional(Ages),
   Keys: Schema.optional(Texts),
   IsExact: Schema.optional(Schema.Boolean),
-  Unused: Schema.optional(Schema.Array(Schema.Tuple(Schema.String, Schema.String)))
+  Unused: Schema.optional(Schema.Array(Schema.Tuple([Schema.String, Schema.String])))
 }
 
 const Document = Schema.Struct(members)
@@ -214,9 +214,7 @@ export interface Hints {
 /** The other reply to `Collect`: another client is passing the hints on. */
 export const busy = "busy"
 
-const HintsDocument = Schema.Union(
-  Schema.Struct({ Busy: Schema.Literal(true) }),
-  Schema.Struct({
+const HintsDocument = Schema.Union([Schema.Struct({ Busy: Schema.Literal(true) }), Schema.Struct({
     Term: Schema.optional(Schema.Finite),
     Id: Schema.Finite,
     Known: Schema.Finite,
@@ -224,8 +222,7 @@ const HintsDocument = Schema.Union(
     Listed: Schema.optional(Schema.NullOr(Texts)),
     Filter: Schema.optional(Schema.String),
     Awaits: Schema.optional(Texts)
-  })
-)
+  })])
 const isHints = Schema.is(HintsDocument)
 
 export const encodeHints = (hints: Hints | typeof busy): typeof HintsDocument.Type => {

@@ -1,5 +1,5 @@
 /** The values that JSON can represent, as types that the compiler checks with readable messages. */
-import type { Effect } from "effect/Effect"
+import type * as Effect from "effect/Effect"
 
 /**
  * A value that was read from JSON.
@@ -114,7 +114,7 @@ type ReasonOfObject<A extends object, Path extends string, Depth extends Readonl
       ? `${Path} is bytes, which JSON cannot hold: ${Advice<Path>}`
       : A extends { readonly toJSON: () => unknown }
         ? `${Path} has a toJSON method and would not be read back as it is: ${Advice<Path>}`
-        : A extends Effect<unknown, unknown, unknown> | PromiseLike<unknown>
+        : A extends Effect.Effect<unknown, unknown, unknown> | PromiseLike<unknown>
           ? `${Path} must be run first: it is not a value yet`
           : [keyof A] extends [never]
             ? `${Path} is an object of an unknown type`

@@ -67,5 +67,5 @@ export const isRecord = (u: unknown): u is Readonly<Record<string, unknown>> =>
   typeof u === "object" && u !== null && !Array.isArray(u)
 
 /** The defect of a value that cannot be stored. */
-export const notJson = (key: string, why: string): Cause.IllegalArgumentException =>
+export const notJson = (key: string, why: string): Cause.IllegalArgumentError =>
   illegal(`the value for the key ${shown(key)} is not JSON: ${why}`)

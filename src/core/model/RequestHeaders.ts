@@ -1,5 +1,5 @@
 /** The client's option `headers`: what is sent with every request. */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
 import { kindOf, shown } from "./shown.js"
@@ -34,28 +34,28 @@ const pairsOf = (headers: unknown): ReadonlyArray<readonly [name: string, value:
  * Validates the headers, and wraps their values in `Redacted`. A `Left` is one line that names what is wrong, and shows
  * no value.
  */
-export const resolve = (headers: unknown): Either.Either<RequestHeaders, string> => {
+export const resolve = (headers: unknown): Result.Result<RequestHeaders, string> => {
   const pairs = pairsOf(headers)
-  if (pairs === undefined) return Either.left(`headers must be an object, not ${kindOf(headers)}`)
+  if (pairs === undefined) return Result.fail(`headers must be an object, not ${kindOf(headers)}`)
   const resolved: Array<readonly [name: string, value: Redacted.Redacted<string>]> = []
   for (const [name, value] of pairs) {
     // The name is not shown, since it may be a whole header line with its token.
     if (!validName.test(name)) {
-      return Either.left(`headers: name number ${resolved.length + 1} is not a valid HTTP header name`)
+      return Result.fail(`headers: name number ${resolved.length + 1} is not a valid HTTP header name`)
     }
     const text: unknown = Redacted.isRedacted(value) ? Redacted.value(value) : value
     if (typeof text !== "string") {
-      return Either.left(`headers: the value of ${shown(name)} must be a string, or one that is Redacted`)
+      return Result.fail(`headers: the value of ${shown(name)} must be a string, or one that is Redacted`)
     }
-    if (ofTransport.has(name.toLowerCase())) return Either.left(`headers: ${name} is set by the transport`)
+    if (ofTransport.has(name.toLowerCase())) return Result.fail(`headers: ${name} is set by the transport`)
     // A secret that was read from a file often ends in a line break.
     const line = text.replace(/\r?\n$/, "")
     if (!validValue.test(line)) {
-      return Either.left(
+      return Result.fail(
         `headers: the value of ${shown(name)} holds a character that HTTP does not allow, such as a line break`
       )
     }
     resolved.push([name, Redacted.make(line)])
   }
-  return Either.right(Object.fromEntries(resolved))
+  return Result.succeed(Object.fromEntries(resolved))
 }

@@ -14,7 +14,7 @@ const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as cons
  * @category models
  * @since 0.1.0
  */
-export type DurationText = Extract<Duration.DurationInput, string>
+export type DurationText = Extract<Duration.Input, string>
 
 /**
  * A duration as on the command line: `"5m"`, `"300ms"`.
@@ -40,7 +40,7 @@ export const parseDuration = (input: DurationLike | ShortText): Option.Option<nu
     // The expression matches no other unit.
     return Option.some(Number(amount) * units[unit as keyof typeof units])
   }
-  return Option.map(Duration.decodeUnknown(input), Duration.toMillis)
+  return Option.map(Duration.fromInput(input), Duration.toMillis)
 }
 
 const short = /^(\d+(?:\.\d+)?)(ms|[smhd])$/

@@ -1,6 +1,6 @@
 import * as Effect from "effect/Effect"
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 
 /** The effect that succeeds or fails with a result. */
-export const fromEither = <A, E>(result: Either.Either<A, E>): Effect.Effect<A, E> =>
-  result._tag === "Left" ? Effect.fail(result.left) : Effect.succeed(result.right)
+export const fromEither = <A, E>(result: Result.Result<A, E>): Effect.Effect<A, E> =>
+  result._tag === "Failure" ? Effect.fail(result.failure) : Effect.succeed(result.success)

@@ -47,7 +47,7 @@ export const named = <A>(call: string, key: unknown, check: () => A): A => {
   try {
     return check()
   } catch (error) {
-    if (!Cause.isIllegalArgumentException(error)) throw error
+    if (!Cause.isIllegalArgumentError(error)) throw error
     const of = typeof key === "string" ? `${call} of ${shown(key)}` : call
     throw illegal(`${of}${place()}: ${error.message}`)
   }

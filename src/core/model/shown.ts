@@ -39,4 +39,4 @@ export const kindOf = (value: unknown): string =>
   value === undefined || value === null || typeof value === "object" ? shown(value) : `a ${typeof value}`
 
 /** Makes the exception for an invalid argument, which the types or the documentation forbid. It is used as a defect. */
-export const illegal = (problem: string): Cause.IllegalArgumentException => new Cause.IllegalArgumentException(problem)
+export const illegal = (problem: string): Cause.IllegalArgumentError => new Cause.IllegalArgumentError(problem)

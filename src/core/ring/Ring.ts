@@ -8,9 +8,9 @@
  * hash, the node that was added first keeps it.
  */
 
-import { dual } from "effect/Function"
 import * as Option from "effect/Option"
 import * as Pipeable from "effect/Pipeable"
+import * as Function from "effect/Function"
 import { allocating } from "./RingTooLarge.js"
 
 /**
@@ -47,7 +47,7 @@ export interface Ring extends Pipeable.Pipeable {
   readonly owners: Uint32Array
 }
 
-class RingImpl extends Pipeable.Class() implements Ring {
+class RingImpl extends Pipeable.Class implements Ring {
   readonly [TypeId]: TypeId = TypeId
   constructor(
     readonly replicas: number,
@@ -178,7 +178,7 @@ const blank = (nodes: number, replicas: number): readonly [points: Float64Array,
 export const add: {
   (node: string): (self: Ring) => Ring
   (self: Ring, node: string): Ring
-} = /* @__PURE__ */ dual(2, (self: Ring, node: string): Ring => {
+} = /* @__PURE__ */ Function.dual(2, (self: Ring, node: string): Ring => {
   if (self.addresses.includes(node)) return self
   const index = self.addresses.length
   const [points, owners] = blank(index + 1, self.replicas)
@@ -207,7 +207,7 @@ export const add: {
 export const remove: {
   (node: string): (self: Ring) => Ring
   (self: Ring, node: string): Ring
-} = /* @__PURE__ */ dual(
+} = /* @__PURE__ */ Function.dual(
   2,
   (self: Ring, node: string): Ring =>
     self.addresses.includes(node) ? filter(self, (address) => address !== node) : self
@@ -298,7 +298,7 @@ export const find = <A>(self: Ring, key: string, pick: (position: number) => A |
 export const lookup: {
   (key: string): (self: Ring) => Option.Option<string>
   (self: Ring, key: string): Option.Option<string>
-} = /* @__PURE__ */ dual(2, (self: Ring, key: string): Option.Option<string> => Option.fromNullable(owner(self, key)))
+} = /* @__PURE__ */ Function.dual(2, (self: Ring, key: string): Option.Option<string> => Option.fromNullishOr(owner(self, key)))
 
 /**
  * All nodes in the order in which they would hold the key if those before them were removed; {@link owner} is the
@@ -310,7 +310,7 @@ export const lookup: {
 export const owners: {
   (key: string): (self: Ring) => ReadonlyArray<string>
   (self: Ring, key: string): ReadonlyArray<string>
-} = /* @__PURE__ */ dual(2, (self: Ring, key: string): ReadonlyArray<string> => {
+} = /* @__PURE__ */ Function.dual(2, (self: Ring, key: string): ReadonlyArray<string> => {
   const found = new Set<string>()
   const start = self.points.length === 0 ? 0 : locate(self.points, key)
   for (let i = 0; i < self.points.length && found.size < self.addresses.length; i++) {

@@ -14,7 +14,7 @@ const closeTimeout = 1000
 
 /** Starts writes by `fork`, whose fibers must outlive the scope. Closing the scope waits for them, a second at most. */
 export const make = (
-  fork: (write: Effect.Effect<void>) => Effect.Effect<Fiber.RuntimeFiber<void>>
+  fork: (write: Effect.Effect<void>) => Effect.Effect<Fiber.Fiber<void>>
 ): Effect.Effect<ForkWrite, never, Scope.Scope> =>
   Effect.suspend(() => {
     let running = 0

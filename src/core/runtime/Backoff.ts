@@ -1,40 +1,38 @@
 /**
- * Waits for the delays of a `Schedule` by the monotonic clock.
+ * Steps through the delays of a schedule. Replaced because a schedule of Effect 4 is a step function that returns
+ * durations.
  */
 import type * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type * as Schedule from "effect/Schedule"
-import * as ScheduleDecision from "effect/ScheduleDecision"
-import * as Intervals from "effect/ScheduleIntervals"
+import * as Pull from "effect/Pull"
+import * as Schedule from "effect/Schedule"
 import * as Fibers from "./Fibers.js"
 
 /** The successive delays of a schedule. */
 export interface Backoff<In> {
   /**
-   * Waits for the schedule's next delay, but never beyond the deadline (milliseconds of the monotonic clock), and
-   * without an interruption. Returns false immediately if the schedule has ended.
+   * Waits for the next delay, but never beyond the deadline, and without an interruption. Returns false if the schedule
+   * has ended.
    */
   readonly next: (input: In, deadline: number) => Effect.Effect<boolean>
-  /**
-   * When the next delay ends, by the monotonic clock, for callers that do not wait; undefined if the schedule has
-   * ended.
-   */
+  /** When the next delay ends, by the same clock, for callers that do not wait; undefined if the schedule has ended. */
   readonly nextAt: (input: In) => Effect.Effect<number | undefined>
 }
 
-/**
- * Runs a schedule from its start. A `ScheduleDriver` does the same, but by the wall clock, which may be changed, and
- * always sleeps for the whole delay.
- */
+/** Runs a schedule from its start, by the monotonic clock: `Schedule.toStepWithSleep` uses the wall clock. */
 export const make = <In>(schedule: Schedule.Schedule<unknown, In>, clock: Clock.Clock): Backoff<In> => {
-  let state = schedule.initial
-  const nextAt = (input: In) =>
-    Effect.suspend(() =>
-      Effect.map(schedule.step(Fibers.now(clock), input, state), ([next, , decision]) => {
-        state = next
-        return ScheduleDecision.isDone(decision) ? undefined : Intervals.start(decision.intervals)
+  let step: ((now: number, input: In) => Pull.Pull<[unknown, Duration.Duration], never, unknown>) | undefined
+  const nextAt = (input: In): Effect.Effect<number | undefined> =>
+    Effect.gen(function* () {
+      step ??= yield* Schedule.toStep(schedule)
+      const now = Fibers.now(clock)
+      return yield* Pull.matchEffect(step(now, input), {
+        onSuccess: ([, duration]) => Effect.succeed(now + Duration.toMillis(duration)),
+        onDone: () => Effect.succeed(undefined),
+        onFailure: Effect.failCause
       })
-    )
+    })
   return {
     next: (input, deadline) =>
       Effect.flatMap(nextAt(input), (time) => {

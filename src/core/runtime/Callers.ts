@@ -34,5 +34,5 @@ export const ofContext = (context: Context.Context<never>): string => {
 }
 
 /** A text that is equal for fibers with the same services and references. */
-export const ofFiber = (fiber: Fiber.RuntimeFiber<unknown, unknown>): string =>
+export const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): string =>
   ofContext(Fibers.contextOf(fiber)) + nameOfAll(Fibers.callerReferences(fiber))

@@ -1,18 +1,22 @@
-/** Makes clocks, which the two editions of Effect describe differently. */
+/**
+ * Gives the system's clock, and derives clocks from others. Replaced because a clock of Effect 4 has both times in
+ * nanoseconds, and the system's is the default of a reference.
+ */
 import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 
-/** The system's clock, even in a test. */
-export const real = (): Clock.Clock => Clock.make()
+export const real = (): Clock.Clock => Context.get(Context.empty(), Clock.Clock)
 
-/**
- * Derives a clock that takes its wall time from `wall` and sleeps with `sleep`. Its monotonic time is that of `clock`.
- */
-export const derive = (clock: Clock.Clock, wall: () => number, sleep: Clock.Clock["sleep"]): Clock.Clock => ({
-  [Clock.ClockTypeId]: Clock.ClockTypeId,
-  unsafeCurrentTimeMillis: wall,
-  currentTimeMillis: Effect.sync(wall),
-  unsafeCurrentTimeNanos: () => clock.unsafeCurrentTimeNanos(),
-  currentTimeNanos: clock.currentTimeNanos,
-  sleep
-})
+export const derive = (clock: Clock.Clock, wall: () => number, sleep: Clock.Clock["sleep"]): Clock.Clock => {
+  const nanos = () => BigInt(Math.floor(wall() * 1_000_000))
+  return {
+    currentTimeMillisUnsafe: wall,
+    currentTimeMillis: Effect.sync(wall),
+    currentTimeNanosUnsafe: nanos,
+    currentTimeNanos: Effect.sync(nanos),
+    monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe(),
+    monotonicTimeNanos: clock.monotonicTimeNanos,
+    sleep
+  }
+}

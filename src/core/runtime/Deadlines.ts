@@ -5,9 +5,9 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import * as FiberId from "effect/FiberId"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
+import * as Lacking from "./Lacking.js"
 import * as AsyncContext from "./AsyncContext.js"
 import * as Fibers from "./Fibers.js"
 
@@ -22,7 +22,7 @@ export interface Deadlines {
 
 interface Timer {
   readonly callbacks: Set<() => void>
-  fiber?: Fiber.RuntimeFiber<void>
+  fiber?: Fiber.Fiber<void>
 }
 
 /**
@@ -30,8 +30,8 @@ interface Timer {
  * timer, unless `isolated` is true.
  */
 export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.Return<Deadlines, never, Scope.Scope> {
-  const clock = yield* Effect.clock
-  const runFork = Runtime.runFork(yield* Effect.runtime())
+  const clock = yield* Clock.Clock
+  const runFork = Effect.runForkWith(yield* Effect.context())
   const timers = new Map<unknown, Timer>()
   let closed = false
 
@@ -48,7 +48,7 @@ export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.R
     return timer
   }
 
-  const stop = ({ fiber }: Timer) => fiber?.unsafeInterruptAsFork(FiberId.none)
+  const stop = ({ fiber }: Timer) => Lacking.interruptLater(fiber)
 
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {

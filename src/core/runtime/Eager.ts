@@ -3,13 +3,13 @@
  * an effect finished, which saves the fiber a step for each key on the hot path. Any other effect is combined as usual.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Fibers from "./Fibers.js"
 
 /** The value of an effect that has already succeeded; otherwise undefined. */
 export const valueOf = <A, E, R>(effect: Effect.Effect<A, E, R>): A | undefined => {
   const result = Fibers.resultOf(effect)
-  return result !== undefined && Either.isRight(result) ? result.right : undefined
+  return result !== undefined && Result.isSuccess(result) ? result.success : undefined
 }
 
 export const flatMap = <A, E, R, B, F, S>(
@@ -18,13 +18,13 @@ export const flatMap = <A, E, R, B, F, S>(
 ): Effect.Effect<B, E | F, R | S> => {
   const result = Fibers.resultOf(effect)
   if (result === undefined) return Effect.flatMap(effect, f)
-  return Either.isRight(result) ? f(result.right) : Fibers.fail(result.left)
+  return Result.isSuccess(result) ? f(result.success) : Fibers.fail(result.failure)
 }
 
 export const map = <A, E, R, B>(effect: Effect.Effect<A, E, R>, f: (value: A) => B): Effect.Effect<B, E, R> => {
   const result = Fibers.resultOf(effect)
   if (result === undefined) return Effect.map(effect, f)
-  return Either.isRight(result) ? Fibers.succeed(f(result.right)) : Fibers.fail(result.left)
+  return Result.isSuccess(result) ? Fibers.succeed(f(result.success)) : Fibers.fail(result.failure)
 }
 
 const concurrency = 128
@@ -32,16 +32,16 @@ const concurrency = 128
 /** The result of each effect, in order. Only the effects that are not finished yet are run. */
 export const results = <A, E, R>(
   effects: ReadonlyArray<Effect.Effect<A, E, R>>
-): Effect.Effect<ReadonlyArray<Either.Either<A, E>>, never, R> => {
+): Effect.Effect<ReadonlyArray<Result.Result<A, E>>, never, R> => {
   const known = effects.map(Fibers.resultOf)
   if (known.every((result) => result !== undefined)) return Fibers.succeed(known)
   const open = effects.filter((_, at) => known[at] === undefined)
   return Effect.map(
-    Effect.forEach(open, (effect) => Effect.either(effect), { concurrency }),
+    Effect.forEach(open, (effect) => Effect.result(effect), { concurrency }),
     (later) => {
       let next = 0
       // There is a later result for each effect that had none.
-      return known.map((result) => result ?? (later[next++] as Either.Either<A, E>))
+      return known.map((result) => result ?? (later[next++] as Result.Result<A, E>))
     }
   )
 }
@@ -63,4 +63,4 @@ export const all = <A extends object, R>(
 ): Effect.Effect<ReadonlyArray<A>, never, R> =>
   maybes.every(isThere)
     ? Fibers.succeed(maybes)
-    : map(results(maybes.map(toEffect)), (all) => all.map(Either.getOrThrow))
+    : map(results(maybes.map(toEffect)), (all) => all.map(Result.getOrThrow))

@@ -1,87 +1,78 @@
 /**
- * All that this package relies on in Effect beyond its documentation. Where possible, a private value is found by
- * running Effect and watching it, so that its name does not matter. Everything else has a probe, and a safe answer for
- * when the probe fails.
+ * Every undocumented behaviour of Effect that this package relies on. Each has a probe that tests it at run time, and a
+ * safe fallback for when the probe fails. Replaced because Effect 4 has other private members.
  */
+import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
-import type * as FiberRef from "effect/FiberRef"
-import * as FiberRefs from "effect/FiberRefs"
-import * as ParseResult from "effect/ParseResult"
+import * as Fiber from "effect/Fiber"
+import * as Metric from "effect/Metric"
 import * as Ref from "effect/Ref"
+import * as References from "effect/References"
 import * as Request from "effect/Request"
-import * as RequestBlock from "effect/RequestBlock"
 import * as RequestResolver from "effect/RequestResolver"
-import * as Schema from "effect/Schema"
-import type * as SchemaAST from "effect/SchemaAST"
+import * as Scheduler from "effect/Scheduler"
+import * as Scope from "effect/Scope"
+import * as Fibers from "./Fibers.js"
 import * as Probes from "./Probes.js"
 
 /** The oldest version of Effect that this edition supports. */
-export const oldest = "3.17.1"
+export const oldest = "4.1"
 
-// Traversals
-
-/**
- * Whether the fiber is inside `Effect.step`, where Effect runs each element of a traversal. Only a private list of the
- * fiber shows that.
- */
-const hasSteps = (fiber: object): boolean => "_steps" in fiber && Array.isArray(fiber._steps) && fiber._steps.length > 0
-
-const traverse = <A>(element: Effect.Effect<A>): ReadonlyArray<A> =>
-  Effect.runSync(Effect.forEach([1, 2], () => element, { batching: true }))
-
-const showsSteps = /* @__PURE__ */ Probes.once(() => {
-  const look = Effect.withFiberRuntime<boolean>((fiber) => Effect.succeed(hasSteps(fiber)))
-  return !Effect.runSync(look) && traverse(look).every(Boolean)
-})
+// Resolvers
 
 /**
- * Whether the fiber may be inside a batched traversal, such as `Effect.forEach` with `batching`, where an
- * `Effect.request` suspends it until the batch is sent. If that cannot be detected, the answer is true.
+ * Whether a context has the mark of a resolver, which is the default scheduler as an explicit service. Effect gives a
+ * resolver's fiber its caller's scheduler as a service, even the default one, which a context usually leaves out. With
+ * a scheduler of the user's, every fiber has that service, and a resolver cannot be told. A `ManagedRuntime` builds its
+ * layers with the same mark, so the fibers and contexts that a layer keeps have it too.
  */
-export const mayBeInTraversal = (fiber: object): boolean => !showsSteps() || hasSteps(fiber)
+export const hasResolverMark = (context: Context.Context<never>): boolean =>
+  Context.getOrUndefined(context, Scheduler.Scheduler) === Context.get(Context.empty(), Scheduler.Scheduler)
 
-/** Whether a result of `Effect.step` is the effect's final `Exit`, and not a `Blocked` that waits for requests. */
-export const hasEnded = <A, E>(step: Exit.Exit<A, E> | Effect.Blocked<A, E>): step is Exit.Exit<A, E> =>
-  Exit.isExit(step)
-
-/** The requests that a step waits for, and the rest of its effect. See {@link canTakeRequests}. */
-export const partsOf = <A, E>(
-  step: Effect.Blocked<A, E>
-): { readonly requests: RequestBlock.RequestBlock; readonly rest: Effect.Effect<A, E> } => ({
-  requests: step.effect_instruction_i0,
-  rest: step.effect_instruction_i1
-})
-
-const ask = (resolve: Effect.Effect<void>): Effect.Effect<void> =>
-  Effect.request(
-    Request.of<Request.Request<void>>()({}),
-    RequestResolver.fromEffect((_: Request.Request<void>) => resolve)
-  )
-
-/** The first requests that an effect waits for. If {@link partsOf} does not work, this gives none, or throws. */
-const requestsOf = (effect: Effect.Effect<void>): ReadonlyArray<unknown> => {
-  const step = Effect.runSync(Effect.step(effect))
-  if (hasEnded(step)) return []
-  const { requests, rest } = partsOf(step)
-  if (!Effect.isEffect(rest)) return []
-  return RequestBlock.reduce<ReadonlyArray<unknown>>(requests, {
-    emptyCase: () => [],
-    parCase: (left, right) => [...left, ...right],
-    seqCase: (left, right) => [...left, ...right],
-    singleCase: (_, { request }) => [request]
-  })
+const keysAfterMark = (context: Context.Context<never>): Set<unknown> => {
+  const keys = [...context.mapUnsafe.keys()]
+  return new Set(keys.slice(keys.indexOf(Scheduler.Scheduler.key) + 1))
 }
 
-const showsParts = /* @__PURE__ */ Probes.once(() => requestsOf(ask(Effect.void)).length === 1)
+/** Whether the mark of a resolver is followed by a scope, as in the context with which a `ManagedRuntime` builds layers. */
+export const hasScopeAfterMark = (context: Context.Context<never>): boolean =>
+  keysAfterMark(context).has(Scope.Scope.key)
 
-const copiesRequests = /* @__PURE__ */ Probes.once(() => {
-  const asked = ask(Effect.void)
-  return new Set([...requestsOf(asked), ...requestsOf(asked)]).size === 2
+/**
+ * Whether no service was added to a context after the `Scheduler` service that marks a resolver (`hasResolverMark`).
+ * That is usual in a resolver. It is unusual for a `ManagedRuntime`, which adds the same service before the scope and
+ * the services of its layers.
+ */
+export const endsWithResolverMark = (context: Context.Context<never>): boolean => {
+  const later = keysAfterMark(context)
+  later.delete(References.CurrentLogAnnotations.key)
+  return !later.has(Scope.Scope.key) && [...Fibers.callerServices(context)].every(([key]) => !later.has(key))
+}
+
+/**
+ * Removes the scheduler service by which a resolver is recognized. The scheduler is a reference, which is no
+ * requirement of an effect, so the context keeps its type.
+ */
+export const withoutResolverMark = <R>(context: Context.Context<R>): Context.Context<R> =>
+  hasResolverMark(context) ? (Context.omit(Scheduler.Scheduler)(context) as Context.Context<R>) : context
+
+const marksResolvers = /* @__PURE__ */ Probes.once(() => {
+  const resolver = RequestResolver.make<Request.Request<boolean>>(([entry]) =>
+    Effect.withFiber((fiber) => Request.succeed(entry, hasResolverMark(fiber.context)))
+  )
+  // Effect starts a batch in two ways: when its delay has ended, and when it is full. Neither waits here.
+  return [
+    RequestResolver.setDelayEffect(resolver, Effect.void),
+    RequestResolver.batchN(RequestResolver.setDelayEffect(resolver, Effect.never), 1)
+  ].every((resolver) => {
+    const exit = Effect.runFork(Effect.request(Request.of<Request.Request<boolean>>()(), resolver)).pollUnsafe()
+    return exit?._tag === "Success" && exit.value
+  })
 })
 
-/** Whether {@link partsOf} works, and Effect makes a new request object each time that a request's effect runs. */
-export const canTakeRequests = (): boolean => showsParts() && copiesRequests()
+/** Whether the fiber with this context runs a resolver. In doubt, the answer is yes. */
+export const mayBeResolver = (context: Context.Context<never>): boolean => !marksResolvers() || hasResolverMark(context)
 
 // Forks
 
@@ -89,85 +80,144 @@ export const canTakeRequests = (): boolean => showsParts() && copiesRequests()
 export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
   "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
 
-// Batches
+/** The id of the fiber that is starting. Effect does not report it, but numbers its fibers in order. */
+const newestId = (): number => Effect.runFork(Effect.void).id - 1
+
+const showsForks = /* @__PURE__ */ Probes.once(() => {
+  const forks: Array<number | undefined> = []
+  const context = Context.make(Metric.FiberRuntimeMetrics, {
+    recordFiberStart: (context) => void forks.push(Fiber.getCurrent()?.context === context ? newestId() : undefined),
+    recordFiberEnd: () => {}
+  }).pipe(Context.add(Scheduler.Scheduler, Context.get(Context.empty(), Scheduler.Scheduler)))
+  const resolver = RequestResolver.fromFunction<Request.Request<void>>(() => undefined)
+  const request = Effect.request(
+    Request.of<Request.Request<void>>()(),
+    RequestResolver.setDelayEffect(resolver, Effect.void)
+  )
+  const exit = Effect.runForkWith(context)(Effect.forkDetach(request, { startImmediately: true })).pollUnsafe()
+  // Three fibers start: the program, its fork and the batch. Only the fork may be recognized as one.
+  return exit?._tag === "Success" && forks.filter((id) => id !== undefined).join() === `${exit.value.id}`
+})
 
 /**
- * Runs a trial batch, and returns the `FiberRefs` that its resolver sees. They are empty if Effect does not run the
- * resolver synchronously.
+ * The id of the fiber whose start Effect is reporting. It is undefined if this Effect cannot tell a fork from a batch.
  */
-const referencesInBatch = (): FiberRefs.FiberRefs => {
-  let references = FiberRefs.empty()
-  const note = Effect.map(Effect.getFiberRefs, (found) => {
-    references = found
-  })
-  Effect.runSyncExit(Effect.forEach([1, 2], () => ask(note), { batching: true }))
-  return references
+export const startingId = (): number | undefined => {
+  // The id is read before the probe runs, since the probe starts fibers too.
+  const id = newestId()
+  return showsForks() ? id : undefined
 }
 
-let ofBatches: ReadonlyArray<unknown> | undefined
+// Deferreds
+
+type Resume<A, E> = (result: Effect.Effect<A, E>) => void
+
+const takeByMembers = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.Effect<A, E>) => {
+  const { resumes } = deferred
+  deferred.effect = result
+  deferred.resumes = undefined
+  return resumes
+}
 
 /**
- * Whether a `FiberRef` is Effect's own record of a batch, and so says nothing about who a caller is. Effect keeps a
- * batch's requests, and the fiber that owns its forks, in references that it does not export. They are found by
- * comparing the references of two equal batches. If this misses a reference, callers only form smaller batches.
+ * Takes over a deferred's waiters without private members: they are resumed, and wait again on a callback. That takes
+ * twice as long, which slows the hits that share a lookup.
  */
-export const isOfBatch = (reference: FiberRef.FiberRef<unknown>): boolean => {
-  if (ofBatches === undefined) {
-    const [one, other] = [referencesInBatch(), referencesInBatch()]
-    const differs = (ref: typeof reference) => FiberRefs.getOrDefault(one, ref) !== FiberRefs.getOrDefault(other, ref)
-    ofBatches = [...one.locals.keys()].filter(differs)
-  }
-  return ofBatches.includes(reference)
+const takeByWaiting = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.Effect<A, E>) => {
+  const resumes: Array<Resume<A, E>> = []
+  let isPast = false
+  const waitAgain = Effect.callback<A, E>((resume) => void resumes.push(resume))
+  Deferred.doneUnsafe(
+    deferred,
+    Effect.suspend(() => (isPast ? result : waitAgain))
+  )
+  isPast = true
+  return resumes
 }
+
+const showsWaiters = /* @__PURE__ */ Probes.once(() => {
+  const deferred = Deferred.makeUnsafe<void>()
+  const wait = () => Effect.runFork(Deferred.await(deferred))
+  const early = wait()
+  for (const resume of takeByMembers(deferred, Effect.void) ?? []) resume(Effect.void)
+  return Deferred.isDoneUnsafe(deferred) && [early, wait()].every((fiber) => fiber.pollUnsafe()?._tag === "Success")
+})
+
+/** Completes a deferred that is still open, and leaves it to the caller to resume the fibers that wait for it. */
+export const takeWaiters = <A, E>(
+  deferred: Deferred.Deferred<A, E>,
+  result: Effect.Effect<A, E>
+): ReadonlyArray<Resume<A, E>> | undefined => (showsWaiters() ? takeByMembers : takeByWaiting)(deferred, result)
 
 // Refs
 
-// The cast names the private cell of a `Ref`, which `showsCell` tests.
-const inCell = <A>(ref: Ref.Ref<A>): A => (ref as Ref.Ref<A> & { readonly ref: { readonly current: A } }).ref.current
-
-const showsCell = /* @__PURE__ */ Probes.once(() => {
-  const ref = Ref.unsafeMake("old")
-  Effect.runSync(Ref.set(ref, "new"))
-  return inCell(ref) === "new"
-})
-
-/** Reads a `Ref` synchronously. Without its private cell, that takes a fiber, which is only slower. */
-export const valueOfRef = <A>(ref: Ref.Ref<A>): A => (showsCell() ? inCell(ref) : Effect.runSync(Ref.get(ref)))
-
-// Schemas
-
-/** The options that `Schema.decodeUnknown` passes to the functions of a schema, some of which are private. */
-export const parseOptions = (): SchemaAST.ParseOptions => {
-  let passed: SchemaAST.ParseOptions = {}
-  const noting = Schema.filter<typeof Schema.Unknown>((_, options) => {
-    passed = options
-    return true
-  })
-  // A schema without effects is decoded by this call, before its result is run.
-  void ParseResult.decodeUnknown(noting(Schema.Unknown))(undefined)
-  return passed
-}
+/** Reads a `Ref` synchronously, which needs a private member only on Effect 3. */
+export const valueOfRef: <A>(ref: Ref.Ref<A>) => A = Ref.getUnsafe
 
 // SQL
 
-/** The key of `SqlClient.TransactionConnection`, which this package cannot import: `@effect/sql` is optional. */
-export const transactionKey = "@effect/sql/SqlClient/TransactionConnection"
+const innermost = /* @__PURE__ */ Context.Service<never, Context.Key<never, object>>(
+  "effect/sql/CurrentTransactionService"
+)
 
-/** The keys of `SqlClient.SqlClient` and of `Statement.currentTransformer`, which cannot be imported either. */
-export const clientKey = "@effect/sql/SqlClient"
-export const transformerKey = "@effect/sql/Statement/currentTransformer"
+/** The key of the service of the innermost transaction. See {@link namesTransactions}. */
+export const transactionKey = (context: Context.Context<never>): Context.Key<never, object> | undefined =>
+  Context.getOrUndefined(context, innermost)
 
-const unbatched = "the requests of loads in a batched traversal are sent one by one"
+let isKeyProven = false
 
-/** Runs the probes, and reports each private member of Effect that is missing or behaves differently. */
+/**
+ * Whether Effect is known to put a {@link transactionKey} into the context of every transaction, so that a context
+ * without that key has no transaction. It is false until {@link check} has verified this.
+ */
+export const namesTransactions = (): boolean => isKeyProven
+
+/**
+ * Runs a transaction without a database, to check that `transactionKey` finds it. Effect's SQL module is unstable, so
+ * it is not among the imports above: a program that uses no SQL must start without it.
+ */
+const probeTransaction = async (): Promise<boolean> => {
+  try {
+    const SqlClient = await import("effect/sql/SqlClient")
+    const transactionService = Context.Service<never, readonly [conn: object, depth: number]>("effect-ghostdb/probe")
+    const nothing = () => Effect.void
+    const withTransaction = SqlClient.makeWithTransaction({
+      transactionService,
+      spanAttributes: [],
+      acquireConnection: () => Effect.succeed({}),
+      begin: nothing,
+      savepoint: nothing,
+      commit: nothing,
+      rollback: nothing,
+      rollbackSavepoint: nothing
+    })
+    return transactionKey(Effect.runSync(withTransaction(Effect.context<never>()))) === transactionService
+  } catch {
+    return false
+  }
+}
+
+/** Runs all probes of Effect's undocumented behaviour, and calls `report` for each that fails. */
 export const check = async (report: (missing: Probes.Missing) => void): Promise<void> => {
   const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
-  if (!showsSteps()) {
+  if (!marksResolvers()) {
     lacks(
-      "the member _steps of a fiber",
-      "each load runs in a fiber of its own, which is slower, and whose end interrupts the fibers that the load has forked"
+      "the Scheduler service in the context of a resolver",
+      "a read inside a load waits only briefly for another caller's load of its key, and then loads it again"
     )
   }
-  if (!showsParts()) lacks("the members effect_instruction_i0 and effect_instruction_i1 of Effect.Blocked", unbatched)
-  else if (!copiesRequests()) lacks("the copy that Effect.request makes of a request", unbatched)
+  if (!showsForks()) {
+    lacks(
+      "the way in which forks get their ids and contexts",
+      "a tenant's fork with the context of a ManagedRuntime's layer counts as a resolver, until it calls withNamespace"
+    )
+  }
+  if (!showsWaiters()) lacks("the members effect and resumes of a Deferred", "reads that wait for others are slower")
+  isKeyProven = await probeTransaction()
+  if (!isKeyProven) {
+    lacks(
+      "the reference effect/sql/CurrentTransactionService",
+      "stores search all services of their callers for a transaction, which is slower"
+    )
+  }
 }

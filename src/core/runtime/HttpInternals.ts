@@ -13,8 +13,8 @@ interface Request {
 }
 
 /** The request's tags in Effect 3 and in Effect 4. */
-const tags = /* @__PURE__ */ ["@effect/platform/HttpServerRequest", "effect/http/HttpServerRequest"].map((key) =>
-  Context.GenericTag<never, Request>(key)
+const tags = /* @__PURE__ */ ["effect/http/HttpServerRequest", "effect/http/HttpServerRequest"].map((key) =>
+  Context.Service<never, Request>(key)
 )
 
 /**

@@ -1,6 +1,5 @@
 /** Warns of the private members of Effect and Node.js that are missing. `src/core/README.md` lists them. */
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import * as EffectInternals from "./EffectInternals.js"
 import * as NodeInternals from "./NodeInternals.js"
 import type { Missing } from "./Probes.js"
@@ -17,9 +16,9 @@ let checked: Promise<void> | undefined
  * Checks the private members of Effect and Node.js that this package uses, once for the process, and logs a warning for
  * each that is missing. It does not wait for a probe that has to load a module.
  */
-export const start: Effect.Effect<void> = /* @__PURE__ */ Effect.map(Effect.runtime<never>(), (runtime) => {
+export const start: Effect.Effect<void> = /* @__PURE__ */ Effect.map(Effect.context<never>(), (runtime) => {
   if (checked !== undefined) return
-  const warn = (missing: Missing) => void Runtime.runFork(runtime)(Effect.logWarning(warning(missing)))
+  const warn = (missing: Missing) => void Effect.runForkWith(runtime)(Effect.logWarning(warning(missing)))
   NodeInternals.check(warn)
   checked = EffectInternals.check(warn)
 })

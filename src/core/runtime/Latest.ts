@@ -4,6 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Ref from "effect/Ref"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import * as Latch from "effect/Latch"
+import * as Lacking from "./Lacking.js"
 import * as EffectInternals from "./EffectInternals.js"
 import * as Fibers from "./Fibers.js"
 
@@ -42,14 +44,14 @@ export const make = Effect.fnUntraced(function* <S extends object>(
   const ref = yield* Ref.make(initial)
   let closed = false
   /** Opens when the current state is replaced. */
-  let replaced = Effect.unsafeMakeLatch()
+  let replaced = Latch.makeUnsafe()
   const looks = new Set<() => void>()
   const publish = (state: S) => {
     // The `Ref` is set within this step, so that no fiber sees a state before `looks` have seen it.
     Effect.runSync(Ref.set(ref, state))
     const before = replaced
-    replaced = Effect.unsafeMakeLatch()
-    before.unsafeOpen()
+    replaced = Latch.makeUnsafe()
+    Lacking.openLater(before)
     for (const look of looks) look()
   }
   yield* Effect.addFinalizer(() =>
@@ -75,7 +77,7 @@ export const make = Effect.fnUntraced(function* <S extends object>(
           return closed ? undefined : latest.current
         }
       )
-      return Stream.takeWhile(Stream.repeatEffect(next), (state) => state !== undefined)
+      return Stream.takeWhile(Stream.fromEffectRepeat(next), (state) => state !== undefined)
     }),
     onChange: (look) => {
       let seen = latest.current

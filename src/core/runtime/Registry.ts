@@ -1,14 +1,23 @@
+/**
+ * Finds the registry in which metrics are recorded. Replaced because the registry of Effect 4 is a service of the
+ * context, not one place for the process.
+ */
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as MetricLabel from "effect/MetricLabel"
+import * as Metric from "effect/Metric"
 
-/** Where a client keeps its metrics: one registry for the process, with labels that are added to each series. */
-export type Registry = ReadonlyArray<MetricLabel.MetricLabel>
+/** A context with the registry, and with the attributes that are added to each metric. */
+export type Registry = Context.Context<never>
 
-/** The registry of a service that was made outside of any fiber. */
-export const global: Registry = []
+/** The registry of a service that was made outside of any fiber: the default one of the process. */
+export const global: Registry = Context.empty()
 
 /**
- * The registry of the fiber. A client keeps the registry that it was made with, since some counts, such as the bytes on
- * a socket, are made outside of any fiber.
+ * The current fiber's metric registry. A client keeps the registry that it was made with, because the metrics that it
+ * records in socket callbacks belong to no fiber.
  */
-export const current: Effect.Effect<Registry> = Effect.succeed(global)
+export const current: Effect.Effect<Registry> = Effect.map(
+  // Keeps only the part of the context that metrics read.
+  Effect.context<never>(),
+  Context.pick(Metric.MetricRegistry, Metric.CurrentMetricAttributes)
+)

@@ -2,8 +2,8 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
-import * as FiberId from "effect/FiberId"
+import type * as Fiber from "effect/Fiber"
+import * as Lacking from "./Lacking.js"
 import * as Fibers from "./Fibers.js"
 
 interface SharedBatch<I, A, E, K> {
@@ -40,7 +40,7 @@ export const make = <I, A, E, R, K = string>(
   ) => Effect.Effect<void, E, R>,
   otherwise: Exit.Exit<A, E>,
   identityOf: (key: K) => unknown = (key) => key,
-  gather: Effect.Effect<void> = Effect.zipRight(Effect.yieldNow(), Effect.yieldNow())
+  gather: Effect.Effect<void> = Effect.andThen(Effect.yieldNow, Effect.yieldNow)
 ): Join<I, A, E, R, K> => {
   /** The batches that callers can still join, by their groups. */
   const open = new Map<string, SharedBatch<I, A, E, K>>()
@@ -51,17 +51,17 @@ export const make = <I, A, E, R, K = string>(
   const start = (batch: SharedBatch<I, A, E, K>) => {
     const answer = (key: K, result: Exit.Exit<A, E>) => {
       const entry = batch.entries.get(key)
-      if (entry !== undefined) Deferred.unsafeDone(entry.result, result)
+      if (entry !== undefined) Lacking.doneLater(entry.result, result)
     }
     const work = Effect.suspend(() => {
       close(batch)
-      return Effect.zipRight(run(batch.entries, answer), otherwise)
+      return Effect.andThen(run(batch.entries, answer), otherwise)
     })
     const settled = Effect.map(Effect.exit(work), (rest) => {
-      for (const { result } of batch.entries.values()) Deferred.unsafeDone(result, rest)
+      for (const { result } of batch.entries.values()) Lacking.doneLater(result, rest)
       batch.fiber = undefined
     })
-    return Effect.forkDaemon(Effect.interruptible(Fibers.interruptible(Effect.zipRight(gather, settled))))
+    return Effect.forkDetach(Effect.interruptible(Fibers.interruptible(Effect.andThen(gather, settled))))
   }
 
   return (use, group = "") =>
@@ -78,7 +78,7 @@ export const make = <I, A, E, R, K = string>(
           const identity = identityOf(given)
           const key = batch.firstKeys.get(identity) ?? given
           batch.firstKeys.set(identity, key)
-          const entry = batch.entries.get(key) ?? { item, result: Deferred.unsafeMake<A, E>(FiberId.none) }
+          const entry = batch.entries.get(key) ?? { item, result: Deferred.makeUnsafe<A, E>() }
           batch.entries.set(key, entry)
           return Fibers.stay(Deferred.await(entry.result))
         })
@@ -94,7 +94,7 @@ export const make = <I, A, E, R, K = string>(
             batch.callers--
             if (batch.callers > 0 || batch.fiber === undefined) return Effect.void
             close(batch)
-            return Fiber.interruptFork(batch.fiber)
+            return Lacking.interruptFork(batch.fiber)
           })
         )
       })

@@ -1,8 +1,9 @@
 /** Work that callers share: one run at a time for each key. The run belongs to the client, not to a caller. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as FiberId from "effect/FiberId"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
+import * as Lacking from "./Lacking.js"
 import * as Deadlines from "./Deadlines.js"
 import * as Fibers from "./Fibers.js"
 
@@ -47,7 +48,7 @@ export const make = <A, E>(options: {
   readonly closed?: Exit.Exit<A, E>
 }): Effect.Effect<SharedWork<A, E>, never, Scope.Scope> =>
   Effect.map(
-    Effect.all([Effect.scope, Effect.clock, Deadlines.make(options.isolated)]),
+    Effect.all([Effect.scope, Clock.Clock, Deadlines.make(options.isolated)]),
     ([scope, clock, deadlines]) => {
       const { late, closed = late, timedOut = () => late } = options
       const runs = new Map<string, SharedRun<A, E>>()
@@ -67,7 +68,7 @@ export const make = <A, E>(options: {
         return Effect.map(fork(options.work(key, endsAt)), (work) => {
           const end = (exit: Exit.Exit<A, E>) => {
             settle(exit)
-            work.unsafeInterruptAsFork(FiberId.none)
+            Lacking.interruptLater(work)
           }
           // The timeout uses `deadlines`, since `Effect.timeout` would need four more fibers for each run, such as the
           // run at each node's first use.
@@ -78,7 +79,7 @@ export const make = <A, E>(options: {
           })
           work.addObserver((exit) => {
             forget()
-            settle(Exit.isInterrupted(exit) ? closed : exit)
+            settle(Exit.hasInterrupts(exit) ? closed : exit)
           })
           return run
         })

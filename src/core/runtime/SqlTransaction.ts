@@ -1,24 +1,37 @@
 /**
- * Finds a transaction of `@effect/sql` without depending on it: by the key of its service, or else by its type, since
- * a driver or a later version may have another key.
+ * Finds the SQL transaction that a context is in. Replaced because in Effect 4 each SQL client keeps its transaction
+ * under a context key of its own, and a reference holds the key of the innermost transaction. A client also runs
+ * callbacks after a commit, and Reactivity's invalidations are among them.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as EffectInternals from "./EffectInternals.js"
-import * as Fibers from "./Fibers.js"
 import * as SqlServices from "./SqlServices.js"
 
-const connection = /* @__PURE__ */ Context.GenericTag<object>(EffectInternals.transactionKey)
-
-/** An object that stands for the innermost transaction, or undefined if the context has none. */
-export const of = (context: Context.Context<never>): object | undefined =>
-  Fibers.optional(context, connection) ?? SqlServices.transactionIn(context)
+/**
+ * Returns an object that identifies the innermost transaction, or undefined if the context has none. A callback that
+ * runs after a commit still has the context key of the ended transaction, and may be inside another client's
+ * transaction, so all services are searched if the key finds nothing.
+ */
+export const of = (context: Context.Context<never>): object | undefined => {
+  const key = EffectInternals.transactionKey(context)
+  if (key === undefined && EffectInternals.namesTransactions()) return undefined
+  return (key && Context.getOrUndefined(context, key)) ?? SqlServices.transactionIn(context)
+}
 
 /**
- * Registers an effect to run after the commit of the client's transaction. On Effect 3 this does nothing, since its SQL
- * clients have no such callbacks.
+ * The optional members of an `SqlClient` that are used here. Any object with a `withTransaction` can be tracked, so
+ * they may be missing.
  */
-export const afterCommit = (_client: object, _effect: Effect.Effect<void>): Effect.Effect<void> => Effect.void
+interface Client {
+  readonly afterCommit?: (effect: Effect.Effect<void>) => Effect.Effect<void>
+  readonly transactionService?: Context.Key<never, object>
+}
 
-/** Whether the SQL client has taken its transaction out of a context, as it does for callbacks after a commit. */
-export const hasLeft = (_context: Context.Context<never>, _client: object): boolean => false
+/** Has an effect run after the commit of the client's transaction, before the callbacks that are added later. */
+export const afterCommit = (client: Client, effect: Effect.Effect<void>): Effect.Effect<void> =>
+  client.afterCommit?.(effect) ?? Effect.void
+
+/** Whether the client has taken its transaction out of a context, as it does for the callbacks after a commit. */
+export const hasLeft = (context: Context.Context<never>, { transactionService }: Client): boolean =>
+  transactionService !== undefined && Context.getOrUndefined(context, transactionService) === undefined

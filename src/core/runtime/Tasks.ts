@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Fibers from "./Fibers.js"
 
-type Task = Fiber.RuntimeFiber<unknown, unknown>
+type Task = Fiber.Fiber<unknown, unknown>
 
 export class Tasks {
   /** `isOfClient` is false for a service that a user has written, whose closing cannot be observed. */
@@ -39,7 +39,7 @@ export class Tasks {
   awaitIdle(): Effect.Effect<void> {
     return Effect.suspend(() => {
       const [task] = [...this.all()].find(({ running }) => running.size > 0)?.running ?? []
-      return task === undefined ? Effect.void : Effect.zipRight(Fibers.stay(Fiber.await(task)), this.awaitIdle())
+      return task === undefined ? Effect.void : Effect.andThen(Fibers.stay(Fiber.await(task)), this.awaitIdle())
     })
   }
 

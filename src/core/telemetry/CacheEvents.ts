@@ -51,11 +51,11 @@ export interface CacheEvent {
 
 /** All events from now on. A slow consumer loses the oldest ones. */
 export const stream = (listeners: Set<(event: CacheEvent) => void>): Stream.Stream<CacheEvent> =>
-  Stream.unwrapScoped(
+  Stream.unwrap(
     Effect.gen(function* () {
       const queue = yield* Queue.sliding<CacheEvent>(4096)
       const listener = (event: CacheEvent) => {
-        queue.unsafeOffer(event)
+        Queue.offerUnsafe(queue, event)
       }
       yield* Effect.acquireRelease(
         Effect.sync(() => listeners.add(listener)),

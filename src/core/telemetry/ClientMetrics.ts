@@ -8,7 +8,7 @@ import * as Telemetry from "./Telemetry.js"
 
 export type { Operation } from "./Telemetry.js"
 
-const counter = (name: string, description: string): Metric.Metric.Counter<number> =>
+const counter = (name: string, description: string): Metric.Counter<number> =>
   Instrument.counter(`ghostdb.client.${name}`, description)
 
 /**
@@ -22,7 +22,7 @@ const counter = (name: string, description: string): Metric.Metric.Counter<numbe
 export const operationDuration: (
   operation: Telemetry.Operation | `BATCH ${Telemetry.Operation}`,
   errorType?: string
-) => Metric.Metric.Histogram<number> = Telemetry.operationDuration
+) => Metric.Histogram<number> = Telemetry.operationDuration
 
 /**
  * `ghostdb.client.operations`: commands, by outcome: `hit`, `miss`, `stored`, `not_stored`, …
@@ -30,7 +30,7 @@ export const operationDuration: (
  * @category metrics
  * @since 0.1.0
  */
-export const operations: (operation: Telemetry.Operation, outcome: string) => Metric.Metric.Counter<number> =
+export const operations: (operation: Telemetry.Operation, outcome: string) => Metric.Counter<number> =
   Telemetry.operations
 
 /**
@@ -39,7 +39,7 @@ export const operations: (operation: Telemetry.Operation, outcome: string) => Me
  * @category metrics
  * @since 0.1.0
  */
-export const failedOperations: (operation: Telemetry.Operation, errorType: string) => Metric.Metric.Counter<number> =
+export const failedOperations: (operation: Telemetry.Operation, errorType: string) => Metric.Counter<number> =
   Telemetry.failedOperations
 
 /**
@@ -48,7 +48,7 @@ export const failedOperations: (operation: Telemetry.Operation, errorType: strin
  * @category metrics
  * @since 0.1.0
  */
-export const attempts: (node: string) => Metric.Metric.Counter<number> = Telemetry.attempts
+export const attempts: (node: string) => Metric.Counter<number> = Telemetry.attempts
 
 /**
  * `ghostdb.client.attempt.failures`: attempts on a node that failed, by reason.
@@ -56,7 +56,7 @@ export const attempts: (node: string) => Metric.Metric.Counter<number> = Telemet
  * @category metrics
  * @since 0.1.0
  */
-export const attemptFailures: (node: string, reason: string) => Metric.Metric.Counter<number> =
+export const attemptFailures: (node: string, reason: string) => Metric.Counter<number> =
   Telemetry.attemptFailures
 
 /**
@@ -65,7 +65,7 @@ export const attemptFailures: (node: string, reason: string) => Metric.Metric.Co
  * @category metrics
  * @since 0.1.0
  */
-export const failovers: Metric.Metric.Counter<number> = Telemetry.failovers
+export const failovers: Metric.Counter<number> = Telemetry.failovers
 
 /**
  * `ghostdb.client.nodes`: the number of nodes in a state now, over all clients of this process.
@@ -73,7 +73,7 @@ export const failovers: Metric.Metric.Counter<number> = Telemetry.failovers
  * @category metrics
  * @since 0.1.0
  */
-export const nodes: (state: "live" | "dead") => Metric.Metric.Counter<number> = Telemetry.nodes
+export const nodes: (state: "live" | "dead") => Metric.Counter<number> = Telemetry.nodes
 
 /**
  * `ghostdb.client.network.io`: bytes of requests and replies.
@@ -81,7 +81,7 @@ export const nodes: (state: "live" | "dead") => Metric.Metric.Counter<number> = 
  * @category metrics
  * @since 0.1.0
  */
-export const networkIo: (direction: "transmit" | "receive") => Metric.Metric.Counter<number> = Telemetry.networkIo
+export const networkIo: (direction: "transmit" | "receive") => Metric.Counter<number> = Telemetry.networkIo
 
 /**
  * `ghostdb.client.cache_aside.hits`: lookups that found a value. Callers that share a lookup count once, here and in
@@ -143,7 +143,7 @@ export const cacheAsideShared = /* @__PURE__ */ counter(
 export type StoreMetrics = Readonly<
   Record<
     "hits" | "misses" | "loads" | "loadTime" | "timeSaved" | "reloads" | "unchanged" | "audited" | "outdated",
-    Metric.Metric.Counter<number>
+    Metric.Counter<number>
   >
 >
 
@@ -175,7 +175,7 @@ export const store = (name: string): StoreMetrics => {
  * @category metrics
  * @since 0.5.0
  */
-export const storeGets = (store: string, outcome: "hit" | "miss"): Metric.Metric.Counter<number> =>
+export const storeGets = (store: string, outcome: "hit" | "miss"): Metric.Counter<number> =>
   Instrument.counter("ghostdb.client.store.gets", "Keys of reads that load nothing", { store, outcome })
 
 /**
@@ -185,7 +185,7 @@ export const storeGets = (store: string, outcome: "hit" | "miss"): Metric.Metric
  * @category metrics
  * @since 0.5.0
  */
-export const storeMissReasons = (store: string, reason: string): Metric.Metric.Counter<number> =>
+export const storeMissReasons = (store: string, reason: string): Metric.Counter<number> =>
   Instrument.counter("ghostdb.client.store.miss_reasons", "Keys that were missed", { store, reason })
 
 /**
@@ -194,7 +194,7 @@ export const storeMissReasons = (store: string, reason: string): Metric.Metric.C
  * @category metrics
  * @since 0.5.0
  */
-export const storeNotStored = (store: string, reason: string): Metric.Metric.Counter<number> =>
+export const storeNotStored = (store: string, reason: string): Metric.Counter<number> =>
   Instrument.counter("ghostdb.client.store.not_stored", "Keys whose loads have left no entry", { store, reason })
 
 /**
@@ -204,7 +204,7 @@ export const storeNotStored = (store: string, reason: string): Metric.Metric.Cou
  * @category metrics
  * @since 0.5.0
  */
-export const storeFailedAudits = (store: string): Metric.Metric.Counter<number> =>
+export const storeFailedAudits = (store: string): Metric.Counter<number> =>
   Instrument.counter("ghostdb.client.store.failed_audits", "Entries whose audits' loads have failed", { store })
 
 /**
@@ -221,7 +221,7 @@ export const outages = /* @__PURE__ */ counter("outages", "Times that the cache 
  * @category metrics
  * @since 0.2.0
  */
-export const pendingRemovals: Metric.Metric.Counter<number> = /* @__PURE__ */ Instrument.upDownCounter(
+export const pendingRemovals: Metric.Counter<number> = /* @__PURE__ */ Instrument.upDownCounter(
   "ghostdb.client.removals.pending",
   "Removals that wait for a retry",
   {}

@@ -1,6 +1,6 @@
 /** The spans of commands. */
 import * as Effect from "effect/Effect"
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import type * as Tracer from "effect/Tracer"
 import * as Redaction from "./Redaction.js"
 
@@ -18,11 +18,7 @@ const spanned = <A, E>(
   Redaction.spanned((guard) =>
     Effect.useSpan(
       `ghostdb ${operation}`,
-      {
-        kind: "client",
-        captureStackTrace: false,
-        attributes: { ...server, "db.operation.name": operation, ...attributes }
-      },
+      { kind: "client", attributes: { ...server, "db.operation.name": operation, ...attributes } },
       (span) => guard(run(span))
     )
   )
@@ -46,12 +42,12 @@ export const many = <A, E extends { readonly _tag: string }>(
   server: Attributes,
   operation: string,
   keys: ReadonlyArray<string>,
-  run: (span: Tracer.Span) => Effect.Effect<Array<Either.Either<A, E>>>
-): Effect.Effect<Array<Either.Either<A, E>>> =>
+  run: (span: Tracer.Span) => Effect.Effect<Array<Result.Result<A, E>>>
+): Effect.Effect<Array<Result.Result<A, E>>> =>
   spanned(server, operation, { "db.operation.batch.size": keys.length }, (span) =>
     Effect.map(run(span), (results) => {
-      const failed = results.find((result) => result._tag === "Left")
-      if (failed !== undefined) span.attribute("error.type", failed.left._tag)
+      const failed = results.find((result) => result._tag === "Failure")
+      if (failed !== undefined) span.attribute("error.type", failed.failure._tag)
       return results
     })
   )

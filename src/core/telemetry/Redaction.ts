@@ -2,10 +2,10 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import type * as ParseResult from "effect/ParseResult"
 import * as Predicate from "effect/Predicate"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as Tracer from "effect/Tracer"
+import type * as Schema from "effect/Schema"
 import * as Fibers from "../runtime/Fibers.js"
 import * as SchemaMessages from "./SchemaMessages.js"
 
@@ -25,14 +25,14 @@ const mark = (error: object, value: boolean) =>
 const holdsValue = (error: unknown, depth = 0): boolean => {
   if (!Predicate.isObject(error) || depth > 8) return false
   if (mayShowValue in error) return error[mayShowValue] === true
-  return Predicate.isTagged(error, "ParseError") || ("cause" in error && holdsValue(error.cause, depth + 1))
+  return Predicate.isTagged(error, "SchemaError") || ("cause" in error && holdsValue(error.cause, depth + 1))
 }
 
 /**
  * Changes a decoder's error so that its message says what was expected and where, but not what was found, since users
  * log errors and spans record them. The error's `issue` still has the value.
  */
-export const withoutValue = (error: ParseResult.ParseError, ast: SchemaAST.AST): ParseResult.ParseError => {
+export const withoutValue = (error: Schema.SchemaError, ast: SchemaAST.AST): Schema.SchemaError => {
   mark(error, false)
   // The message is made when it is read, since an error that counts as a miss needs none.
   const text = () => SchemaMessages.of(error, ast)
@@ -51,7 +51,7 @@ export const thrownBySchema = (defect: unknown): unknown => {
 }
 
 const holdsKey = (error: unknown): boolean =>
-  Cause.isIllegalArgumentException(error) || (Predicate.hasProperty(error, "_tag") && withKey.has(error._tag))
+  Cause.isIllegalArgumentError(error) || (Predicate.hasProperty(error, "_tag") && withKey.has(error._tag))
 
 const nameOf = (error: unknown): string =>
   Predicate.hasProperty(error, "_tag") ? String(error._tag) : error instanceof Error ? error.name : "Error"
@@ -116,6 +116,6 @@ export const spanned = <A, E, R>(
       })
     return Effect.matchCauseEffect(inSpan(guard), {
       onFailure: (cause) => result ?? Effect.failCause(cause),
-      onSuccess: () => result ?? Effect.dieMessage("a span without its effect")
+      onSuccess: () => result ?? Effect.die(new Error("a span without its effect"))
     })
   })

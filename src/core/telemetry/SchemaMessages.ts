@@ -1,6 +1,6 @@
 /** Messages about values that do not fit their schema. They are made of paths and expected types, and show no value. */
-import type * as ParseResult from "effect/ParseResult"
 import type * as SchemaAST from "effect/SchemaAST"
+import type * as Schema from "effect/Schema"
 import { showPath } from "../model/JsonLosses.js"
 import { escaped, shorten } from "../model/shown.js"
 import * as SchemaParts from "./SchemaParts.js"
@@ -31,7 +31,7 @@ export const paths = (ast: SchemaAST.AST): ((path: ReadonlyArray<PropertyKey>) =
 }
 
 /** Describes a parse error in one line, such as `Expected number at $.items[2].price`. */
-export const of = (error: ParseResult.ParseError, ast: SchemaAST.AST): string => {
+export const of = (error: Schema.SchemaError, ast: SchemaAST.AST): string => {
   const show = paths(ast)
   const problems = SchemaParts.problemsOf(error.issue)
   const lines = problems

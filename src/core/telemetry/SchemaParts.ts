@@ -1,7 +1,9 @@
-/** What a message may say about a value that does not fit its schema. Every word here comes from the schema. */
-import * as Option from "effect/Option"
-import type * as ParseResult from "effect/ParseResult"
-import * as SchemaAST from "effect/SchemaAST"
+/**
+ * Describes how a value fails its schema, using only text from the schema and never the value. Replaced because the
+ * schemas of Effect 4, and their issues, have other nodes.
+ */
+import type * as SchemaAST from "effect/SchemaAST"
+import * as SchemaIssue from "effect/SchemaIssue"
 
 /** A place in a value, and what the schema wants there. */
 export interface Problem {
@@ -9,60 +11,68 @@ export interface Problem {
   readonly text: string
 }
 
-/** Names what a schema expects. For a filter it prefers the description, such as "an integer", to the title, "int". */
-const expectedBy = (ast: SchemaAST.AST): string =>
-  (ast._tag === "Refinement" ? Option.getOrUndefined(SchemaAST.getDescriptionAnnotation(ast)) : undefined) ??
-  String(ast)
+const expecting = (expected: unknown): string => `Expected ${typeof expected === "string" ? expected : "a valid value"}`
+
+/** Describes the type that a schema expects. It makes a new issue, which has no input that Effect could quote. */
+const expectingType = (ast: SchemaAST.AST): string => SchemaIssue.defaultLeafHook(new SchemaIssue.InvalidType(ast))
 
 /**
- * Lists the problems of a parse issue. The issues' own messages are left out, because filters and transformations quote
- * their input in them.
+ * Lists the problems of a parse issue. The issues' own messages are left out, because filters and transformations may
+ * quote their input in them.
  */
-export const problemsOf = (
-  issue: ParseResult.ParseIssue,
-  path: ReadonlyArray<PropertyKey> = []
-): ReadonlyArray<Problem> => {
+export const problemsOf = (issue: SchemaIssue.Issue, path: ReadonlyArray<PropertyKey> = []): ReadonlyArray<Problem> => {
   switch (issue._tag) {
     case "Pointer":
       return problemsOf(issue.issue, path.concat(issue.path))
     case "Composite":
-      return [issue.issues].flat().flatMap((inner) => problemsOf(inner, path))
-    case "Refinement":
-    case "Transformation":
+    case "AnyOf":
+      return issue.issues.length === 0
+        ? [{ path, text: expectingType(issue.ast) }]
+        : issue.issues.flatMap((inner) => problemsOf(inner, path))
+    case "Filter":
+      return issue.issue._tag === "InvalidValue"
+        ? [{ path, text: expecting(issue.filter.annotations?.expected) }]
+        : problemsOf(issue.issue, path)
+    case "Encoding":
       return problemsOf(issue.issue, path)
-    case "Missing":
+    case "MissingKey":
       return [{ path, text: "Missing key" }]
-    case "Unexpected":
+    case "UnexpectedKey":
       return [{ path, text: "Expected no excess property" }]
     case "Forbidden":
-      return [{ path, text: `Forbidden operation of ${issue.ast}` }]
-    case "Type":
-      return [{ path, text: `Expected ${expectedBy(issue.ast)}` }]
+      return [{ path, text: "Forbidden operation" }]
+    case "OneOf":
+      return [{ path, text: "Expected exactly one member to match" }]
+    case "InvalidValue":
+      return [{ path, text: expecting(issue.annotations?.expected) }]
+    case "InvalidType":
+      return [{ path, text: expectingType(issue.ast) }]
   }
 }
 
 /** The names of the members that a node of a schema declares itself. */
 export const namesOf = (ast: SchemaAST.AST): ReadonlyArray<PropertyKey> =>
-  ast._tag === "TypeLiteral" ? ast.propertySignatures.map(({ name }) => name) : []
+  ast._tag === "Objects" ? ast.propertySignatures.map(({ name }) => name) : []
 
-/** The schemas of which a node is made. */
-export const childrenOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
+const partsOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   switch (ast._tag) {
-    case "TypeLiteral":
+    case "Objects":
       return [...ast.propertySignatures, ...ast.indexSignatures].map(({ type }) => type)
-    case "TupleType":
-      return [...ast.elements, ...ast.rest].map(({ type }) => type)
+    case "Arrays":
+      return [...ast.elements, ...ast.rest]
     case "Union":
       return ast.types
     case "Declaration":
       return ast.typeParameters
-    case "Refinement":
-      return [ast.from]
-    case "Transformation":
-      return [ast.from, ast.to]
     case "Suspend":
-      return [ast.f()]
+      return [ast.thunk()]
     default:
       return []
   }
 }
+
+/** The schemas of which a node is made. */
+export const childrenOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => [
+  ...partsOf(ast),
+  ...(ast.encoding ?? []).map(({ to }) => to)
+]

@@ -1,5 +1,5 @@
 /** Metrics of the client's commands, named after OpenTelemetry's conventions for database clients. */
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
 import { Hit, Miss } from "../model/Answer.js"
@@ -96,12 +96,12 @@ export const recorder = (operation: Operation, registry: Registry | undefined): 
   return {
     operation,
     succeeded: (answer, seconds) => {
-      duration.unsafeUpdate(seconds, registry)
-      done(outcomeOf(answer)).unsafeUpdate(1, registry)
+      duration.updateUnsafe(seconds, registry)
+      done(outcomeOf(answer)).updateUnsafe(1, registry)
     },
     failed: (errorType, seconds) => {
-      failedAfter(errorType).unsafeUpdate(seconds, registry)
-      failed(errorType).unsafeUpdate(1, registry)
+      failedAfter(errorType).updateUnsafe(seconds, registry)
+      failed(errorType).updateUnsafe(1, registry)
     }
   }
 }
@@ -113,18 +113,18 @@ export const batchOf = (operation: Operation): `BATCH ${Operation}` => `BATCH ${
 export const recordBatch = (
   operation: Operation,
   registry: Registry | undefined,
-  results: ReadonlyArray<Either.Either<unknown, { readonly _tag: string }>>,
+  results: ReadonlyArray<Result.Result<unknown, { readonly _tag: string }>>,
   seconds: number
 ): void => {
   if (registry === undefined) return
   const { done, failed } = instrumentsOf(operation)
   const counts = new Map<ReturnType<typeof done>, number>()
   for (const result of results) {
-    const counter = result._tag === "Right" ? done(outcomeOf(result.right)) : failed(result.left._tag)
+    const counter = result._tag === "Success" ? done(outcomeOf(result.success)) : failed(result.failure._tag)
     counts.set(counter, (counts.get(counter) ?? 0) + 1)
   }
-  for (const [counter, count] of counts) counter.unsafeUpdate(count, registry)
-  instrumentsOf(batchOf(operation)).duration.unsafeUpdate(seconds, registry)
+  for (const [counter, count] of counts) counter.updateUnsafe(count, registry)
+  instrumentsOf(batchOf(operation)).duration.updateUnsafe(seconds, registry)
 }
 
 /** The attributes of a node: its address, as the nodes file has it, and the port, if that names one. */
@@ -205,20 +205,20 @@ export const attemptsOf = (registry: Registry | undefined): Attempts =>
   registry === undefined
     ? { attempted: nothing, failed: nothing, failedOver: nothing }
     : {
-        attempted: (node, count) => attempts(node).unsafeUpdate(count, registry),
-        failed: (node, reason) => attemptFailures(node, reason).unsafeUpdate(1, registry),
-        failedOver: () => failovers.unsafeUpdate(1, registry)
+        attempted: (node, count) => attempts(node).updateUnsafe(count, registry),
+        failed: (node, reason) => attemptFailures(node, reason).updateUnsafe(1, registry),
+        failedOver: () => failovers.updateUnsafe(1, registry)
       }
 
 type NodeCounts = Readonly<Record<"live" | "dead", number>>
 
 export const nodesChanged = (registry: Registry, before: NodeCounts, after: NodeCounts): void => {
   for (const state of ["live", "dead"] as const) {
-    if (before[state] !== after[state]) nodes(state).unsafeUpdate(after[state] - before[state], registry)
+    if (before[state] !== after[state]) nodes(state).updateUnsafe(after[state] - before[state], registry)
   }
 }
 
 /** Counts bytes that were written to a socket. */
-export const wrote = (registry: Registry, bytes: number): void => sent.unsafeUpdate(bytes, registry)
+export const wrote = (registry: Registry, bytes: number): void => sent.updateUnsafe(bytes, registry)
 /** Counts bytes that were read from a socket. */
-export const read = (registry: Registry, bytes: number): void => received.unsafeUpdate(bytes, registry)
+export const read = (registry: Registry, bytes: number): void => received.updateUnsafe(bytes, registry)

@@ -3,7 +3,7 @@
  * none of its tags since its load began. So it records no tag versions, and no server stores it.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { Found } from "../../cache/entry/EntryFormat.js"
 import * as PendingRemovals from "../../cache/flight/PendingRemovals.js"
 import * as SingleFlight from "../../cache/flight/SingleFlight.js"
@@ -120,7 +120,7 @@ export const make = (host: Host): LocalValues => {
     keep: (use, { entry: { key, ttl, value }, json, loadedAt, tagKeys }) => {
       const [place, tags] = [placeOf(use, key), index.add(tagKeys)]
       JsonValue.freeze(json)
-      const entry = Either.map(use.entries.format.read(value), ({ _tag, expiresAt, isKept, took }) => ({
+      const entry = Result.map(use.entries.format.read(value), ({ _tag, expiresAt, isKept, took }) => ({
         _tag,
         expiresAt,
         isKept,

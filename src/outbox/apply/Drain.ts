@@ -7,6 +7,8 @@ import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
+import * as Latch from "effect/Latch"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as RealTime from "../../tables/connection/RealTime.js"
 import { timeLimits } from "../../tables/connection/TimeLimits.js"
@@ -59,9 +61,9 @@ export interface Drain {
 
 export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect.Effect<Drain> =>
   Effect.gen(function* () {
-    const clock = yield* Effect.clock
-    const [wake, isWaiting] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
-    const workers = new Map<Lane, Fiber.RuntimeFiber<unknown>>()
+    const clock = yield* Clock.Clock
+    const [wake, isWaiting] = [yield* Latch.make(false), yield* Latch.make(false)]
+    const workers = new Map<Lane, Fiber.Fiber<unknown>>()
     const busy = new Set<Lane>()
     let hasMore = false
     let nextSweep = -Infinity
@@ -96,7 +98,7 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
         if (worked.hasPostponed && !worked.hasProgressed) yield* Effect.sleep(retryDelay)
         return worked.hasProgressed && worked.isFull
       }).pipe(
-        Effect.catchAllCause((cause) => Effect.as(Effect.zipRight(onFailure(cause), Effect.sleep(retryDelay)), false)),
+        Effect.catchCause((cause) => Effect.as(Effect.andThen(onFailure(cause), Effect.sleep(retryDelay)), false)),
         Effect.flatMap((wasFull) => {
           busy.delete(found.lane)
           hasMore ||= wasFull
@@ -111,7 +113,7 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
     const take = Effect.fnUntraced(function* (since: number, before: number, isLeased: boolean) {
       const { rest, taken } = yield* lanes.take({ since, before, isLeased, awaitsReplicas: true })
       // Leased notes are deleted at once, since their writers wait for that.
-      if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchAllCause(batches.ofPeek(taken, !isLeased), onFailure))
+      if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchCause(batches.ofPeek(taken, !isLeased), onFailure))
       return rest?.found ?? []
     })
 
@@ -137,7 +139,7 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
       const { found, isPartial, needsWork } = result
       if (isSweep) failedSweeps = 0
       if (found.length > 0 && !needsWork && !batches.hasWaited(slowCache)) {
-        yield* Effect.catchAllCause(takeAll(result, RealTime.now() - askedAt), onFailure)
+        yield* Effect.catchCause(takeAll(result, RealTime.now() - askedAt), onFailure)
       } else {
         for (const one of found.filter(({ lane }) => !busy.has(lane))) {
           busy.add(one.lane)
@@ -153,17 +155,17 @@ export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect
 
     const pause =
       pollInterval > retryDelay
-        ? Effect.race(wake.await, Effect.zipRight(isWaiting.await, Effect.sleep(retryDelay)))
+        ? Effect.race(wake.await, Effect.andThen(isWaiting.await, Effect.sleep(retryDelay)))
         : wake.await
 
     const run = Effect.gen(function* () {
       while (true) {
-        yield* Effect.zipRight(wake.close, isWaiting.close)
+        yield* Effect.andThen(wake.close, isWaiting.close)
         hasMore = false
         const began = Fibers.now(clock)
         const isSweep = began >= nextSweep
         if (isSweep) nextSweep = began + sweepInterval
-        yield* Effect.catchAllCause(poll(isSweep), (cause) => {
+        yield* Effect.catchCause(poll(isSweep), (cause) => {
           const now = Fibers.now(clock)
           // A sweep that is too slow must leave time for the other polls, and more with each attempt. Any other failure
           // brings the sweep forward, since the next answer may come from a server whose transactions have other ids.

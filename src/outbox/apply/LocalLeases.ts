@@ -31,7 +31,7 @@ export class LocalLeases {
     }
     const attempt: Effect.Effect<A, E> = Effect.suspend(() => {
       const held = names.find((name) => this.#leases.has(name))
-      if (held !== undefined && RealTime.now() < deadline) return Effect.zipRight(this.#endOf(held, deadline), attempt)
+      if (held !== undefined && RealTime.now() < deadline) return Effect.andThen(this.#endOf(held, deadline), attempt)
       for (const name of names) this.#leases.set(name, own)
       return apply(release)
     })

@@ -5,7 +5,7 @@
  * COMPAT(0.2.0, programs): That release's layer listened by default, so a program may have a long `pollInterval` and no
  * `listen`. Such a layer listens if its triggers notify, which costs the writers nothing more.
  */
-import type * as SqlClient from "@effect/sql/SqlClient"
+import type * as SqlClient from "effect/sql/SqlClient"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -59,7 +59,7 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
     )
     yield* anyLacksNotify()
       ? warnOfMissingNotify
-      : Fibers.forkScoped(Effect.zipRight(until(anyLacksNotify), warnOfMissingNotify))
+      : Fibers.forkScoped(Effect.andThen(until(anyLacksNotify), warnOfMissingNotify))
 
     const warnOfFailure = yield* Effect.cached(
       isSlow ? warn("LISTEN has failed", "look for the cause in the debug log") : Effect.void
@@ -67,10 +67,10 @@ export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scop
     // A notification only saves time: the next poll finds what a lost notification would have announced.
     yield* until(() => listen === true || withoutNotify().length < rules.length).pipe(
       Effect.flatMap(() => listenOnce(sql, settings)),
-      Effect.catchAllCause((cause) =>
-        Effect.zipRight(warnOfFailure, Effect.logDebug("GhostDB outbox: LISTEN has failed", cause))
+      Effect.catchCause((cause) =>
+        Effect.andThen(warnOfFailure, Effect.logDebug("GhostDB outbox: LISTEN has failed", cause))
       ),
-      Effect.zipRight(Effect.sleep("1 second")),
+      Effect.andThen(Effect.sleep("1 second")),
       Effect.forever,
       Fibers.forkScoped
     )

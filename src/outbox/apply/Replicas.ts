@@ -39,7 +39,7 @@ const checkerOf = (replica: () => Notes, index: number, health: Health, scope: S
         .present(keys)
         .pipe(
           Effect.map((present) => new Set(present.map(nameOf))),
-          Effect.catchAllCause((cause) =>
+          Effect.catchCause((cause) =>
             Effect.as(health.failed("a replica cannot be read", cause, `${index}`), nothing)
           ),
           Effect.tap((present) =>

@@ -5,8 +5,9 @@
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
+import * as Latch from "effect/Latch"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import type { Wait } from "../../cache/transactions/Outboxes.js"
 import * as AsyncContext from "../../core/runtime/AsyncContext.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -46,7 +47,7 @@ interface Writer {
 
 interface SharedRun extends Run {
   readonly writers: Set<Writer>
-  fiber?: Fiber.RuntimeFiber<unknown>
+  fiber?: Fiber.Fiber<unknown>
 }
 
 const emptyRun = (): SharedRun => ({ since: Infinity, writers: new Set() })
@@ -63,8 +64,8 @@ const release = ({ writers }: SharedRun, reason: string | undefined, before = In
 /** The runs are fibers of the scope, so that no writer's interruption ends one. */
 export const make = ({ concurrency, execute, mayOvertake }: Settings): Effect.Effect<Join, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const runFork = Runtime.runFork(yield* Effect.withTracerEnabled(Effect.runtime<never>(), false))
-    const hasQueued = yield* Effect.makeLatch(false)
+    const runFork = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
+    const hasQueued = yield* Latch.make(false)
     const running = new Set<SharedRun>()
     let next = emptyRun()
     let latest = { run: next, startedAt: 0 }
@@ -98,7 +99,7 @@ export const make = ({ concurrency, execute, mayOvertake }: Settings): Effect.Ef
       startNext()
       // On a database that hangs, a writer would otherwise wait for an earlier run's timeout, and then for its own.
       if (hasQueryFailed) for (const run of unanswered()) release(run, queryFailed, RealTime.now() - timeLimits.query)
-      if (unanswered().length === 0) hasQueued.unsafeClose()
+      if (unanswered().length === 0) hasQueued.closeUnsafe()
     }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
     yield* Effect.addFinalizer(() =>
@@ -117,6 +118,6 @@ export const make = ({ concurrency, execute, mayOvertake }: Settings): Effect.Ef
         if (isClosed) return resume(Effect.succeed(layerEnded))
         run.writers.add({ joinedAt: RealTime.now(), resume })
         startNext()
-        if (next === run) hasQueued.unsafeOpen()
+        if (next === run) Lacking.openLater(hasQueued)
       })
   })

@@ -7,6 +7,7 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as Latch from "effect/Latch"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as RealTime from "../../tables/connection/RealTime.js"
 import type { Session } from "../../tables/connection/Session.js"
@@ -23,11 +24,11 @@ export interface Stalls {
 
 export const make = (session: Pick<Session, "unanswered">): Effect.Effect<Stalls, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const isWatched = yield* Effect.makeLatch(false)
+    const isWatched = yield* Latch.make(false)
     /** For each of the last ticks, the oldest first, whether a query from before it is still unanswered. */
     const tests: Array<() => boolean> = Array.from({ length: ticks + 1 }, () => () => false)
     yield* Effect.gen(function* () {
-      const isUnanswered = yield* Effect.zipRight(isWatched.await, Effect.sync(session.unanswered))
+      const isUnanswered = yield* Effect.andThen(isWatched.await, Effect.sync(session.unanswered))
       tests.shift()
       tests.push(isUnanswered)
       if (!isUnanswered()) yield* isWatched.close

@@ -8,6 +8,8 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as Latch from "effect/Latch"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import * as PendingRemovals from "../../cache/flight/PendingRemovals.js"
 import type { ClientContext } from "../../core/backend/ClientContext.js"
 import * as ReadGroups from "../../core/backend/ReadGroups.js"
@@ -62,7 +64,7 @@ export const make = ({ cache, health, rules, unapplied }: Settings): Effect.Effe
     const tables = rules.filter(({ kinds }) => kinds !== undefined)
     /** Each report replaces a table's state, so that a query which began before the report cannot end it. */
     const stuck = new Map<Rule, { range: XidRange; readonly sender: PendingRemovals.Sender }>()
-    const hasStuck = yield* Effect.makeLatch(false)
+    const hasStuck = yield* Latch.make(false)
     let isClosed = false
 
     const add: StuckNotes["add"] = (range, queues) => {
@@ -71,7 +73,7 @@ export const make = ({ cache, health, rules, unapplied }: Settings): Effect.Effe
         const { range: earlier, sender = PendingRemovals.withoutRetries() } = stuck.get(table) ?? {}
         stuck.set(table, { range: hull(range, earlier), sender })
         for (const key of TableTags.keysOfAllReaders(table)) unsent.add(key, sender)
-        hasStuck.unsafeOpen()
+        Lacking.openLater(hasStuck)
       }
     }
 
@@ -96,7 +98,7 @@ export const make = ({ cache, health, rules, unapplied }: Settings): Effect.Effe
           state.range = { ...range, before: Math.min(endOf(range), answer.next) }
         else remove(table, sender)
       }
-    }).pipe(Effect.catchAllCause((cause) => health.failed("stuck invalidations cannot be checked", cause)))
+    }).pipe(Effect.catchCause((cause) => health.failed("stuck invalidations cannot be checked", cause)))
 
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
@@ -105,7 +107,7 @@ export const make = ({ cache, health, rules, unapplied }: Settings): Effect.Effe
       })
     )
     yield* Effect.gen(function* () {
-      yield* Effect.zipRight(hasStuck.await, hasStuck.close)
+      yield* Effect.andThen(hasStuck.await, hasStuck.close)
       while (stuck.size > 0) {
         for (const table of [...stuck.keys()]) {
           yield* health.warn(

@@ -11,6 +11,7 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
+import * as Latch from "effect/Latch"
 import type { GivingWay, Wait } from "../../cache/transactions/Outboxes.js"
 import type { Backend } from "../../core/backend/Backend.js"
 import * as Outage from "../../core/backend/Outage.js"
@@ -45,7 +46,7 @@ export const make = (
 ): Effect.Effect<GivingWay, never, Scope.Scope> =>
   Effect.gen(function* () {
     const distinct = [...new Map(backends.map((backend) => [backend.context, backend])).values()]
-    const isAwaited = yield* Effect.makeLatch(false)
+    const isAwaited = yield* Latch.make(false)
     let [isUnresponsive, firstKey] = [false, 0]
     /** Why the last writer has given way, until that is logged. */
     let unlogged: string | undefined
@@ -83,7 +84,7 @@ export const make = (
     yield* Effect.gen(function* () {
       // The probes go on while the cache is unresponsive, so that later writers can give way at once.
       if (!isUnresponsive) yield* isAwaited.await
-      yield* Effect.zipRight(Effect.exit(probe), isAwaited.close)
+      yield* Effect.andThen(Effect.exit(probe), isAwaited.close)
       yield* RealTime.sleep(pause)
       // A writer's fiber lacks the layer's logger, so the warning is logged here.
       const reason = unlogged
@@ -100,7 +101,7 @@ export const make = (
       for (let waited = 0; ; waited += checkInterval) {
         const reason = reasonAfter(waited)
         unlogged = reason ?? unlogged
-        if (waited >= pause || reason !== undefined) yield* Effect.zipRight(isAwaited.open, stalls.watch)
+        if (waited >= pause || reason !== undefined) yield* Effect.andThen(isAwaited.open, stalls.watch)
         if (reason !== undefined) return reason
         const result = yield* RealTime.joinWithin(waiting, checkInterval)
         if (Option.isSome(result)) return result.value

@@ -30,14 +30,14 @@ export const make = (settings: Settings): Effect.Effect<Waits, never, Scope.Scop
   Effect.gen(function* () {
     const { health, lanes, query, requestRetry, stuck, watch } = settings
 
-    const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.zipRight(log, requestRetry), reason)
+    const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.andThen(log, requestRetry), reason)
     const execute = (waitsForAll: boolean) => {
       // Reads that follow `awaitApplied` hit again at once. A writer does not wait for that further query.
       const applied = waitsForAll ? Effect.as(stuck.check, undefined) : Effect.succeed(undefined)
       const onEnd = (reason: string | undefined): Outboxes.Wait =>
         reason === undefined ? applied : giveUp(reason, health.warn(message, reason))
       return (run: CatchUp.Run) =>
-        Effect.catchAllCause(Effect.flatMap(CatchUp.catchUp(settings, run, waitsForAll), onEnd), (cause) =>
+        Effect.catchCause(Effect.flatMap(CatchUp.catchUp(settings, run, waitsForAll), onEnd), (cause) =>
           giveUp(Runs.queryFailed, health.failed(message, cause))
         )
     }
@@ -62,11 +62,11 @@ export const make = (settings: Settings): Effect.Effect<Waits, never, Scope.Scop
     const waitFrom = (xid: number) => waitOf(recent, xid)
     const forWrite = (hasBegun: boolean) => (hasBegun ? waitOf(all, 0) : waitFrom(lanes.horizon()))
     const fromNow = () => forWrite(false).wait
-    const check = Effect.catchAllCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
+    const check = Effect.catchCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
     const forStatements = (texts: ReadonlyArray<string>, wait?: Outboxes.Wait) => {
       if (!texts.some((text) => WriteDetection.mayWrite(text, watch.current().functions))) return undefined
       const forNotes = wait ?? fromNow()
-      return texts.some(WriteDetection.changesCatalog) ? Effect.zipRight(check, forNotes) : forNotes
+      return texts.some(WriteDetection.changesCatalog) ? Effect.andThen(check, forNotes) : forNotes
     }
     return { all: forWrite(true).wait, fromNow, forWrite, forStatements, waitFrom, warn: health.warn }
   })

@@ -29,7 +29,7 @@ export const layer = <R>(
   rules: ReadonlyArray<Rule>,
   database: Effect.Effect<{ readonly pool: Pool }, never, R>
 ): Layer.Layer<never, never, GhostDB | R> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       if (rules.length === 0) return
       const [{ pool }, { context }] = [yield* database, Service.backendOf(yield* tag)]

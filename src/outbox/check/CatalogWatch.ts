@@ -3,6 +3,8 @@
  * database can sleep.
  */
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import type { Query, Session } from "../../tables/connection/Session.js"
 import type { Rule } from "../../tables/declare/Rule.js"
 import * as Names from "../declare/Names.js"
@@ -82,7 +84,7 @@ export const make = ({
   Effect.gen(function* () {
     let current = installation
     yield* health.checked(current)
-    const isUsed = yield* Effect.makeLatch(false)
+    const isUsed = yield* Latch.make(false)
     const names = rules.map(({ name }) => name)
     const exactVersion = CatalogVersions.exact(option, names)
     const [withStart, withoutStart] = [
@@ -109,8 +111,8 @@ export const make = ({
       current = { ...current, coarseVersion: row.rough }
     })
     const run = Effect.all([Effect.sleep(checkInterval), isUsed.await, isUsed.close, check]).pipe(
-      Effect.catchAllCause((cause) =>
-        Effect.zipRight(health.failed("its triggers cannot be checked", cause), isUsed.open)
+      Effect.catchCause((cause) =>
+        Effect.andThen(health.failed("its triggers cannot be checked", cause), isUsed.open)
       ),
       Effect.forever
     )
@@ -124,7 +126,7 @@ export const make = ({
       checkIfChanged,
       used: isUsed.open,
       onLoad: () => {
-        if (current.standing.guests.length > 0) isUsed.unsafeOpen()
+        if (current.standing.guests.length > 0) Lacking.openLater(isUsed)
       },
       run
     }

@@ -5,6 +5,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
+import * as Clock from "effect/Clock"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import * as Instrument from "../../core/runtime/Instrument.js"
 import { LogThrottle } from "../../core/runtime/LogThrottle.js"
@@ -57,7 +58,7 @@ const metricsOf = (rule: string) => {
 }
 
 export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.Effect<Health> =>
-  Effect.map(Effect.clock, (clock) => {
+  Effect.map(Clock.Clock, (clock) => {
     const now = () => Fibers.now(clock)
     const queues = new Map(
       rules.map((rule) => {
@@ -145,16 +146,16 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
         Effect.suspend(() => {
           const counter = queues.get(rule)?.[outcome]
           if (outcome === "rejected" && rows > 0) raise(rule, now() + alarmTime)
-          return counter === undefined ? Effect.void : Metric.incrementBy(counter, rows)
+          return counter === undefined ? Effect.void : Metric.update(counter, rows)
         }),
       // PostgreSQL's reason is the cause of an `SqlError`, whose own message is always the same.
       failed: (message, cause, subject) =>
-        Effect.zipRight(
-          Metric.increment(errors),
-          warn(message, Cause.pretty(cause, { renderErrorCause: true }), subject)
+        Effect.andThen(
+          Metric.update(errors, 1),
+          warn(message, Cause.pretty(cause), subject)
         ),
       watch: Effect.forever(
-        Effect.zipRight(
+        Effect.andThen(
           Effect.sleep(500),
           Effect.suspend(() => publish(now()))
         )

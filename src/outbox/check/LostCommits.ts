@@ -87,7 +87,7 @@ export const make = (trustsRestarts = false): WithServerInfo => {
     // A pooler in trouble may refuse every query for a while. So a field is dropped only if the query then succeeds
     // with the remaining ones.
     const withFewer = Effect.gen(function* () {
-      const left = yield* Effect.zipRight(query("select 1"), Effect.filter(allowed, isAllowed))
+      const left = yield* Effect.andThen(query("select 1"), Effect.filter(allowed, isAllowed))
       const result = yield* attempt(left)
       allowed = left
       return result

@@ -6,6 +6,8 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as Latch from "effect/Latch"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import type { Writer } from "../../cache/transactions/Outboxes.js"
 import * as Writers from "../../cache/transactions/Writers.js"
 import * as Fibers from "../../core/runtime/Fibers.js"
@@ -49,7 +51,7 @@ export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void
   Effect.gen(function* () {
     const { health, identity, own, query } = settings
     const [findings, written] = [new WeakMap<Writer, Finding>(), new WeakSet<Writer>()]
-    const isDue = yield* Effect.makeLatch(false)
+    const isDue = yield* Latch.make(false)
     let isForbidden = false
     layers.add(findings)
     yield* Effect.addFinalizer(() => Effect.sync(() => layers.delete(findings)))
@@ -93,14 +95,14 @@ export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void
         if (found.length === 0 && !writer.backendPids?.()?.some((pid) => ids.includes(pid))) continue
         const misses = found.length > 0 ? 0 : (findings.get(writer)?.misses ?? 0) + 1
         findings.set(writer, { found, identity: searched, misses })
-        if (misses === 1) isDue.unsafeOpen()
+        if (misses === 1) Lacking.openLater(isDue)
       }
     })
 
     /** Warns, and has the searches go on without writes, so that the alarm ends by itself. */
     const report = Effect.gen(function* () {
       if (!open().some(writesElsewhere)) return
-      isDue.unsafeOpen()
+      Lacking.openLater(isDue)
       // The condition is set only now, because each poll tests it.
       health.unhealthyWhile(areAllElsewhere)
       yield* health.warn(
@@ -111,12 +113,12 @@ export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void
 
     yield* Effect.all([isDue.await, Effect.sleep(checkInterval / 2), isDue.close, search]).pipe(
       // The polls report a database that does not answer.
-      Effect.catchAll((error) =>
+      Effect.catch((error) =>
         Effect.sync(() => {
           isForbidden = hasCode(error, /^42/)
         })
       ),
-      Effect.zipRight(report),
+      Effect.andThen(report),
       Effect.forever,
       Effect.withTracerEnabled(false),
       Fibers.forkScoped
@@ -124,6 +126,6 @@ export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void
     return (writer) => {
       if (writer.backendPids === undefined) return
       written.add(writer)
-      isDue.unsafeOpen()
+      Lacking.openLater(isDue)
     }
   })

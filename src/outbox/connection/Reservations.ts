@@ -10,6 +10,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
+import * as Latch from "effect/Latch"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import { InFlight } from "../../tables/connection/InFlight.js"
 import type { Connection, Failure, Pool } from "../../tables/connection/Pool.js"
@@ -39,7 +40,7 @@ export interface Reservations {
 /** Wraps a shared pool. No reservation is made ahead once the scope has closed. */
 export const make = (shared: Pool): Effect.Effect<Reservations, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const isRequested = yield* Effect.makeLatch(false)
+    const isRequested = yield* Latch.make(false)
     const pending = new InFlight()
     const waiters = new Set<Waiter>()
     let isCongested = false
@@ -70,10 +71,10 @@ export const make = (shared: Pool): Effect.Effect<Reservations, never, Scope.Sco
     const reserveFor = (own?: Waiter) =>
       Effect.flatMap(Effect.suspend(reserve), (connection) => lend(connection, own)).pipe(
         Effect.scoped,
-        Effect.catchAllCause((cause) =>
+        Effect.catchCause((cause) =>
           own !== undefined && waiters.delete(own) ? Deferred.failCause(own.connection, cause) : Effect.void
         ),
-        Effect.forkDaemon
+        Effect.forkDetach
       )
 
     const nextServed: Pool = Effect.gen(function* () {
@@ -88,7 +89,7 @@ export const make = (shared: Pool): Effect.Effect<Reservations, never, Scope.Sco
     })
 
     yield* Effect.gen(function* () {
-      yield* Effect.zipRight(isRequested.await, isRequested.close)
+      yield* Effect.andThen(isRequested.await, isRequested.close)
       // This pause lets the urgent query reach the pool.
       yield* RealTime.sleep(interval)
       const isStillWaiting = pending.watchEarlier()

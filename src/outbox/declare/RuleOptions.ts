@@ -1,5 +1,5 @@
 /** The rules of `Outbox.rule`, which derive keys and tags from a row. This module checks them, and reads their notes. */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
@@ -118,7 +118,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
   // Each column has been checked to be a schema, and the struct of them decodes to a row.
   const Row = Schema.Struct(columns)
   const decode = (note: unknown) =>
-    Either.getOrThrowWith(Schema.decodeUnknownEither(Row)(note), (error) =>
+    Result.getOrThrowWith(Schema.decodeUnknownResult(Row)(note), (error) =>
       Redaction.withoutValue(error, Row.ast)
     ) as Row<C>
   const internals = Internals.of<unknown, unknown, unknown>(Object(store))
@@ -150,7 +150,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     columns: Object.keys(columns),
     client: internals?.client,
     store: keys && internals?.entries.name.text,
-    entriesOf: (note) => Either.try({ try: () => entriesOf(note), catch: String }),
+    entriesOf: (note) => Result.try({ try: () => entriesOf(note), catch: String }),
     lacksNamespace: () => unnamed?.expectsNamespace === true,
     warnings: unknownOptions(options, (option) => Object.hasOwn(known, option), `tags in the rule ${shown(name)}`)
   }

@@ -31,7 +31,7 @@ const storedOf = <A, E, R>({ clock, key, query }: Call<A, E, R>, { shared, text 
     const paths = changes ? changes() : []
     return paths.length === 0 ? undefined : Reports.changed(query.name, key, paths)
   }
-  return { at: clock.unsafeCurrentTimeMillis(), change }
+  return { at: clock.currentTimeMillisUnsafe(), change }
 }
 
 /** The defect at the layer's end lists at most this many findings. */
@@ -66,9 +66,9 @@ export const make = Effect.fnUntraced(function* (
       // The checks would not see the rows of the caller's transaction, and on PGlite they would wait for its connection.
       if (!isChecked(call) || Transaction.of(Fibers.contextOf(call.fiber)) !== undefined) return effect
       const checked = Effect.flatMap(checkLoad(call, load, effect), ({ exit, report }) =>
-        Effect.zipRight(raise(report), exit)
+        Effect.andThen(raise(report), exit)
       )
-      return Effect.zipRight(
+      return Effect.andThen(
         Effect.suspend(() => raise(mistakeOf(call))),
         checked
       )
@@ -77,8 +77,8 @@ export const make = Effect.fnUntraced(function* (
     onHit: (call, entry) =>
       Effect.suspend(() => {
         if (!isChecked(call)) return Effect.void
-        const { at = call.clock.unsafeCurrentTimeMillis(), change } = stored.use(entry.content) ?? {}
-        return Effect.zipRight(raise(change?.()), Effect.flatMap(Hits.check(call, entry, at), raise))
+        const { at = call.clock.currentTimeMillisUnsafe(), change } = stored.use(entry.content) ?? {}
+        return Effect.andThen(raise(change?.()), Effect.flatMap(Hits.check(call, entry, at), raise))
       })
   }
 })

@@ -6,8 +6,7 @@
  * it was made for are gone from all servers. Local values record no versions, so their marker is removed.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
-import * as Runtime from "effect/Runtime"
+import * as Result from "effect/Result"
 import * as ClientContext from "../../core/backend/ClientContext.js"
 import { markerFor } from "../consistency/LocalMarker.js"
 import { maxAttempts, type Warn } from "../consistency/Repairs.js"
@@ -35,7 +34,7 @@ export const make = Effect.fnUntraced(function* (
   context: ClientContext.ClientContext,
   warn: Warn
 ): Effect.fn.Return<(server: Server, successors: ReadonlyArray<Server>) => void> {
-  const runFork = Runtime.runFork(yield* Effect.runtime())
+  const runFork = Effect.runForkWith(yield* Effect.context())
   /**
    * The servers on which a flush is being repeated, each with the number of that repetition. The number is kept here
    * too, because the scan may outlast `server.writes.flush`.
@@ -55,11 +54,11 @@ export const make = Effect.fnUntraced(function* (
       return markers.length === 0 ? Effect.void : ask(env, server, deadline(), [["unlink", ...markers]])
     }
     for (let attempts = 1; env.servers.masters.includes(server); attempts++) {
-      const result = yield* Effect.either(Effect.tap(scans.run(server, deadline), removeMarkers))
+      const result = yield* Effect.result(Effect.tap(scans.run(server, deadline), removeMarkers))
       // The flush is recorded again at its end, since the server may lose the last removals, however long ago the scan
       // began.
-      if (Either.isRight(result)) return server.flushed(repetitionsOn(server) ?? 0)
-      if (attempts === maxAttempts) return warn(givenUp, { ...result.left.failures[0], node: server.name })
+      if (Result.isSuccess(result)) return server.flushed(repetitionsOn(server) ?? 0)
+      if (attempts === maxAttempts) return warn(givenUp, { ...result.failure.failures[0], node: server.name })
       yield* Effect.sleep("1 second")
     }
   })

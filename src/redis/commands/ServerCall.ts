@@ -1,6 +1,6 @@
 /** How the commands on servers run: like commands on keys, they wait for a connection, and are retried. */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import { noMoreServers } from "../../client/commands/Command.js"
 import type { Fault, NoMoreServers } from "../../core/model/GhostDBError.js"
@@ -100,12 +100,12 @@ export const onAll = <A>(
     const masters = yield* mastersOf(env)
     const results = yield* Effect.forEach(
       masters,
-      (master) => Effect.map(Effect.either(f(master)), (result) => ({ master, result })),
+      (master) => Effect.map(Effect.result(f(master)), (result) => ({ master, result })),
       { concurrency: "unbounded" }
     )
-    const failures = results.flatMap(({ result }) => (Either.isLeft(result) ? result.left.failures : []))
-    if (results.every(({ result }) => Either.isLeft(result))) return yield* noMoreServers(failures)
-    return results.map(({ master, result }) => ({ master, answer: Option.getRight(result) }))
+    const failures = results.flatMap(({ result }) => (Result.isFailure(result) ? result.failure.failures : []))
+    if (results.every(({ result }) => Result.isFailure(result))) return yield* noMoreServers(failures)
+    return results.map(({ master, result }) => ({ master, answer: Option.getSuccess(result) }))
   })
 
 /**

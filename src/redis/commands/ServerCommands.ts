@@ -22,7 +22,7 @@ const recorded = <A>(
   operation: Telemetry.Operation,
   f: (deadline: number) => Effect.Effect<A, NoMoreServers>
 ): Effect.Effect<A, NoMoreServers> =>
-  Effect.withFiberRuntime((fiber) => {
+  Effect.withFiber((fiber) => {
     const startedAt = now(env)
     const recorder = Telemetry.recorder(operation, env.registry)
     const seconds = () => (now(env) - startedAt) / 1000
@@ -59,7 +59,7 @@ const nodeSize = (env: CallEnvironment): GhostDBService["nodeSize"] => {
 const metrics = <Row, I>(
   env: CallEnvironment,
   operation: "getSnitchMetrics" | "getWatchdogMetrics",
-  row: Schema.Schema<Row, I>,
+  row: Schema.Codec<Row, I>,
   read: (field: (name: string) => number) => Partial<I>
 ): Effect.Effect<Metrics<Row>, NoMoreServers> =>
   recorded(env, operation, (deadline) =>
@@ -68,7 +68,7 @@ const metrics = <Row, I>(
         const fields = new Map<string, string>()
         for (const [, name = "", value = ""] of replies.join("").matchAll(/^(\w+):(?:calls=)?(\d+)/gm))
           fields.set(name, value)
-        const Timestamp = `${new Date(env.clock.unsafeCurrentTimeMillis()).toISOString().slice(0, 19)}Z`
+        const Timestamp = `${new Date(env.clock.currentTimeMillisUnsafe()).toISOString().slice(0, 19)}Z`
         return Schema.decodeUnknownSync(row)({ Timestamp, ...read((name) => Number(fields.get(name) ?? 0)) })
       })
     )
@@ -95,7 +95,7 @@ export const serverCommands = (
       })
     const answering = Effect.flatMap(mastersOf(env), Effect.filter(answers, { concurrency: "unbounded" }))
     return Effect.map(answering, (masters) => masters.map(({ name }) => name))
-  }).pipe(Effect.catchAll(() => Effect.succeed([]))),
+  }).pipe(Effect.catch(() => Effect.succeed([]))),
   nodeSize: nodeSize(env),
   leader: Effect.succeedNone,
   getSnitchMetrics: metrics(env, "getSnitchMetrics", SnitchMetrics, (field) => ({

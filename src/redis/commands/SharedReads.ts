@@ -2,13 +2,13 @@
  * Lets the callers of one turn of the event loop share their reads of a tag version, since many entries have the same
  * tags. The process cannot learn of a write within a turn, so a shared read is new enough for each of its callers.
  */
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import type { Read } from "../../core/backend/Backend.js"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
 import type { NoMoreServers } from "../../core/model/GhostDBError.js"
 import { type CallEnvironment, type Start, start as startAlone } from "./Call.js"
 
-type Reader = (result: Either.Either<Read, NoMoreServers>) => void
+type Reader = (result: Result.Result<Read, NoMoreServers>) => void
 
 /**
  * The callers that wait for each tag version in this turn of the event loop, by environment and key. Commands with

@@ -1,6 +1,6 @@
 /** Makes the `Deployment` that a Redis layer's options describe: one server, a group under Sentinel, or a Cluster. */
 import type { ConnectionOptions } from "node:tls"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Redacted from "effect/Redacted"
 import type { Settings } from "../../core/model/GhostDBConfig.js"
 import * as Pem from "../../core/model/Pem.js"
@@ -114,23 +114,23 @@ const ofUrls = (
  * Checks the options, and gives a function that makes their deployment. A `Left` says in one line what is wrong, and
  * shows no URL, since that may hold a password.
  */
-export const resolve = (options: RedisOptions, settings: Settings): Either.Either<(run: Run) => Deployment, string> => {
+export const resolve = (options: RedisOptions, settings: Settings): Result.Result<(run: Run) => Deployment, string> => {
   const { client, cluster = false, sentinel, url } = options
   if (client !== undefined) {
-    if (url !== undefined) return Either.left("client and url exclude each other")
-    return Either.right(() => OfClient.deploymentOf(client, settings))
+    if (url !== undefined) return Result.fail("client and url exclude each other")
+    return Result.succeed(() => OfClient.deploymentOf(client, settings))
   }
-  return Either.flatMap(Either.all(urlsOf(options)), (urls): Either.Either<(run: Run) => Deployment, string> => {
+  return Result.flatMap(Result.all(urlsOf(options)), (urls): Result.Result<(run: Run) => Deployment, string> => {
     const [first] = urls
-    if (first === undefined) return Either.left(ServerUrl.expected)
-    if (cluster && sentinel !== undefined) return Either.left("cluster and sentinel exclude each other")
+    if (first === undefined) return Result.fail(ServerUrl.expected)
+    if (cluster && sentinel !== undefined) return Result.fail("cluster and sentinel exclude each other")
     if (urls.length > 1 && !cluster && sentinel === undefined) {
-      return Either.left("several URLs need cluster: true, or sentinel with the name of the servers")
+      return Result.fail("several URLs need cluster: true, or sentinel with the name of the servers")
     }
     const usesTls = first.isEncrypted || options.sentinelTls === true
     const problem = Pem.keyProblem(settings.tls.key) ?? (usesTls ? certificateProblem(settings) : undefined)
-    if (problem !== undefined) return Either.left(problem)
+    if (problem !== undefined) return Result.fail(problem)
     const seeds = urls.map(({ host, port }) => ({ host, port }))
-    return Either.right((run) => ofUrls(options, first, seeds, settings, run))
+    return Result.succeed((run) => ofUrls(options, first, seeds, settings, run))
   })
 }

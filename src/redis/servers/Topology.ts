@@ -2,7 +2,6 @@
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
 import type { DeadNode, LiveNode, Topology } from "../../core/model/Topology.js"
@@ -57,9 +56,9 @@ const log = (before: Topology, after: Topology): Effect.Effect<void> =>
 /** Makes the topology, which starts without servers. */
 export const make = Effect.fnUntraced(function* (): Effect.fn.Return<Changes, never, Scope.Scope> {
   const servers = yield* Latest.make(none, { onUpdate: log })
-  const runFork = Runtime.runFork(yield* Effect.runtime())
+  const runFork = Effect.runForkWith(yield* Effect.context())
   return {
     changes: servers.changes,
-    changed: (masters) => void runFork(servers.update((before, now) => next(before, masters, DateTime.unsafeMake(now))))
+    changed: (masters) => void runFork(servers.update((before, now) => next(before, masters, DateTime.makeUnsafe(now))))
   }
 })

@@ -3,7 +3,6 @@
  * has to be loaded again, so the operator must be able to see why the database gets more queries.
  */
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 
 /** What the log says for each reason. The names are the values of the metric's label. */
 const explanations = {
@@ -31,14 +30,14 @@ export interface Drops {
 
 /** Counts and logs the drops of one node. `node` names it in the log, which several nodes may share. */
 export const make = (node: () => string): Effect.Effect<Drops> =>
-  Effect.map(Effect.runtime<never>(), (runtime) => {
+  Effect.map(Effect.context<never>(), (runtime) => {
     const counts = new Map(Object.keys(explanations).map((reason) => [reason, 0]))
     return {
       report: (reason, entries) => {
         if (entries === 0) return
         counts.set(reason, (counts.get(reason) ?? 0) + entries)
         const message = `dropped ${entries} ${entries === 1 ? "entry" : "entries"}: ${explanations[reason]}`
-        Runtime.runFork(runtime)(Effect.annotateLogs(Effect.logWarning(message), { node: node(), reason, entries }))
+        Effect.runForkWith(runtime)(Effect.annotateLogs(Effect.logWarning(message), { node: node(), reason, entries }))
       },
       counts: () => [...counts]
     }

@@ -110,7 +110,7 @@ export class RecentWrites {
 
   /** {@link hold} as an effect. */
   news(body: JsonText): Effect.Effect<void> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       const stopWaiting = this.hold(body, () => resume(Effect.void))
       return stopWaiting === undefined ? resume(Effect.void) : Effect.sync(stopWaiting)
     })

@@ -3,7 +3,7 @@
  * entries would be lost.
  */
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
+import * as Clock from "effect/Clock"
 import * as Fibers from "../../core/runtime/Fibers.js"
 import { LogThrottle } from "../../core/runtime/LogThrottle.js"
 import { refusal } from "../node/Requests.js"
@@ -25,8 +25,8 @@ const traceOf = (defect: unknown): string => {
 }
 
 export const make: Effect.Effect<OnDefect> = Effect.gen(function* () {
-  const run = Runtime.runFork(yield* Effect.runtime<never>())
-  const clock = yield* Effect.clock
+  const run = Effect.runForkWith(yield* Effect.context<never>())
+  const clock = yield* Clock.Clock
   // A client can repeat its request without end.
   const throttle = new LogThrottle()
   return (defect) => {

@@ -24,7 +24,7 @@ export interface HttpServerOptions extends Pick<Listener.ListenerOptions, "host"
 /** Listens until the scope ends, and returns the port. Fails with the system's error if it cannot listen. */
 export const listen = (server: http.Server, host: string, port: number): Effect.Effect<number, Error, Scope.Scope> =>
   Effect.acquireRelease(
-    Effect.async<number, Error>((resume) => {
+    Effect.callback<number, Error>((resume) => {
       server.once("error", (error) => resume(Effect.fail(error)))
       server.listen(port, host, () => {
         const address = server.address()
@@ -32,7 +32,7 @@ export const listen = (server: http.Server, host: string, port: number): Effect.
       })
     }),
     () =>
-      Effect.async<void>((resume) => {
+      Effect.callback<void>((resume) => {
         server.close(() => resume(Effect.void))
         server.closeAllConnections()
       })

@@ -200,7 +200,7 @@ export const write = (
   dialect: Dialect,
   { about = {}, limit = Duration.infinity, nodes = [] }: WriteOptions = {}
 ): Effect.Effect<Written, unknown> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const controller = new AbortController()
     const done = replace(path, { about, entries, dialect, limit, nodes, signal: controller.signal }).then(
       (written) => resume(Effect.succeed(written)),

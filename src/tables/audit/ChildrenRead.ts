@@ -51,7 +51,7 @@ const keysOf = (pool: Pool, ids: ReadonlyArray<string>): Effect.Effect<ReadonlyA
   Effect.gen(function* () {
     const asked = Effect.flatMap(pool, ({ run }) => run<{ readonly keys: string }>(keysSql, [JSON.stringify(ids)]))
     // An interruption would leave the connection in the midst of the query.
-    const fiber = yield* Effect.forkDaemon(Effect.catchAll(Effect.scoped(asked), () => Effect.succeed([])))
+    const fiber = yield* Effect.forkDetach(Effect.catch(Effect.scoped(asked), () => Effect.succeed([])))
     const rows = Option.getOrElse(yield* RealTime.joinWithin(fiber, timeLimits.auditDetails), () => [])
     return rows.map(({ keys }) => JSON.parse(keys))
   })

@@ -3,7 +3,7 @@
  * planned, with the table hidden behind a `WITH`, so the answer needs no rows.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { Ask } from "../../cache/audit/IgnoredColumns.js"
 import { driverErrorOf, type Failure, hasCode } from "../connection/Pool.js"
 import { identifier } from "../declare/Quote.js"
@@ -24,9 +24,9 @@ const invalidQueryCodes = /^42(?!501)/
  * The message with which PostgreSQL has refused a query. It is empty if there is a plan, and undefined after any other
  * failure.
  */
-const refusalOf = (plan: Either.Either<unknown, Failure>) => {
-  if (Either.isRight(plan)) return ""
-  return hasCode(plan.left, invalidQueryCodes) ? String(driverErrorOf(plan.left)) : undefined
+const refusalOf = (plan: Result.Result<unknown, Failure>) => {
+  if (Result.isSuccess(plan)) return ""
+  return hasCode(plan.failure, invalidQueryCodes) ? String(driverErrorOf(plan.failure)) : undefined
 }
 
 /**
@@ -39,14 +39,14 @@ const reads = ({ parameters, run, text, undo }: Replay.Query, table: Shadows.Tab
     const planWith = (list: ReadonlyArray<string>) =>
       run(`explain (verbose, costs off) ${Shadows.withColumns(text, table, list)}`, parameters).pipe(
         Effect.tapError(() => undo),
-        Effect.either
+        Effect.result
       )
     const others = table.columns.filter((column) => !columns.includes(column)).map(identifier)
     const plan = yield* planWith(
       table.columns.map((column) => (columns.includes(column) ? marked : identifier)(column))
     )
-    if (Either.isRight(plan) && JSON.stringify(plan.right).includes(marker)) return true
-    const whole = Either.isRight(plan) ? plan : yield* planWith([...columns.map(identifier), ...others])
+    if (Result.isSuccess(plan) && JSON.stringify(plan.success).includes(marker)) return true
+    const whole = Result.isSuccess(plan) ? plan : yield* planWith([...columns.map(identifier), ...others])
     const refusals = [whole, yield* planWith(others)].map(refusalOf)
     return !refusals.includes(undefined) && refusals[0] !== refusals[1]
   })

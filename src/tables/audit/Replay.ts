@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Semaphore from "effect/Semaphore"
 import type { Statement } from "../../cache/audit/UndeclaredRows.js"
 import type { Connection, Failure, Pool } from "../connection/Pool.js"
 import * as RealTime from "../connection/RealTime.js"
@@ -155,7 +156,7 @@ export type Replay = <A>(
 
 export const make = (pool: Pool): Replay => {
   // However many loads end at once, their questions take only one connection of the pool.
-  const inTurn = Effect.unsafeMakeSemaphore(1).withPermits(1)
+  const inTurn = Semaphore.makeUnsafe(1).withPermits(1)
   return (sent, declared, examine) =>
     Effect.gen(function* () {
       const statements = sent
@@ -170,7 +171,7 @@ export const make = (pool: Pool): Replay => {
           : Effect.scoped(Effect.flatMap(pool, (own) => inTransaction(own, statements, declared, examine, isLate)))
       )
       // An interruption would leave the connection in the midst of a query, so the transaction always runs to its end.
-      const fiber = yield* Effect.forkDaemon(inTurn(Effect.catchAll(asked, () => Effect.succeed(undefined))))
+      const fiber = yield* Effect.forkDetach(inTurn(Effect.catch(asked, () => Effect.succeed(undefined))))
       return Option.getOrUndefined(yield* RealTime.joinWithin(fiber, timeLimits.auditDetails))
     })
 }

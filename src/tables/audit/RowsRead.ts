@@ -34,8 +34,8 @@ const examine =
       const evaluate: Narrowing.Evaluate = (expressions, zone) => {
         if (isSlow || isLate()) return Effect.succeed(undefined)
         const values = Replay.valuesOf(run, expressions, parameters)
-        const inZone = () => Effect.zipLeft(Effect.zipRight(run(`set local timezone = '${zone}'`), values), undo)
-        return Effect.catchAll(zone === undefined ? values : inZone(), (error) => {
+        const inZone = () => Effect.tap(Effect.andThen(run(`set local timezone = '${zone}'`), values), () => undo)
+        return Effect.catch(zone === undefined ? values : inZone(), (error) => {
           isSlow = hasCode(error, /^57014$/)
           return Effect.as(undo, undefined)
         })
@@ -46,7 +46,7 @@ const examine =
       const [rows] = yield* Effect.catchIf(
         Replay.valuesOf(run, [stateOf(tables)]),
         (error) => hasCode(error, /^42501$/),
-        () => Effect.zipRight(undo, Replay.valuesOf(run, [stateOf(named)]))
+        () => Effect.andThen(undo, Replay.valuesOf(run, [stateOf(named)]))
       )
       const values = named.map(({ where = new Map() }) => [...where].map((some) => some.flat().sort()).sort())
       return {

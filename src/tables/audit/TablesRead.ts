@@ -107,10 +107,10 @@ export const make = (pool: Pool, listed: ReadonlyArray<string>): Database["ask"]
         kept(own, { statements, declared }, inTransaction(own, statements, { declared, listed }))
       ),
       Effect.scoped,
-      Effect.catchAll((error) => Effect.succeed(without(reasonOf(error))))
+      Effect.catch((error) => Effect.succeed(without(reasonOf(error))))
     )
     // An interruption would leave the connection in the midst of a query, so the transaction always runs to its end.
-    const fiber = yield* Effect.forkDaemon(asked)
+    const fiber = yield* Effect.forkDetach(asked)
     const answer = yield* RealTime.joinWithin(fiber, timeLimits.auditTables)
     return Option.getOrElse(answer, () => without("the database has not answered in time"))
   })

@@ -1,6 +1,2 @@
-/** The tag of Effect's SQL client. It is made from its key, so that a program with a driver needs no `@effect/sql`. */
-import type * as SqlClient from "@effect/sql/SqlClient"
-import * as Context from "effect/Context"
-import { clientKey } from "../../core/runtime/EffectInternals.js"
-
-export const clientTag = /* @__PURE__ */ Context.GenericTag<SqlClient.SqlClient>(clientKey)
+/** The tag of Effect's SQL client. Replaced because in Effect 4 that client is part of the `effect` package. */
+export { SqlClient as clientTag } from "effect/sql/SqlClient"

@@ -1,9 +1,8 @@
 /** Where the outbox gets connections for its own queries: from an SQL client of Effect, or from a driver. */
 // biome-ignore-all lint/suspicious/noTsIgnore: the error occurs only in the declarations, beside no @effect/sql
 /** @ts-ignore: A program with a driver need not have this package. */
-import type * as SqlClient from "@effect/sql/SqlClient"
-/** @ts-ignore: A program with a driver need not have this package. */
-import type * as SqlError from "@effect/sql/SqlError"
+import type * as SqlClient from "effect/sql/SqlClient"
+import type * as SqlError from "effect/sql/SqlError"
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
@@ -16,7 +15,7 @@ import * as UnresponsiveConnection from "./UnresponsiveConnection.js"
  * @category errors
  * @since 0.6.0
  */
-export class DriverError extends Schema.TaggedError<DriverError>("effect-ghostdb/DriverError")("DriverError", {
+export class DriverError extends Schema.TaggedError<DriverError>()("DriverError", {
   cause: Schema.Unknown
 }) {
   override get message(): string {

@@ -37,7 +37,7 @@ export const observe = <A, E, R>(
     const end = Effect.sync(() => --runningLoads === 0 && tracking?.stop())
     return Effect.acquireUseRelease(
       begin,
-      () => (tracking === undefined ? Effect.zipRight(ifUntracked, load) : load),
+      () => (tracking === undefined ? Effect.andThen(ifUntracked, load) : load),
       () => end
     )
   })

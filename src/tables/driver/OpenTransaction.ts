@@ -1,7 +1,7 @@
 /** One transaction of a wrapped driver, as far as it concerns the loads that may run inside it. */
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
-import * as FiberId from "effect/FiberId"
+import * as Lacking from "../../core/runtime/Lacking.js"
 import * as UntrackedTransactions from "../../cache/audit/UntrackedTransactions.js"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.js"
 import type { Writer } from "../../cache/transactions/Outboxes.js"
@@ -23,7 +23,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   /** True if a commit that succeeds may still lack some writes, as after an error or the rollback of a savepoint. */
   mayLoseWrites = false
   #isCommitted = false
-  readonly #ended = Deferred.unsafeMake<boolean>(FiberId.none)
+  readonly #ended = Deferred.makeUnsafe<boolean>()
   readonly outcome = Deferred.await(this.#ended)
   /** The last query that was sent, until its answer. */
   #running: Statement | undefined
@@ -68,7 +68,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   end(isCommit: boolean): void {
     this.close()
     this.#isCommitted = isCommit && !this.mayLoseWrites
-    Deferred.unsafeDone(this.#ended, Exit.succeed(this.#isCommitted))
+    Lacking.doneLater(this.#ended, Exit.succeed(this.#isCommitted))
   }
 
   /** Records one statement of a query. */

@@ -28,7 +28,7 @@ export const hook =
   (...parts: Array<unknown>): unknown => {
     const [query, values] = parts
     const isText = typeof query === "string"
-    if (!isText && !Predicate.isRecord(query)) return self.query(...parts)
+    if (!isText && !Predicate.isObject(query)) return self.query(...parts)
     const statement = statementOf(query, values)
     const isClientsObject = !isText && !isPool
     if (isClientsObject && Predicate.hasProperty(query, "submit")) {

@@ -1,6 +1,7 @@
 /** Audits in production, by the option `audit`, and in tests, by `auditAll`. */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Effect, Fiber, Option, Request, RequestResolver, Schema } from "effect"
+import * as Requests from "../../support/Requests.js"
+import { Clock, Effect, Fiber, Option, Request, Schema } from "effect"
 import { GhostDB, NearCache, Resolver, type TestCluster, Transactions } from "effect-ghostdb"
 import * as Compare from "../../../src/cache/audit/Compare.js"
 import { counter, settle, valueOrError } from "../../support/cache.js"
@@ -37,16 +38,15 @@ interface Row extends Request.Request<string> {
   readonly row: string
 }
 const resolver = Resolver.cached(
-  RequestResolver.makeBatched((requests: ReadonlyArray<Row>) =>
-    Effect.forEach(requests, (request) => Request.succeed(request, request.row), { discard: true })
-  ),
+  Requests.makeBatched((requests: ReadonlyArray<Row>) =>
+    Effect.forEach(requests, (request) => Requests.succeed(request, request.row), { discard: true })),
   { store: texts, key: () => "1" }
 )
 const request = (row: string) => Effect.suspend(() => Effect.request(Request.tagged<Row>("Row")({ row }), resolver))
 const memoized = (row: string) =>
   GhostDB.memoize("f", (_: number) => Effect.succeed(row), {
     ...options,
-    args: Schema.Tuple(Schema.Number),
+    args: Schema.Tuple([Schema.Number]),
     schema: Schema.String
   })(7)
 
@@ -129,7 +129,7 @@ describe("there is no alarm", () => {
   const isAlarm = (line: string) => !line.includes("has no result")
   const quiet = (title: string, body: Effect.Effect<unknown, unknown, GhostDB | TestCluster>) =>
     test(title, (logged) =>
-      Effect.map(Effect.zipRight(body, grace), () => expect(logged("audit").filter(isAlarm)).toEqual([]))
+      Effect.map(Effect.andThen(body, grace), () => expect(logged("audit").filter(isAlarm)).toEqual([]))
     )
   const lagging = GhostDB.store("lagging", Schema.String, { ttl: "1 second", audit: false })
   const stamps = GhostDB.store("stamp", Schema.Number, { ttl: "10 seconds" })
@@ -220,9 +220,9 @@ describe("an audit does no harm", () => {
   test("four loads run at a time, which no caller waits for or joins, and which end after a minute", () =>
     Effect.gen(function* () {
       const { close, effect, state } = yield* counter
-      yield* Effect.zipRight(fill, close)
+      yield* Effect.andThen(fill, close)
       for (const key of keys) expect(yield* texts.getOrElse(key, Effect.map(effect, String))).toBe("a")
-      yield* Effect.zipRight(settle, texts.delete("1"))
+      yield* Effect.andThen(settle, texts.delete("1"))
       expect(yield* text("b")).toBe("b")
       yield* pass(60_000)
       expect(state).toEqual({ runs: 4, interrupted: 4 })
@@ -232,7 +232,7 @@ describe("an audit does no harm", () => {
     Effect.gen(function* () {
       const { effect, state } = yield* counter
       const reads = Effect.forEach(keys, (key) =>
-        Effect.zipRight(texts.getOrElse(key, Effect.zipRight(effect, Effect.die("down"))), GhostDB.awaitIdle)
+        Effect.andThen(texts.getOrElse(key, Effect.andThen(effect, Effect.die("down"))), GhostDB.awaitIdle)
       )
       yield* Effect.all([fill, reads, pass(4900), reads])
       expect(state.runs).toBe(1)
@@ -276,7 +276,7 @@ describe("an audit does no harm", () => {
   test("it stores nothing, and gives no tags to the load around it", () =>
     Effect.gen(function* () {
       const load = Effect.as(Effect.all([GhostDB.dependsOn(["audit"]), user("Ann"), pages.put("primed", "x")]), "a")
-      yield* Effect.zipRight(text("a"), GhostDB.auditAll(pages.getOrElse("1", texts.getOrElse("1", load))))
+      yield* Effect.andThen(text("a"), GhostDB.auditAll(pages.getOrElse("1", texts.getOrElse("1", load))))
       expect(yield* users.get("1")).toEqual(Option.none())
       yield* GhostDB.expireTags(["audit", "users"])
       expect([...(yield* pages.getSomes(["1", "primed"])).keys()]).toEqual(["1"])
@@ -321,7 +321,7 @@ describe("auditAll", () => {
         Effect.sync(() => Date.now())
       ]
       const reads = Effect.forEach(loads, (load, at) => plain.getOrElse(`${at}`, load))
-      const first = yield* Effect.fork(reads)
+      const first = yield* Effect.forkChild(reads)
       yield* Effect.all([pass(1000), pass(5000)])
       expect(yield* GhostDB.auditAll(reads)).toEqual(yield* Fiber.join(first))
       expect(yield* counts).toEqual([[3, 0]])

@@ -1,7 +1,7 @@
 /** `GhostDB.audited`: audits that belong to a client, whichever fiber reads, and the entries that a test leaves behind. */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Context, Data, Deferred, Effect, Exit, Fiber, Layer, ManagedRuntime, Queue, Schema } from "effect"
+import { Clock, Context, Data, Deferred, Effect, Exit, Fiber, Layer, ManagedRuntime, Queue, Schema, Latch } from "effect"
 import { GhostDB, GhostDBTest, NearCache, TestCluster } from "effect-ghostdb"
 import { defectOf } from "../../support/exits.js"
 import { recorder } from "../../support/recorder.js"
@@ -25,9 +25,9 @@ const table = (key = "7") => {
 type Handler = Effect.Effect<unknown, unknown, GhostDB>
 
 /** Runs handlers in a fiber of its layer, and answers 500 if one fails, as an HTTP server does. */
-class Server extends Context.Tag("test/audited/Server")<Server, (handler: Handler) => Effect.Effect<unknown>>() {}
+class Server extends Context.Service<Server, (handler: Handler) => Effect.Effect<unknown>>()("test/audited/Server") {}
 
-const ServerLive = Layer.scoped(
+const ServerLive = Layer.effect(
   Server,
   Effect.gen(function* () {
     const requests = yield* Queue.unbounded<readonly [Handler, Deferred.Deferred<unknown>]>()
@@ -37,7 +37,7 @@ const ServerLive = Layer.scoped(
     yield* Effect.forkScoped(Effect.forever(serve))
     return (handler: Handler) =>
       Effect.flatMap(Deferred.make<unknown>(), (reply) =>
-        Effect.zipRight(Queue.offer(requests, [handler, reply]), Deferred.await(reply))
+        Effect.andThen(Queue.offer(requests, [handler, reply]), Deferred.await(reply))
       )
   })
 )
@@ -172,7 +172,7 @@ describe("an entry that a test leaves behind", () => {
 
   test("is loaded with the services and the asynchronous context of its caller", () =>
     Effect.gen(function* () {
-      class User extends Context.Tag("test/audited/User")<User, string>() {}
+      class User extends Context.Service<User, string>()("test/audited/User") {}
       const storage = new AsyncLocalStorage<string>()
       const load = Effect.map(User, (user) => `${user} ${storage.getStore()}`)
       const read = Effect.provide(
@@ -228,10 +228,10 @@ describe("an entry that a test leaves behind", () => {
   test("fails its own test, and not one that runs beside it", () =>
     Effect.gen(function* () {
       const { read, write } = table()
-      const [began, end] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-      const other = yield* Effect.fork(reportOf(began.open, table("8").read, end.await))
+      const [began, end] = [yield* Latch.make(), yield* Latch.make()]
+      const other = yield* Effect.forkChild(reportOf(began.open, table("8").read, end.await))
       expect(yield* reportOf(began.await, read, write("new"))).toContain("name:7")
-      expect(yield* Effect.zipRight(end.open, Fiber.join(other))).toBe("")
+      expect(yield* Effect.andThen(end.open, Fiber.join(other))).toBe("")
     }))
 
   test("does not hide why a test has failed", () =>
@@ -252,7 +252,7 @@ describe("an entry that a test leaves behind", () => {
   )
 
   it("does not give a later test the services of the test that has read it", async () => {
-    class User extends Context.Tag("test/audited/User")<User, string>() {}
+    class User extends Context.Service<User, string>()("test/audited/User") {}
     const runtime = ManagedRuntime.make(Audited)
     const read = GhostDB.auditAll(Effect.flatMap(User, (own) => names.getOrElse(own, Effect.succeed(own))))
     for (const user of ["ann", "bea", "cy"])

@@ -1,23 +1,7 @@
 /** On an audited client with `shareValues`, one read shows a change that production would share, and no other. */
 import { describe, expect, it } from "@effect/vitest"
-import {
-  BigDecimal,
-  Chunk,
-  DateTime,
-  Duration,
-  Effect,
-  Equal,
-  Exit,
-  Hash,
-  HashMap,
-  HashSet,
-  Layer,
-  Option,
-  Redacted,
-  Request,
-  RequestResolver,
-  Schema
-} from "effect"
+import * as Requests from "../../support/Requests.js"
+import { BigDecimal, Chunk, DateTime, Duration, Effect, Equal, Exit, Hash, HashMap, HashSet, Layer, Option, Redacted, Request, Schema, SchemaGetter } from "effect"
 import {
   GhostDB,
   GhostDBOff,
@@ -51,7 +35,7 @@ const verdictOf = (test: Call<unknown>, cache: Cache = audited) =>
     return /has changed a shared value .*? at (.*?)\. With/.exec(report)?.[1] ?? report
   })
 
-const Page = Schema.Struct({ title: Schema.String, due: Schema.Date })
+const Page = Schema.Struct({ title: Schema.String, due: Schema.DateFromString })
 type Page = typeof Page.Type
 const newPage = (): Page => ({ title: "home", due: new Date(0) })
 const load = Effect.sync(newPage)
@@ -63,12 +47,12 @@ const addMember = (value: object) => void Object.assign(value, { locale: "en" })
 const postpone = (page: Page) => void page.due.setUTCDate(4)
 
 describe("the ways to read", () => {
-  class Ask extends Request.TaggedClass("Ask")<Page, never, { readonly key: string }> {}
+  class Ask extends Request.TaggedClass("Ask")<{ readonly key: string }, Page, never> {}
   const resolved = (store: typeof plain) =>
     Effect.request(
       new Ask({ key: "1" }),
       Resolver.cached(
-        RequestResolver.fromEffect((_: Ask) => load),
+        Requests.fromEffect((_: Ask) => load),
         { store, key: ({ key }) => key }
       )
     )
@@ -77,10 +61,10 @@ describe("the ways to read", () => {
   const outer = GhostDB.store("outer", Schema.Number, { ttl })
   let keys = 0
   const inLoad = (call: Call<void>) => Effect.suspend(() => outer.getOrElse(`${keys++}`, Effect.as(call, 1)))
-  const slow = Schema.transformOrFail(Schema.String, Schema.String, {
-    decode: (text) => Effect.as(Effect.yieldNow(), text),
-    encode: (text) => Effect.succeed(text)
-  })
+  const slow = Schema.String.pipe(Schema.decodeTo(Schema.String, {
+  decode: SchemaGetter.transformEffect((text) => Effect.as(Effect.yieldNow, text)),
+  encode: SchemaGetter.transformEffect((text) => Effect.succeed(text))
+}))
   const passingOn = wrapped((db) => ({ ...db, get: (key) => db.get(key) }))
   const rewriting = wrapped((db) => ({
     ...db,
@@ -121,7 +105,7 @@ describe("the ways to read", () => {
     request: { call: Effect.map(pages.request("1"), Option.getOrThrow), isPut: true },
     getSomes: { call: Effect.map(pages.getSomes(["0", "1"]), first), isPut: true },
     memoize: {
-      call: GhostDB.memoize("f", (_: string) => load, { args: Schema.Tuple(Schema.String), schema: Page, ttl })("1")
+      call: GhostDB.memoize("f", (_: string) => load, { args: Schema.Tuple([Schema.String]), schema: Page, ttl })("1")
     },
     "a bound store": { call: Effect.flatMap(pages.bound, (bound) => bound.getOrElse("1", load)) },
     "a resolver": { call: resolved(pages) },
@@ -152,7 +136,7 @@ describe("the ways to read", () => {
     refresh: { call: pages.refresh("1", load) },
     "a value that is not stored": { call: GhostDB.store("never", Page, { ttl: () => 0 }).getOrElse("1", load) },
     "a schema that runs effects": {
-      call: GhostDB.store("slow", Schema.Struct({ title: slow, due: Schema.Date }), { ttl }).getOrElse("1", load)
+      call: GhostDB.store("slow", Schema.Struct({ title: slow, due: Schema.DateFromString }), { ttl }).getOrElse("1", load)
     },
     "a cache that is off": { call: read, client: GhostDBOff },
     "a near cache above that does not share": { call: read, layers: Layer.provide(near(false), near(true)) },
@@ -168,12 +152,12 @@ describe("the ways to read", () => {
       Effect.gen(function* () {
         const got: Array<Page> = []
         const requests = Effect.forEach([1, 2, 3, 4, 5], () => request((page) => void got.push(page)))
-        yield* Effect.provide(Effect.zipRight(setUp, requests), Layer.provide(layers, client))
+        yield* Effect.provide(Effect.andThen(setUp, requests), Layer.provide(layers, client))
         expect(got[3] === got[4], "production shares it").toBe(name in shared)
         expect(Object.isFrozen(got[0]), "production freezes the first").toBe(false)
 
         const verdicts = yield* Effect.forEach([() => {}, addMember, postpone], (use) =>
-          verdictOf(Effect.zipRight(setUp, request(use)), Layer.provide(layers, GhostDB.audited(client)))
+          verdictOf(Effect.andThen(setUp, request(use)), Layer.provide(layers, GhostDB.audited(client)))
         )
         const found = ["passes", way.givesOwn ? "$.*" : "throws", "$.due"]
         expect(verdicts).toEqual(name in shared ? found : ["passes", "passes", "passes"])
@@ -224,7 +208,7 @@ describe("the kinds of value", () => {
       Effect.gen(function* () {
         const options = { ttl, audit: { equivalence: () => true } } as const
         // The editions' schemas have different types, and each row gives the schema of its values.
-        const store = GhostDB.store("kind", schema as Schema.Schema<A, string>, options)
+        const store = GhostDB.store("kind", schema as Schema.Codec<A, string>, options)
         const read = store.getOrElse("1", Effect.sync(make))
         const look = (value: A) => [use(value), Hash.hash(value), Equal.equals(value, make()), JSON.stringify(value)]
         expect(yield* verdictOf(Effect.forEach([1, 2, 3, 4], () => Effect.map(read, look)))).toBe("passes")
@@ -243,7 +227,7 @@ describe("the kinds of value", () => {
   )
   kind(
     "a Date",
-    Schema.Date,
+    Schema.DateFromString,
     () => new Date(0),
     String,
     [(date) => date.setTime(1), "$"],
@@ -268,10 +252,10 @@ describe("the kinds of value", () => {
       return this.memo
     }
   }
-  const PointSchema = Schema.transform(Schema.Number, Schema.instanceOf(Point), {
-    decode: (x) => new Point(x),
-    encode: ({ x }) => x
-  })
+  const PointSchema = Schema.Number.pipe(Schema.decodeTo(Schema.instanceOf(Point), {
+  decode: SchemaGetter.transform((x) => new Point(x)),
+  encode: SchemaGetter.transform(({ x }) => x)
+}))
   kind(
     "a class of the program's own, with a cache",
     PointSchema,
@@ -290,18 +274,18 @@ describe("the kinds of value", () => {
   )
   kind(
     "such a class whose encoder runs effects, which the audit does not repeat",
-    Schema.transformOrFail(Schema.Number, Schema.instanceOf(Point), {
-      decode: (x) => Fibers.succeed(new Point(x)),
-      encode: ({ x }) => Effect.as(Effect.yieldNow(), x)
-    }),
+    Schema.Number.pipe(Schema.decodeTo(Schema.instanceOf(Point), {
+  decode: SchemaGetter.transformEffect((x) => Fibers.succeed(new Point(x))),
+  encode: SchemaGetter.transformEffect(({ x }) => Effect.as(Effect.yieldNow, x))
+})),
     () => new Point(2),
     (point) => point.square,
     [(point) => point.x++, "passes"]
   )
-  const salted = Schema.transform(Schema.String, Schema.String, {
-    decode: (text) => text.replace(/ .*/, ""),
-    encode: (text) => `${text} ${crypto.randomUUID()}`
-  })
+  const salted = Schema.String.pipe(Schema.decodeTo(Schema.String, {
+  decode: SchemaGetter.transform((text) => text.replace(/ .*/, "")),
+  encode: SchemaGetter.transform((text) => `${text} ${crypto.randomUUID()}`)
+}))
   class Account extends Schema.Class<Account>("Account")({ token: salted }) {}
   kind(
     "a Schema.Class with a field that is encoded differently each time",
@@ -312,10 +296,10 @@ describe("the kinds of value", () => {
   )
   kind(
     "a class with private fields",
-    Schema.transform(Schema.Number, Schema.instanceOf(Money), {
-      decode: (cents) => new Money(cents),
-      encode: (money) => money.add(0)
-    }),
+    Schema.Number.pipe(Schema.decodeTo(Schema.instanceOf(Money), {
+  decode: SchemaGetter.transform((cents) => new Money(cents)),
+  encode: SchemaGetter.transform((money) => money.add(0))
+})),
     () => new Money(1),
     (money) => money.add(0),
     [(money) => money.add(1), "$"]
@@ -381,7 +365,7 @@ describe("the kinds of value", () => {
     (secret) => Redacted.value(secret).id++,
     "$.id"
   ])
-  kind("a DateTime", fromText.DateTimeUtc, () => DateTime.unsafeMake(0), DateTime.toPartsUtc)
+  kind("a DateTime", fromText.DateTimeUtc, () => DateTime.makeUnsafe(0), DateTime.toPartsUtc)
   kind(
     "a DateTime with a zone",
     fromText.DateTimeZoned,
@@ -389,13 +373,13 @@ describe("the kinds of value", () => {
     (time) => [DateTime.toParts(time), DateTime.toPartsUtc(time), DateTime.toDate(time).setTime(1)]
   )
   kind("a BigDecimal", fromText.BigDecimal, () => BigDecimal.make(1500n, 1), BigDecimal.normalize)
-  kind("a Duration", Schema.Duration, () => Duration.seconds(1), Duration.format)
+  kind("a Duration", Schema.DurationFromString, () => Duration.seconds(1), Duration.format)
   kind(
     "a schema that encodes differently each time",
-    Schema.transform(Schema.String, Schema.DateFromSelf, {
-      decode: (text) => new Date(Number.parseInt(text, 10)),
-      encode: (date) => `${date.getTime()} ${crypto.randomUUID()}`
-    }),
+    Schema.String.pipe(Schema.decodeTo(Schema.Date, {
+  decode: SchemaGetter.transform((text) => new Date(Number.parseInt(text, 10))),
+  encode: SchemaGetter.transform((date) => `${date.getTime()} ${crypto.randomUUID()}`)
+})),
     () => new Date(0),
     String,
     [(date) => date.setTime(1), "$"]
@@ -445,7 +429,7 @@ describe("the report", () => {
     Effect.gen(function* () {
       expect(yield* reportOf(GhostDB.auditAll(Effect.provide(request, audited)))).toMatch(report)
       expect(yield* verdictOf(request, GhostDB.audited(production))).toBe("$.due")
-      expect(yield* verdictOf(Effect.zipRight(request, GhostDB.flush))).toBe("$.due")
+      expect(yield* verdictOf(Effect.andThen(request, GhostDB.flush))).toBe("$.due")
       expect(yield* verdictOf(request, production)).toBe("passes")
     })
   )

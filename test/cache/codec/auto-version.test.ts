@@ -13,7 +13,7 @@ const leaves: ReadonlyArray<AnySchema> = [
   Schema.Number,
   Schema.Int,
   Schema.NumberFromString,
-  Schema.Date,
+  Schema.DateFromString,
   Schema.Literal("USD"),
   Schema.Literal("JPY")
 ]
@@ -24,7 +24,7 @@ const wrappers: ReadonlyArray<(schema: AnySchema) => unknown> = [
   (schema) => Schema.NullOr(schema),
   (schema) => Schema.optional(schema),
   (schema) => Schema.OptionFromNullOr(schema),
-  (schema) => Schema.Record({ key: Schema.String, value: schema })
+  (schema) => Schema.Record(Schema.String, schema)
 ]
 
 /** A model of a program: each refers to the next, so that all are reached, and to any other. */

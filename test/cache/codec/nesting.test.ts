@@ -11,7 +11,7 @@ const nested = (levels: number) => JSON.parse(`${"[".repeat(levels)}${"]".repeat
 const quiet = Layer.provideMerge(GhostDBTest, recorder().layer)
 
 type Nested = ReadonlyArray<Nested>
-const Nested: Schema.Schema<Nested> = Schema.Array(Schema.suspend(() => Nested))
+const Nested: Schema.Codec<Nested> = Schema.Array(Schema.suspend(() => Nested))
 
 it.effect.each([
   ["a store of any value", GhostDB.store("any", Schema.Any, { ttl: "1 hour" })],

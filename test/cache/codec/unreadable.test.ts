@@ -34,9 +34,9 @@ type Case = readonly [schema: AnySchema, value: unknown, place?: string]
 
 const refused: Readonly<Record<string, Case>> = {
   "an instance": [Price, money],
-  "an instance in a union": [Schema.Union(Schema.String, Price), money],
+  "an instance in a union": [Schema.Union([Schema.String, Price]), money],
   "an instance in a list": [Schema.Array(Price), [money], "[0]"],
-  "an instance in a record": [Schema.Record({ key: Schema.String, value: Price }), { secret: money }, ".*"],
+  "an instance in a record": [Schema.Record(Schema.String, Price), { secret: money }, ".*"],
   "an instance in a Map": [mapOf(Schema.String, Price), new Map([["secret", money]])],
   "an instance in a class": [Item, new Item({ price: money }), ".price"],
   "an instance in a recursive schema": [Chain, { next: { price: money } }, ".next.price"],
@@ -70,7 +70,7 @@ const kept: Readonly<Record<string, Case>> = {
     Schema.Unknown,
     Object.assign(Object.create({ [Symbol.toStringTag]: "Row" }), { id: 1 })
   ],
-  "the other member of a union": [Schema.Union(Schema.String, Price), "free"],
+  "the other member of a union": [Schema.Union([Schema.String, Price]), "free"],
   "a recursive value without the instance": [Chain, { next: {} }]
 }
 
@@ -79,7 +79,7 @@ describe("is refused", () => {
     it.effect(name, () =>
       Effect.gen(function* () {
         const error = yield* Effect.flip(storeOf(schema).put("a", { it: value }))
-        expect(error._tag).toBe("ParseError")
+        expect(error._tag).toBe("SchemaError")
         expect(error.message).toContain(`$.it${place}`)
         expect(error.message).not.toContain("secret")
         expect(yield* GhostDB.get("a")).toEqual(Option.none())
@@ -90,7 +90,7 @@ describe("is refused", () => {
   it.effect("an instance whose guard throws on its JSON", () =>
     Effect.gen(function* () {
       const store = storeOf(declared((value) => (value as Money).isValid()))
-      expect((yield* Effect.flip(store.put("a", { it: money })))._tag).toBe("ParseError")
+      expect((yield* Effect.flip(store.put("a", { it: money })))._tag).toBe("SchemaError")
     }).pipe(Effect.provide(GhostDBTest))
   )
 
@@ -140,7 +140,7 @@ it.effect("a value is not decoded when it is written, unless its schema has a de
     const Counted = filtered(Schema.Number, () => ++checks > 0)
     const encoded = Schema.encodeSync(Counted)(1)
     const ofEncoding = checks
-    yield* storeOf(Schema.Tuple(Counted, Schema.Unknown, mapOf(Schema.String, Schema.Unknown))).put("a", {
+    yield* storeOf(Schema.Tuple([Counted, Schema.Unknown, mapOf(Schema.String, Schema.Unknown)])).put("a", {
       it: [encoded, {}, new Map()]
     })
     expect(checks).toBe(2 * ofEncoding)

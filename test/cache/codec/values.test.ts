@@ -1,7 +1,8 @@
 /** Invalid values, keys and TTLs: which are refused, which are a miss, and that the effect's value is never lost. */
-import * as KeyValueStore from "@effect/platform/KeyValueStore"
+import * as TestClock from "../../support/TestClock.js"
+import { KeyValueStore } from "effect/persistence"
+import { Duration, Effect, Result, Exit, Layer, Option, Schema, SchemaGetter } from "effect"
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import { Duration, Effect, Either, Exit, Layer, Option, Schema, TestClock } from "effect"
 import { GhostDB, KeyError } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
@@ -12,7 +13,7 @@ import { persisted, textIn } from "../../support/stored.js"
 const Price = Schema.Struct({
   name: Schema.String,
   history: Schema.Array(Schema.Struct({ "per cent": Schema.Number })),
-  span: Schema.optional(Schema.Duration)
+  span: Schema.optional(Schema.DurationFromString)
 })
 const price = { name: "a", history: [{ "per cent": 1 }] }
 
@@ -29,15 +30,15 @@ describe("values that JSON would change", () => {
         for (const [value, message] of bad) {
           for (const write of [prices.put("a", value), prices.add("a", value)]) {
             const error = yield* Effect.flip(write)
-            expect(error._tag).toBe("ParseError")
+            expect(error._tag).toBe("SchemaError")
             expect(error.message).toMatch(message)
           }
           const many = yield* prices.putMany([["a", value]])
-          expect(many.get("a")).toMatchObject({ _tag: "Left", left: { _tag: "ParseError" } })
+          expect(many.get("a")).toMatchObject({ _tag: "Failure", failure: { _tag: "SchemaError" } })
           expect(yield* prices.getOrElse("a", Effect.succeed(value))).toBe(value)
         }
         expect(yield* prices.get("a")).toEqual(Option.none())
-        const names = GhostDB.forSchema(Schema.Record({ key: Schema.String, value: Schema.Number }))
+        const names = GhostDB.forSchema(Schema.Record(Schema.String, Schema.Number))
         expect((yield* Effect.flip(names.put("names", { "\udc00": 1 }))).message).toMatch(/a member name with a lone/)
         expect((yield* Effect.flip(GhostDB.forSchema(Schema.Number).put("n", Number.NaN))).message).toMatch(/NaN at \$/)
       })
@@ -197,14 +198,13 @@ describe("keys", () => {
 
 it.effect('a decoder that throws is a miss with onDecodeError: "miss"', () =>
   Effect.gen(function* () {
-    const Throwing = Schema.transform(Schema.String, Schema.String, {
-      strict: true,
-      decode: (text) => {
+    const Throwing = Schema.String.pipe(Schema.decodeTo(Schema.String, {
+  decode: SchemaGetter.transform((text) => {
         if (text === "old") throw new Error("cannot be read")
         return text
-      },
-      encode: (text) => text
-    })
+      }),
+  encode: SchemaGetter.transform((text) => text)
+}))
     for (const expiry of ["server", "exact"] as const) {
       const texts = GhostDB.forSchema(Throwing, { prefix: `${expiry}:`, expiry, onDecodeError: "miss" })
       yield* texts.put("a", "old")
@@ -215,8 +215,8 @@ it.effect('a decoder that throws is a miss with onDecodeError: "miss"', () =>
       yield* texts.put("c", "kept")
       const load = (keys: ReadonlyArray<string>) => Effect.succeed(keys.map((key) => [key, `new ${key}`] as const))
       expect([...(yield* texts.getMany(["b", "c"])).values()]).toEqual([
-        Either.right(Option.none()),
-        Either.right(Option.some("kept"))
+        Result.succeed(Option.none()),
+        Result.succeed(Option.some("kept"))
       ])
       expect([...(yield* texts.getOrElseMany(["b", "c"], load))]).toEqual([
         ["b", "new b"],

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Fiber, Layer, ManagedRuntime, Option, Request, RequestResolver, Schema } from "effect"
+import * as Requests from "../../support/Requests.js"
+import { Context, Effect, Fiber, Layer, ManagedRuntime, Option, Request, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache, Resolver, Transactions } from "effect-ghostdb"
 import { all, counter, settle } from "../../support/cache.js"
 import { defectOf } from "../../support/exits.js"
@@ -15,7 +16,7 @@ const inA = GhostDB.withNamespace("a")
 
 /** Runs an effect for the tenants a and b at once, in one batched traversal. */
 const both = <A, E, R>(effect: (tenant: string) => Effect.Effect<A, E, R>) =>
-  Effect.forEach(["a", "b"], (tenant) => GhostDB.withNamespace(effect(tenant), tenant), { ...all, batching: true })
+  Effect.forEach(["a", "b"], (tenant) => GhostDB.withNamespace(effect(tenant), tenant), { ...all, concurrency: "unbounded" })
 
 interface Name extends Request.Request<string> {
   readonly _tag: "Name"
@@ -24,13 +25,12 @@ interface Name extends Request.Request<string> {
 const Name = Request.tagged<Name>("Name")
 
 const resolverOf = (answer: (row: string) => Effect.Effect<string>) =>
-  RequestResolver.makeBatched((requests: ReadonlyArray<Name>) =>
+  Requests.makeBatched((requests: ReadonlyArray<Name>) =>
     Effect.forEach(
       requests,
-      (request) => Effect.flatMap(answer(request.row), (value) => Request.succeed(request, value)),
+      (request) => Effect.flatMap(answer(request.row), (value) => Requests.succeed(request, value)),
       { discard: true }
-    )
-  )
+    ))
 
 describe("tenants that read one key at once get their own values", () => {
   const cached = Resolver.cached(resolverOf(Effect.succeed), { store: names, key: () => "1" })
@@ -42,7 +42,7 @@ describe("tenants that read one key at once get their own values", () => {
         names.getOrElseMany(["1"], () => Effect.succeed({ 1: row })),
         (found) => found.get("1")
       ),
-    request: (row) => Effect.zipRight(names.add("1", row), Effect.map(names.request("1"), Option.getOrNull)),
+    request: (row) => Effect.andThen(names.add("1", row), Effect.map(names.request("1"), Option.getOrNull)),
     "a cached resolver": (row) => Effect.request(Name({ row }), cached),
     "a cached resolver in a load": (row) => pages.getOrElse("1", Effect.request(Name({ row }), cached)),
     "a store that was bound in another namespace": (row) =>
@@ -104,7 +104,7 @@ describe("an invalidation ends the entries of a, b, no namespace and a common st
   for (const [what, [invalidate, expected]] of Object.entries(cases)) {
     test(`${what}: ${expected}`, () =>
       Effect.gen(function* () {
-        yield* Effect.zipRight(state("old"), invalidate)
+        yield* Effect.andThen(state("old"), invalidate)
         expect(yield* state("new")).toBe(expected)
       }))
   }
@@ -123,8 +123,8 @@ test("tenants share the load of a common store", () =>
   Effect.gen(function* () {
     const { close, effect, open } = yield* counter
     yield* close
-    const reads = yield* Effect.fork(both(() => plans.getOrElse("1", Effect.map(effect, String))))
-    yield* Effect.zipRight(settle, open)
+    const reads = yield* Effect.forkChild(both(() => plans.getOrElse("1", Effect.map(effect, String))))
+    yield* Effect.andThen(settle, open)
     expect(yield* Fiber.join(reads)).toEqual(["1", "1"])
   }))
 
@@ -181,14 +181,14 @@ test("a read outside any namespace warns once tenants use the client, unless its
     const outside = Effect.all([pages.get("1"), pages.get("2"), plans.get("1"), either.get("1")])
     yield* outside
     expect(logged("is read outside")).toEqual([])
-    yield* Effect.zipRight(inA(name("a")), outside)
+    yield* Effect.andThen(inA(name("a")), outside)
     expect(logged("is read outside")).toEqual([expect.stringContaining('"page"')])
   }))
 
 it("a service that provides the context of its layer works in its caller's namespace", async () => {
-  const Kept = Context.GenericTag<Context.Context<GhostDB>>("test/Kept")
+  const Kept = Context.Service<Context.Context<GhostDB>>("test/Kept")
   const runtime = ManagedRuntime.make(Layer.provide(Layer.effect(Kept, Effect.context<GhostDB>()), GhostDBTest))
-  const calls = (tenant: string) => Effect.zipRight(names.put("1", tenant), name("loaded"))
+  const calls = (tenant: string) => Effect.andThen(names.put("1", tenant), name("loaded"))
   const values = Effect.flatMap(Kept, (context) => both((tenant) => Effect.provide(calls(tenant), context)))
   expect(await runtime.runPromise(values)).toEqual(["a", "b"])
   await runtime.dispose()

@@ -62,7 +62,7 @@ describe("effects that look up other keys do not wait for each other", () => {
         /** The path of a folder, which begins with that of its parent. */
         const paths = GhostDB.forSchema(Schema.String, { prefix: "path:", ttl: 60, ...options })
         const load = (id: number): Effect.Effect<string, unknown, GhostDB> =>
-          Effect.zipRight(
+          Effect.andThen(
             settle,
             id === 0 ? Effect.succeed("0") : Effect.map(path(id - 1), (parent) => `${parent}/${id}`)
           )

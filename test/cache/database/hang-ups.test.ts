@@ -40,7 +40,7 @@ const serve = (args: ReadonlyArray<string>) =>
  * may leave them unanswered.
  */
 const rename = (port: number, id: string, onSent: () => void) =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     const sent = request({ host: "127.0.0.1", port, path: `/${id}`, method: "POST", agent: false })
     sent.on("response", (response) => response.resume()).on("error", () => {})
     sent.on("close", () => resume(Effect.void))
@@ -66,7 +66,7 @@ const run = (database: pg.Pool, args: ReadonlyArray<string>) =>
 
     const { child, ended, port } = yield* serve(args)
     // An invalidation that overtakes its write lets this reader cache the old row again.
-    const reader = yield* Effect.fork(Effect.forever(Effect.delay(read, 5)))
+    const reader = yield* Effect.forkChild(Effect.forever(Effect.delay(read, 5)))
     const signal = (id: string) => () => id === lastBeforeSignal && setTimeout(() => child.kill("SIGTERM"), 20)
     yield* Effect.forEach(ids, (id) => rename(port, id, signal(id)), { concurrency: 6 })
     yield* ended

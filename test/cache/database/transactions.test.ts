@@ -1,10 +1,11 @@
 /** Stores in real transactions: of `@effect/sql` with and without `Transactions.track`, of Kysely, and of Drizzle. */
-import { SqlClient } from "@effect/sql"
+import * as Requests from "../../support/Requests.js"
+import { SqlClient } from "effect/sql"
+import { Context, Effect, Exit, Fiber, Layer, Option, Redacted, Request, Schema, Scope, Latch } from "effect"
 import { PgClient } from "@effect/sql-pg"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
 import { sql as drizzleSql } from "drizzle-orm"
 import { drizzle } from "drizzle-orm/node-postgres"
-import { Context, Effect, Exit, Fiber, Layer, Option, Redacted, Request, RequestResolver, Schema, Scope } from "effect"
 import { GhostDB, GhostDBTest, Resolver, Transactions } from "effect-ghostdb"
 import { Kysely, PostgresDialect } from "kysely"
 import pg from "pg"
@@ -14,13 +15,13 @@ import { recorder } from "../../support/recorder.js"
 
 const names = GhostDB.forSchema(Schema.String, { prefix: "name:", expiry: "exact", ttl: "1 hour", staleFor: "1 hour" })
 
-class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: string }> {}
+class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: string }, string, never> {}
 
 describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
   const scope = Effect.runSync(Scope.make())
   let url = ""
   beforeAll(async () => {
-    url = (await Effect.runPromise(Scope.extend(Postgres.start(), scope))).url
+    url = (await Effect.runPromise(Scope.provide(Postgres.start(), scope))).url
   })
   afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
 
@@ -38,7 +39,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       const select = Effect.orDie(Effect.map(sql<{ name: string }>`select name from users`, ([row]) => row!.name))
       const name = store.getOrElse("1", select)
       const update = (name: string) => sql`update users set name = ${name}`
-      const rename = (name: string) => Effect.zipRight(update(name), store.delete("1"))
+      const rename = (name: string) => Effect.andThen(update(name), store.delete("1"))
       const transaction = <A, E, R>(body: Effect.Effect<A, E, R>) => Effect.provide(sql.withTransaction(body), logger)
       /** Returns the body's value, and rolls back. */
       const rolledBack = <A, E, R>(body: Effect.Effect<A, E, R>) =>
@@ -54,9 +55,9 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       it.scopedLive("a transaction that holds the only connection does not wait for a load that needs it", () =>
         Effect.gen(function* () {
           const { select, store, transaction, update } = yield* open(isTracked, 1)
-          const [hasConnection, isLoading] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-          const name = store.getOrElse("1", Effect.zipRight(isLoading.open, select), { lock: true })
-          const reader = yield* Effect.fork(hasConnection.whenOpen(name))
+          const [hasConnection, isLoading] = [yield* Latch.make(), yield* Latch.make()]
+          const name = store.getOrElse("1", Effect.andThen(isLoading.open, select), { lock: true })
+          const reader = yield* Effect.forkChild(hasConnection.whenOpen(name))
           const [, , own] = yield* transaction(
             Effect.all([update("new"), hasConnection.open, isLoading.whenOpen(name)])
           )
@@ -67,7 +68,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       it.scopedLive("a row that is rolled back is not cached", () =>
         Effect.gen(function* () {
           const { context, name, rolledBack, select, store, update } = yield* open(isTracked, 1)
-          const resolver = yield* RequestResolver.fromEffect((_: NameOf) => select).pipe(
+          const resolver = yield* Requests.fromEffect((_: NameOf) => select).pipe(
             Resolver.cached({ store: names, key: ({ id }) => id }),
             Effect.provide(context)
           )
@@ -81,7 +82,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
             store.refresh("1", select)
           ]
           for (const load of loads) {
-            expect(yield* rolledBack(Effect.zipRight(update("never"), load))).toBe("never")
+            expect(yield* rolledBack(Effect.andThen(update("never"), load))).toBe("never")
             expect(yield* store.get("1")).toEqual(Option.none())
           }
         })
@@ -92,7 +93,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
           const { name, rolledBack, select, store, update } = yield* open(isTracked, 2)
           const outside: Array<string> = []
           const load = Effect.tap(select, () => Effect.map(elsewhere(name), (found) => outside.push(found)))
-          expect(yield* rolledBack(Effect.zipRight(update("never"), store.getOrElse("1", load)))).toBe("never")
+          expect(yield* rolledBack(Effect.andThen(update("never"), store.getOrElse("1", load)))).toBe("never")
           expect([...outside, yield* name]).toEqual(["old", "old"])
         })
       )
@@ -106,7 +107,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
             timeout: { hard: "10 millis" },
             refreshAhead: 1e12
           })
-          const stale = Effect.zipRight(store.put("1", "cached"), store.expire("1", { keepStale: true }))
+          const stale = Effect.andThen(store.put("1", "cached"), store.expire("1", { keepStale: true }))
           for (const prepare of [Effect.void, store.put("1", "cached"), stale]) {
             yield* prepare
             yield* Effect.ignore(transaction(read))
@@ -147,8 +148,8 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       Effect.gen(function* () {
         const { lines, name, rename, rolledBack, transaction } = yield* open(true, 1)
         const body = Effect.all([
-          Effect.zipRight(transaction(rename("new")), name),
-          rolledBack(Effect.zipRight(rename("never"), name)),
+          Effect.andThen(transaction(rename("new")), name),
+          rolledBack(Effect.andThen(rename("never"), name)),
           name,
           elsewhere(name)
         ])
@@ -165,7 +166,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       Effect.gen(function* () {
         const { context, name, rename } = yield* open(true, 2)
         const driver = Context.get(context, PgClient.PgClient)
-        expect(yield* driver.withTransaction(Effect.zipRight(rename("new"), elsewhere(name)))).toBe("old")
+        expect(yield* driver.withTransaction(Effect.andThen(rename("new"), elsewhere(name)))).toBe("old")
         expect(yield* name).toBe("new")
       })
     )
@@ -174,7 +175,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       Effect.gen(function* () {
         const { name, rename, transaction } = yield* open(true, 2)
         const savepoint = Transactions.outside(transaction(rename("new")))
-        expect(yield* transaction(Effect.zipRight(savepoint, elsewhere(name)))).toBe("old")
+        expect(yield* transaction(Effect.andThen(savepoint, elsewhere(name)))).toBe("old")
         expect(yield* name).toBe("new")
       })
     )
@@ -184,7 +185,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
         const { lines, name, rename, transaction } = yield* open(true, 2)
         const asBatch = <A, E>(effect: Effect.Effect<A, E>) =>
           Effect.flatMap(Effect.context<never>(), (context) => {
-            const declared = Context.GenericTag<object>("effect-ghostdb/Transaction/1")
+            const declared = Context.Service<object>("effect-ghostdb/Transaction/1")
             return elsewhere(Effect.provide(effect, Context.omit(declared)(context)))
           })
         for (const [to, write] of [
@@ -205,13 +206,13 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
         yield* sql`create or replace function wait() returns trigger language plpgsql as
           'begin perform pg_advisory_xact_lock(1); return null; end'`
         yield* sql`create constraint trigger wait after update on users initially deferred for each row execute function wait()`
-        const [isLocked, mayCommit] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-        yield* Effect.fork(
+        const [isLocked, mayCommit] = [yield* Latch.make(), yield* Latch.make()]
+        yield* Effect.forkChild(
           transaction(Effect.all([sql`select pg_advisory_xact_lock(1)::text`, isLocked.open, mayCommit.await]))
         )
-        const writer = yield* Effect.fork(isLocked.whenOpen(transaction(rename("new"))))
+        const writer = yield* Effect.forkChild(isLocked.whenOpen(transaction(rename("new"))))
         yield* Effect.repeat(sql`select 1 from pg_locks where not granted`, { until: (rows) => rows.length > 0 })
-        const interrupting = yield* Effect.fork(Fiber.interrupt(writer))
+        const interrupting = yield* Effect.forkChild(Effect.andThen(Fiber.interrupt(writer), Fiber.await(writer)))
         yield* settle
         expect(yield* name).toBe("old")
         yield* mayCommit.open
@@ -267,9 +268,9 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
         expect([yield* rename("new", Effect.succeed), yield* name]).toEqual(["new", "new"])
         expect([yield* Effect.flip(rename("never", Effect.fail)), yield* name]).toEqual(["never", "new"])
 
-        const hasWritten = yield* Effect.makeLatch()
-        const writer = yield* Effect.fork(rename("never", () => Effect.zipRight(hasWritten.open, Effect.never)))
-        yield* hasWritten.whenOpen(Fiber.interrupt(writer))
+        const hasWritten = yield* Latch.make()
+        const writer = yield* Effect.forkChild(rename("never", () => Effect.andThen(hasWritten.open, Effect.never)))
+        yield* hasWritten.whenOpen(Effect.andThen(Fiber.interrupt(writer), Fiber.await(writer)))
         expect([pool.idleCount, yield* store.get("1"), yield* select]).toEqual([1, Option.none(), "new"])
       })
     )

@@ -1,6 +1,8 @@
 /** One entry's life under any sequence of time, invalidations, writes and reads, held against a model. */
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Effect, FastCheck, Layer, Logger, LogLevel, Option, Schedule, Schema, TestClock } from "effect"
+import * as FastCheck from "fast-check"
+import * as TestClock from "../../support/TestClock.js"
+import { Clock, Effect, Layer, Option, Schedule, Schema, References } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import { settle, valueOrError } from "../../support/cache.js"
 
@@ -94,7 +96,7 @@ describe.each([
   it.effect("is served exactly as long as its options say", () =>
     Effect.forEach([...ways.map(restarts), ...lives], live).pipe(
       Effect.provide(layer),
-      Logger.withMinimumLogLevel(LogLevel.None)
+      Effect.provideService(References.MinimumLogLevel, "None")
     )
   )
 

@@ -1,6 +1,6 @@
 /** The round trips that guessed tags save, and what a wrong guess may cost. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Layer, Option, Redacted, Schema, type Scope } from "effect"
+import { Context, Effect, Layer, Option, Redacted, Schema, type Scope, Clock } from "effect"
 import { Client, GhostDB, type GhostDBService, NearCache, NodeServer, Ring, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Cluster } from "ioredis"
@@ -170,7 +170,7 @@ for (const [name, start, isSkipped] of servers) {
             unreadKey: here.tripsOf(read(40)),
             firstMiss: here.tripsOf(read(51)),
             hit: here.tripsOf(read(51)),
-            afterWrite: Effect.zipRight(there.run(GhostDB.expireTags([tagOf(51)])), here.tripsOf(read(51)))
+            afterWrite: Effect.andThen(there.run(GhostDB.expireTags([tagOf(51)])), here.tripsOf(read(51)))
           })
           expect(trips).toEqual({ unreadKey: 1, firstMiss: 3, hit: 1, afterWrite: 3 })
         })
@@ -182,7 +182,7 @@ for (const [name, start, isSkipped] of servers) {
           const near = yield* nearCacheOn(here.service, { absenceTtl: undefined })
           const tripsOf = (effect: ReturnType<typeof read>) => here.tripsOf(near.run(effect))
           for (const id of [1, 2, 3, 40]) yield* tripsOf(read(id))
-          const afterWrite = Effect.zipRight(near.run(GhostDB.expireTags([tagOf(51)])), tripsOf(read(51)))
+          const afterWrite = Effect.andThen(near.run(GhostDB.expireTags([tagOf(51)])), tripsOf(read(51)))
           const trips = yield* Effect.all({
             firstMiss: tripsOf(read(51)),
             hit: tripsOf(read(51)),
@@ -290,7 +290,7 @@ for (const [name, start, isSkipped] of servers) {
       Effect.gen(function* () {
         const { here, there } = yield* two
         for (const id of [1, 2]) yield* here.run(rows.getOrElse(id, declaring(`row:${id}`)))
-        const late = Effect.zipRight(there.run(GhostDB.expireTags(["row:3"])), declaring("row:3"))
+        const late = Effect.andThen(there.run(GhostDB.expireTags(["row:3"])), declaring("row:3"))
         yield* here.run(rows.getOrElse(3, late))
         expect(yield* there.run(rows.get(3))).toEqual(Option.none())
       })
@@ -343,7 +343,7 @@ describe.skipIf(!isInstalled)("a guessed tag on Redis", () => {
       const { clock, step } = yield* Clocks.settable
       yield* step(-3_600_000)
       for (const id of [1, 2]) yield* here(byValue.getOrElse(id, Effect.succeed(id)))
-      const expire = Effect.withClock(there(GhostDB.expireTags(["row:3"])), clock)
+      const expire = Effect.provideService(there(GhostDB.expireTags(["row:3"])), Clock.Clock, clock)
       yield* here(byValue.getOrElse(3, Effect.as(expire, 3)))
       expect(yield* there(Effect.all([byValue.get(2), byValue.get(3)]))).toEqual([Option.some(2), Option.none()])
     })

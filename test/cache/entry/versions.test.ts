@@ -1,6 +1,7 @@
 /** Values of several schemas under one key. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest, TestCluster } from "effect-ghostdb"
 import * as SchemaKey from "../../../src/cache/codec/SchemaKey.js"
 import { inProcess } from "../../support/clusters.js"
@@ -8,11 +9,11 @@ import { inProcess } from "../../support/clusters.js"
 const of = (version: string | number, ttl = -1) => GhostDB.forSchema(Schema.Number, { expiry: "exact", version, ttl })
 
 const schemas = () => {
-  const tree = <A, I>(leaf: Schema.Schema<A, I>) => {
+  const tree = <A, I>(leaf: Schema.Codec<A, I>) => {
     const branch = Schema.Struct({ leaf: Schema.suspend(() => leaf) })
     return Schema.Struct({ branch: Schema.suspend(() => branch) })
   }
-  const user = <A, I>(id: Schema.Schema<A, I>) => Schema.Class<object>("User")({ id })
+  const user = <A, I>(id: Schema.Codec<A, I>) => Schema.Class<object>("User")({ id })
   return [
     Schema.Struct({ a: Schema.String, b: Schema.Number }),
     Schema.Struct({ a: Schema.Number, b: Schema.String }),
@@ -20,8 +21,8 @@ const schemas = () => {
     Schema.Struct({ a: Schema.String, b: Schema.optional(Schema.Number) }),
     Schema.Struct({ a: Schema.String, b: Schema.Int }),
     Schema.Struct({ a: Schema.String, b: Schema.NumberFromString }),
-    Schema.Literal("a", "b"),
-    Schema.Literal("a", "c"),
+    Schema.Literals(["a", "b"]),
+    Schema.Literals(["a", "c"]),
     tree(Schema.String),
     tree(Schema.Number),
     user(Schema.String),
@@ -34,7 +35,7 @@ it("auto tells schemas apart, and is the same for one that is made again and has
   expect(new Set(versions).size).toBe(versions.length)
   const used = schemas()
   for (const schema of used)
-    Schema.decodeUnknownOption(schema as Schema.Schema<unknown>)({ branch: { leaf: 1 }, id: 1 })
+    Schema.decodeUnknownOption(schema as Schema.Codec<unknown>)({ branch: { leaf: 1 }, id: 1 })
   expect(used.map(({ ast }) => SchemaKey.version(ast))).toEqual(versions)
 })
 
@@ -63,14 +64,14 @@ it.scoped("a load brings back no other version that was deleted just after its l
     const other = yield* (yield* TestCluster).client()
     yield* of(1).put("a", 1)
     const deleteOnce = yield* Effect.cached(other.delete("a"))
-    const overtaken = inProcess({ ...db, get: (key) => Effect.zipLeft(db.get(key), deleteOnce) })
+    const overtaken = inProcess({ ...db, get: (key) => Effect.tap(db.get(key), () => deleteOnce) })
     yield* overtaken(of(2).getOrElse("a", Effect.succeed(2)))
     expect([yield* of(1).get("a"), yield* of(2).get("a")]).toEqual([Option.none(), Option.some(2)])
   }).pipe(Effect.provide(TestCluster.layer()))
 )
 
 it.effect("auto waits for the first call, since a suspended schema may be declared after its store", () => {
-  const author = Schema.suspend((): Schema.Schema<{ readonly name: string }> => Author)
+  const author = Schema.suspend((): Schema.Codec<{ readonly name: string }> => Author)
   const options = { key: Schema.NullOr(author), expiry: "exact", version: "auto" } as const
   const posts = GhostDB.forSchema(Schema.Struct({ author: Schema.NullOr(author) }), options)
   const Author = Schema.Struct({ name: Schema.String })
@@ -83,7 +84,7 @@ it.effect("auto waits for the first call, since a suspended schema may be declar
 
 it.effect("a store with the default expiry goes on working while a deploy gives it a version", () =>
   Effect.gen(function* () {
-    const before = GhostDB.forSchema(Schema.Unknown as Schema.Schema<number>, { ttl: 60 })
+    const before = GhostDB.forSchema(Schema.Unknown as Schema.Codec<number>, { ttl: 60 })
     yield* of("auto").getOrElse("a", Effect.succeed(1))
     expect(yield* before.get("a")).toEqual(Option.none())
     expect(yield* before.getOrElse("a", Effect.succeed(2))).toBe(2)

@@ -1,6 +1,6 @@
 /** The steps of a fill, with a write between them. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Either, Fiber, Option, type Scope } from "effect"
+import { Effect, Result, Fiber, Option, type Scope, Latch } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Fill from "../../../src/cache/flight/Fill.js"
 import * as FlightState from "../../../src/cache/flight/FlightState.js"
@@ -36,7 +36,7 @@ const cached = Effect.forEach(keys, (key) => Effect.map(GhostDB.get(key), Option
 
 test("a write waits for a fill's removal, which would otherwise take the new value", (backend) =>
   Effect.gen(function* () {
-    const gate = yield* Effect.makeLatch()
+    const gate = yield* Latch.make()
     const slow: Backend = { ...backend, delete: (keys, options) => gate.whenOpen(backend.delete(keys, options)) }
     yield* start(filling(slow, (fill) => fill.remove(["a"])))
     const write = yield* start(GhostDB.put("a", "new"))
@@ -59,8 +59,8 @@ test("a refresh ends loads and expiries of its key, and an expiry with keepStale
 
 test("a value whose put was refused or has failed is for no late caller", (backend) =>
   Effect.gen(function* () {
-    const failure = Either.left(new NoMoreServers({ failures: [] }))
-    const answers = [Either.right("STORED" as const), Either.right("REFUSED" as const), failure]
+    const failure = Result.fail(new NoMoreServers({ failures: [] }))
+    const answers = [Result.succeed("STORED" as const), Result.succeed("REFUSED" as const), failure]
     const wanted = yield* filling({ ...backend, put: () => Effect.succeed(answers) }, (fill) =>
       Effect.map(store(fill), () => keys.filter((key) => fill.isWanted(key)))
     )
@@ -69,9 +69,9 @@ test("a value whose put was refused or has failed is for no late caller", (backe
 
 test("a fill that stores in the background undoes no write from before or after it has left its caller", (backend) =>
   Effect.gen(function* () {
-    const gate = yield* Effect.makeLatch()
+    const gate = yield* Latch.make()
     const later = (fill: Fill.Fill) => gate.whenOpen(store(fill))
-    yield* filling(backend, (fill) => Effect.zipRight(GhostDB.put("a", "new"), fill.inBackground(later)))
+    yield* filling(backend, (fill) => Effect.andThen(GhostDB.put("a", "new"), fill.inBackground(later)))
     yield* Effect.all([GhostDB.put("b", "new"), gate.open, GhostDB.awaitIdle])
     expect(yield* cached).toEqual(["new", "new", "old"])
     expect(keys.filter((key) => !SingleFlight.of(backend.context).isFree(key))).toEqual([])

@@ -1,6 +1,6 @@
 /** Which flight a caller may join, and how it waits, in orders of events that a program can hardly bring about. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, type Scope } from "effect"
+import { Effect, Fiber, type Scope, Clock } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as Frames from "../../../src/cache/context/Frames.js"
 import type { Asker, Flight, Joined, Load } from "../../../src/cache/flight/Flight.js"
@@ -18,7 +18,7 @@ const key = "key"
 const untagged: Load = { expected: () => [] }
 
 const scene = Effect.gen(function* () {
-  const [db, clock, fiber] = [yield* GhostDB, yield* Effect.clock, yield* Effect.fork(Effect.void)]
+  const [db, clock, fiber] = [yield* GhostDB, yield* Clock.Clock, yield* Effect.forkChild(Effect.void)]
   const backend = backendOf(db)
   const flights = SingleFlight.of(backend.context)
 
@@ -65,7 +65,7 @@ const scene = Effect.gen(function* () {
 
 const test = (
   title: string,
-  body: (made: Effect.Effect.Success<typeof scene>) => Effect.Effect<void, unknown, GhostDB | Scope.Scope>
+  body: (made: Effect.Success<typeof scene>) => Effect.Effect<void, unknown, GhostDB | Scope.Scope>
 ) => it.scoped(title, () => Effect.provide(Effect.flatMap(scene, body), GhostDBTest))
 
 const isWanted = ({ state }: Flight) => FlightState.isWanted(state)
@@ -125,7 +125,7 @@ describe("a caller", () => {
   test("asks the cache before it joins a load of five seconds, or any load beside a hung one", (made) =>
     Effect.gen(function* () {
       const { flights, joins, running } = made
-      const upon = (millis: number) => Effect.zipRight(pass(millis), Effect.all([joins("lookup"), joins("load")]))
+      const upon = (millis: number) => Effect.andThen(pass(millis), Effect.all([joins("lookup"), joins("load")]))
       yield* running()
       expect([...(yield* upon(4999)), ...(yield* upon(1))]).toEqual(["during", "during", "own", "during"])
       yield* pass(55_000)
@@ -184,9 +184,9 @@ describe("a load still stores its value", () => {
         Effect.gen(function* () {
           const flight = yield* running()
           const last = yield* start(wait([flight], "start"))
-          yield* Effect.all([before(flight), Fiber.interrupt(last)])
+          yield* Effect.all([before(flight), Effect.andThen(Fiber.interrupt(last), Fiber.await(last))])
           return isWanted(flight)
-        }).pipe(Effect.zipLeft(Effect.sync(() => flights.beforeFlush())))
+        }).pipe(Effect.tap(() => Effect.sync(() => flights.beforeFlush())))
       const joining = (kind: "load" | "refresh") => () => flights.joinOr(caller(), { key }, kind, () => Effect.void)
       const goesOn = yield* Effect.all({
         asLoad: outlasts(joining("load")),
@@ -275,7 +275,7 @@ describe("a wait", () => {
       const both = [yield* running(), yield* running()] as const
       const waiter = Effect.as(Fiber.join(yield* start(wait(both))), "over")
       const upon = (flight: Flight) =>
-        Effect.zipRight(
+        Effect.andThen(
           Effect.sync(() => flights.end(flight)),
           within(1, waiter)
         )
@@ -310,10 +310,7 @@ describe("a wait", () => {
         Effect.gen(function* () {
           const waiter = yield* start(wait([flight]))
           yield* Effect.all([Effect.sync(event), pass(millis)])
-          return yield* Effect.zipLeft(
-            within(0, Effect.as(Fiber.join(waiter), "over")),
-            Effect.asVoid(Fiber.interrupt(waiter))
-          )
+          return yield* Effect.tap(within(0, Effect.as(Fiber.join(waiter), "over")), () => Effect.asVoid(Effect.andThen(Fiber.interrupt(waiter), Fiber.await(waiter))))
         })
       const found = () => flights.found(key)
       // A caller who has timed out keeps the load going.
@@ -365,7 +362,7 @@ describe("a load that has taken over is closed to new callers", () => {
 })
 
 describe("a stuck pool", () => {
-  const report = Effect.zipRight(Effect.sync(StuckPools.report), settle)
+  const report = Effect.andThen(Effect.sync(StuckPools.report), settle)
 
   test("ends the waits for others' loads, and no later wait", ({ joins, running, wait }) =>
     Effect.gen(function* () {

@@ -25,15 +25,15 @@ const expire = elsewhere(GhostDB.expireTags(["tag"]))
 const lateCaller = <E, R>(first: Read, meanwhile: Effect.Effect<unknown, E, R>, late = first) =>
   Effect.gen(function* () {
     const { finish } = yield* heldUp(first)
-    const fiber = yield* Effect.zipRight(meanwhile, start(late(Effect.succeed("new"))))
-    return yield* Effect.zipRight(finish, Fiber.join(fiber))
+    const fiber = yield* Effect.andThen(meanwhile, start(late(Effect.succeed("new"))))
+    return yield* Effect.andThen(finish, Fiber.join(fiber))
   })
 
 describe("a late caller does not get the old value", () => {
   test("if the first caller's lookup has met an outage, so that the load has no fence", () =>
     Effect.gen(function* () {
       yield* refuse("get")
-      expect(yield* lateCaller(readOf(plain), Effect.zipRight(heal, elsewhere(plain.delete("key"))))).toBe("new")
+      expect(yield* lateCaller(readOf(plain), Effect.andThen(heal, elsewhere(plain.delete("key"))))).toBe("new")
     }))
 
   test("if the lock has met an outage, so that the value is stored in the background", () =>
@@ -57,7 +57,7 @@ describe("a late caller does not get the old value", () => {
     Effect.gen(function* () {
       const near = yield* Layer.build(NearCache.layer({ capacity: 100, ttl: "1 hour" }))
       const warm = Effect.all([tagged.put("other", "value"), tagged.get("other")])
-      const scene = Effect.zipRight(warm, lateCaller(readOf(tagged), expire))
+      const scene = Effect.andThen(warm, lateCaller(readOf(tagged), expire))
       expect(yield* inProcess(Context.get(near, GhostDB))(scene)).toBe("new")
     }))
 
@@ -66,14 +66,14 @@ describe("a late caller does not get the old value", () => {
       const keepStale = elsewhere(GhostDB.expireTags(["tag"], { keepStale: true }))
       const first = readOf(storeWith({ tags: ["tag"], staleFor: "1 hour" }))
       const late: Read = () => valueOrError(tagged.getOrElse("key", Effect.fail("own failure")))
-      expect(yield* lateCaller(first, Effect.zipRight(pass(10), keepStale), late)).toBe("own failure")
+      expect(yield* lateCaller(first, Effect.andThen(pass(10), keepStale), late)).toBe("own failure")
       expect(yield* first(Effect.never)).toBe("old")
     }))
 
   test("if the load has declared the tag, and then failed", () =>
     Effect.gen(function* () {
       const read: Read = (load) =>
-        valueOrError(plain.getOrElse("key", Effect.zipRight(GhostDB.dependsOn(["tag"]), Effect.flip(load))))
+        valueOrError(plain.getOrElse("key", Effect.andThen(GhostDB.dependsOn(["tag"]), Effect.flip(load))))
       expect([yield* lateCaller(read, Effect.void), yield* lateCaller(read, expire)]).toEqual(["old", "new"])
     }))
 
@@ -101,9 +101,9 @@ test("a late caller shares a value that gets no entry, although its tags are kno
 
 test("a late caller runs its own load if the first one interrupts itself", () =>
   Effect.gen(function* () {
-    const { finish } = yield* heldUp((load) => Effect.exit(readOf(plain)(Effect.zipRight(load, Effect.interrupt))))
+    const { finish } = yield* heldUp((load) => Effect.exit(readOf(plain)(Effect.andThen(load, Effect.interrupt))))
     const late = yield* start(readOf(plain)(Effect.succeed("new")))
-    expect(yield* Effect.zipRight(finish, Fiber.join(late))).toBe("new")
+    expect(yield* Effect.andThen(finish, Fiber.join(late))).toBe("new")
   }))
 
 test("a late caller who has left costs no check", () =>

@@ -1,6 +1,6 @@
 /** What another process does while this one takes a key's lock, or waits for it. */
 import { expect } from "@effect/vitest"
-import { Effect, Fiber, Option, Schedule, Schema } from "effect"
+import { Effect, Fiber, Option, Schedule, Schema, Latch } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { counter, settle, valueOrError } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -19,7 +19,7 @@ const anotherProcess = Effect.map(
 /** A process whose reply to its read with this number is held until `gate` opens. */
 const withLateReply = (late: number) =>
   Effect.gen(function* () {
-    const gate = yield* Effect.makeLatch()
+    const gate = yield* Latch.make()
     let replies = 0
     const hold = afterGet((key) => (!key.includes("tag") && ++replies === late ? gate.await : Effect.void))
     return { gate, slow: inProcess(yield* tapped(hold)) }
@@ -69,7 +69,7 @@ test("a process does not reload a value that another has just replaced by a fail
   Effect.gen(function* () {
     const failure = { schema: Schema.Number, ttl: "1 minute", replacesStale: true } as const
     const [source, { gate, slow }] = [yield* counter, yield* withLateReply(1)]
-    const stale = Effect.zipRight(names.getOrElse("key", Effect.flip(source.effect), { failure }), GhostDB.awaitIdle)
+    const stale = Effect.andThen(names.getOrElse("key", Effect.flip(source.effect), { failure }), GhostDB.awaitIdle)
     yield* Effect.all([names.put("key", "stale"), pass(3_600_001)])
     const second = yield* start(slow(stale))
     yield* Effect.all([stale, gate.open, Fiber.join(second)])
@@ -93,8 +93,8 @@ test("a process whose lookup has failed does not wait for the lock, which may fa
 test("a caller who is interrupted while it takes the lock makes no other process wait", () =>
   Effect.gen(function* () {
     const db = yield* tapped((command, key, send) =>
-      command === "add" && key.includes("lock:") ? Effect.zipRight(send, Effect.never) : send
+      command === "add" && key.includes("lock:") ? Effect.andThen(send, Effect.never) : send
     )
-    yield* Effect.zipRight(Fiber.interrupt(yield* start(inProcess(db)(read(Effect.never)))), settle)
+    yield* Effect.andThen(Effect.flatMap(Effect.succeed(yield* start(inProcess(db)(read(Effect.never)))), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))), settle)
     expect(yield* within(1, read(Effect.succeed("new")))).toBe("new")
   }))

@@ -1,6 +1,7 @@
 /** Races in which one process invalidates what another is reading or loading. Each test fixes the order of one. */
 import { expect, it } from "@effect/vitest"
-import { Context, Effect, Fiber, Layer, Option, Schedule, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Context, Effect, Fiber, Layer, Option, Schedule, Schema, Latch } from "effect"
 import { CacheNode, Client, GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { isInstalled } from "../../redis/programs.js"
@@ -13,7 +14,7 @@ import { afterGet, tapped } from "../../support/tapped.js"
 /** Two processes on one node. `hold` keeps back the first one's next reply to a get of a key with an entry. */
 const twoProcesses = Effect.gen(function* () {
   const node = yield* CacheNode.make({ dialect: "v2" })
-  const gate = yield* Effect.makeLatch(false)
+  const gate = yield* Latch.make(false)
   let held: string | undefined
   const client = (isSlow: boolean) =>
     Client.layer({ nodes: ["a"] }).pipe(
@@ -37,7 +38,7 @@ const twoProcesses = Effect.gen(function* () {
   return { a: yield* client(true), b: yield* client(false), hold, release: gate.open }
 })
 
-const started = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.zipLeft(Effect.fork(effect), settle)
+const started = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.tap(Effect.forkChild(effect), () => settle)
 const numbers = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 60 })
 const tagged = (prefix: string, ttl: number) =>
   GhostDB.forSchema(Schema.Number, { prefix, expiry: "exact", ttl, staleFor: "1 minute", tags: ["t"] })
@@ -65,7 +66,7 @@ it.scoped("a caller after another process's put does not get the old value that 
   Effect.gen(function* () {
     const { a, b, hold, release } = yield* twoProcesses
     const lock = { poll: Schedule.spaced("50 millis") }
-    const loaded = yield* Effect.makeLatch(false)
+    const loaded = yield* Latch.make(false)
     const holder = yield* started(b(numbers.getOrElse("k", loaded.whenOpen(Effect.succeed(100)), { lock })))
     const before = yield* started(a(numbers.getOrElse("k", Effect.succeed(0), { lock })))
     yield* Effect.all([hold("n:k"), loaded.open, Fiber.join(holder), settle, TestClock.adjust(50), settle])
@@ -83,11 +84,11 @@ for (const entry of ["missing", "stale"]) {
       const store = GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 60, staleFor: "1 hour", lock })
       // A process reads the entry, the lock, the entry again, and the lock before it releases that.
       for (const late of [1, 2, 3, 4]) {
-        const [key, gate, { effect, state }] = [`${late}`, yield* Effect.makeLatch(false), yield* counter]
-        if (entry === "stale") yield* Effect.zipRight(store.put(key, 0), TestClock.adjust("61 seconds"))
+        const [key, gate, { effect, state }] = [`${late}`, yield* Latch.make(false), yield* counter]
+        if (entry === "stale") yield* Effect.andThen(store.put(key, 0), TestClock.adjust("61 seconds"))
         let replies = 0
         const slow = inProcess(yield* tapped(afterGet(() => (++replies === late ? gate.await : Effect.void))))
-        const read = Effect.zipRight(store.getOrElse(key, effect), GhostDB.awaitIdle)
+        const read = Effect.andThen(store.getOrElse(key, effect), GhostDB.awaitIdle)
         const readers = [yield* started(slow(read)), yield* started(read)]
         expect(replies).toBe(late)
         yield* Effect.all([gate.open, settle, TestClock.adjust(50), Effect.forEach(readers, Fiber.join)])
@@ -124,7 +125,7 @@ it.scopedLive.skipIf(!isInstalled)("a renewal does not undo a keepStale that cam
     const [brief, lasting] = [tagged("brief:", 1), tagged("lasting:", 3600)]
     yield* a(brief.put("k", 1))
     const expire = Effect.orDie(b(GhostDB.expireTags(["t"], { keepStale: true })))
-    yield* a(Effect.zipRight(lasting.getOrElse("k", Effect.as(expire, 100)), GhostDB.awaitIdle))
+    yield* a(Effect.andThen(lasting.getOrElse("k", Effect.as(expire, 100)), GhostDB.awaitIdle))
     expect(yield* b(lasting.get("k"))).toEqual(Option.none())
   })
 )

@@ -1,7 +1,8 @@
 /** What another process has written is never replaced by a value that was loaded before, nor given to callers that begin later. */
 
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Fiber, Layer, Option, Schema, type Scope, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Context, Effect, Fiber, Layer, Option, Schema, type Scope, Latch, Clock } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Persistence from "effect-ghostdb/Persistence"
 import * as Clocks from "../../support/Clocks.js"
@@ -93,20 +94,20 @@ for (const [client, serviceOf] of Object.entries(clients)) {
           const cluster = yield* TestCluster
           const mine = inProcess(yield* serviceOf(yield* cluster.client()))
           const other = inProcess(yield* cluster.client())
-          const gate = yield* Effect.makeLatch(false)
+          const gate = yield* Latch.make(false)
           const source = { version: 1, loads: 0 }
           const load = Effect.suspend(() => {
             source.loads++
             const { version } = source
             return gate.whenOpen(Effect.succeed(version))
           })
-          const before = yield* Effect.fork(mine(read(load)))
+          const before = yield* Effect.forkChild(mine(read(load)))
           yield* settle
           expect(source.loads).toBe(1)
           source.version = 2
           yield* other(write)
           yield* TestClock.adjust("5 millis")
-          const after = yield* Effect.fork(mine(read(load)))
+          const after = yield* Effect.forkChild(mine(read(load)))
           yield* settle
           yield* gate.open
           expect(yield* Fiber.join(before)).toBe(1)
@@ -126,8 +127,8 @@ describe("when the clock is set ahead during a load", () => {
       Effect.gen(function* () {
         const other = inProcess(yield* (yield* TestCluster).client())
         const { clock, step } = yield* Clocks.settable
-        const load = Effect.as(Effect.zipRight(Effect.orDie(other(write)), step(3_600_000)), 1)
-        yield* Effect.withClock(read(load), clock)
+        const load = Effect.as(Effect.andThen(Effect.orDie(other(write)), step(3_600_000)), 1)
+        yield* Effect.provideService(read(load), Clock.Clock, clock)
         expect(yield* other(read(Effect.succeed(3)))).toBe(written ?? 3)
       }).pipe(Effect.provide(TestCluster.layer()))
     )
@@ -139,18 +140,18 @@ describe("costs no load that it need not", () => {
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const [db, other] = [yield* cluster.client(), inProcess(yield* cluster.client())]
-      const [reply, { effect, state, ...gate }] = [yield* Effect.makeLatch(false), yield* counter]
+      const [reply, { effect, state, ...gate }] = [yield* Latch.make(false), yield* counter]
       let lookups = 0
       const mine = inProcess({
         ...db,
-        get: (key) => (++lookups === 1 ? Effect.zipLeft(db.get(key), reply.await) : db.get(key))
+        get: (key) => (++lookups === 1 ? Effect.tap(db.get(key), () => reply.await) : db.get(key))
       })
       yield* gate.close
-      const slow = yield* Effect.zipLeft(Effect.fork(mine(store.getOrElse("a", effect))), settle)
-      const leader = yield* Effect.zipLeft(Effect.fork(mine(store.getOrElse("a", effect))), settle)
+      const slow = yield* Effect.tap(Effect.forkChild(mine(store.getOrElse("a", effect))), () => settle)
+      const leader = yield* Effect.tap(Effect.forkChild(mine(store.getOrElse("a", effect))), () => settle)
       expect([lookups, state.runs]).toEqual([2, 1])
       yield* other(store.delete("a"))
-      yield* Effect.zipRight(reply.open, settle)
+      yield* Effect.andThen(reply.open, settle)
       yield* gate.open
       expect([yield* Fiber.join(slow), yield* Fiber.join(leader), state.runs]).toEqual([1, 1, 1])
     }).pipe(Effect.provide(TestCluster.layer()))
@@ -160,7 +161,7 @@ describe("costs no load that it need not", () => {
     Effect.gen(function* () {
       const other = inProcess(yield* (yield* TestCluster).client())
       const { effect, state, ...gate } = yield* counter
-      const read = Effect.zipLeft(Effect.fork(store.getOrElse("a", effect, { tags })), settle)
+      const read = Effect.tap(Effect.forkChild(store.getOrElse("a", effect, { tags })), () => settle)
       yield* gate.close
       const [leader, joiner] = [yield* read, yield* read]
       yield* other(GhostDB.expireTags(tags))

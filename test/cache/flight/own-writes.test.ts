@@ -1,6 +1,7 @@
 /** Writes of this process take precedence over runs and lookups in flight for their key. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, Layer, Option, Schema, Latch } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import { all, counter, settle } from "../../support/cache.js"
 import { anotherProcess, inMemory, inProcess } from "../../support/clusters.js"
@@ -41,11 +42,11 @@ for (const [name, through] of clients) {
           Effect.gen(function* () {
             const old = yield* counter
             yield* old.close
-            const before = yield* Effect.fork(numbers.getOrElse("key", old.effect))
+            const before = yield* Effect.forkChild(numbers.getOrElse("key", old.effect))
             yield* settle
             expect(old.state.runs).toBe(1)
             yield* effect
-            const after = yield* Effect.fork(numbers.getOrElse("key", Effect.succeed(200)))
+            const after = yield* Effect.forkChild(numbers.getOrElse("key", Effect.succeed(200)))
             yield* settle
             expect(yield* Fiber.join(after)).toBe(Option.getOrElse(expected, () => 200))
             yield* old.open
@@ -59,7 +60,7 @@ for (const [name, through] of clients) {
   })
 }
 
-const start = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.zipLeft(Effect.fork(effect), settle)
+const start = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.tap(Effect.forkChild(effect), () => settle)
 
 /** These nodes have no fences, so only the client can keep a loaded value from replacing a later write. */
 const withoutFences = TestCluster.layer({ nodes: 1, emulateQuirks: true })
@@ -89,16 +90,16 @@ it.effect("a store on a service written by hand reports its own writes", () =>
 const holding = Effect.gen(function* () {
   let gates: { readonly replies?: Effect.Effect<void>; readonly writes?: Effect.Effect<void> } = {}
   const db = yield* tapped((command, _, send) => {
-    if (command === "get") return Effect.zipLeft(send, gates.replies ?? Effect.void)
-    return ["put", "delete", "flush"].includes(command) ? Effect.zipRight(gates.writes ?? Effect.void, send) : send
+    if (command === "get") return Effect.tap(send, () => gates.replies ?? Effect.void)
+    return ["put", "delete", "flush"].includes(command) ? Effect.andThen(gates.writes ?? Effect.void, send) : send
   })
   const held = <A, E>(what: keyof typeof gates, effect: Effect.Effect<A, E, GhostDB>) =>
     Effect.gen(function* () {
-      const gate = yield* Effect.makeLatch()
+      const gate = yield* Latch.make()
       gates = { [what]: gate.await }
       const fiber = yield* start(effect)
       gates = {}
-      return { open: Effect.zipRight(gate.open, settle), finish: Effect.zipRight(gate.open, Fiber.join(fiber)) }
+      return { open: Effect.andThen(gate.open, settle), finish: Effect.andThen(gate.open, Fiber.join(fiber)) }
     })
   yield* db.get("greeting")
   return { here: inProcess(db), held }
@@ -117,7 +118,7 @@ for (const [name, write, expected] of replacing.filter(([name]) => name !== "Gho
 }
 
 describe("callers after a write do not join a lookup that was sent", () => {
-  type Held = Effect.Effect.Success<typeof holding>["held"]
+  type Held = Effect.Success<typeof holding>["held"]
   type Write = Effect.Effect<unknown, unknown, GhostDB>
   const read = numbers.getOrElse("key", Effect.succeed(200))
 
@@ -126,7 +127,7 @@ describe("callers after a write do not join a lookup that was sent", () => {
     "before it": (held, write) => Effect.flatMap(held("replies", read), ({ finish }) => readAfter(write, finish)),
     "in the same turn of the event loop": (held, write) =>
       Effect.gen(function* () {
-        const both = yield* held("replies", Effect.all([read, Effect.zipRight(write, read)], all))
+        const both = yield* held("replies", Effect.all([read, Effect.andThen(write, read)], all))
         return (yield* both.finish)[1]
       }),
     "while it was on its way": (held, write) =>
@@ -143,7 +144,7 @@ describe("callers after a write do not join a lookup that was sent", () => {
   }
 
   const readAfter = (write: Write, reply: Write) =>
-    Effect.flatMap(Effect.zipRight(write, start(read)), (after) => Effect.zipRight(reply, Fiber.join(after)))
+    Effect.flatMap(Effect.andThen(write, start(read)), (after) => Effect.andThen(reply, Fiber.join(after)))
 
   for (const [when, scene] of Object.entries(scenes)) {
     it.scoped(when, () =>
@@ -169,16 +170,16 @@ for (const [name, effect] of writes.filter(([name]) => name !== "GhostDB.flush")
         const cluster = yield* TestCluster
         yield* GhostDB.get("n:key")
         yield* cluster.inject("node", { latency: "4 seconds" }, { command: ["put", "add", "delete"] })
-        const run = yield* Effect.fork(numbers.getOrElse("key", Effect.succeed(1)))
+        const run = yield* Effect.forkChild(numbers.getOrElse("key", Effect.succeed(1)))
         yield* settle
         yield* TestClock.adjust("1 second")
-        const write = yield* Effect.fork(Effect[region](effect))
+        const write = yield* Effect.forkChild(Effect[region](effect))
         yield* settle
         yield* TestClock.adjust("4900 millis")
-        expect(Option.isSome(yield* Fiber.poll(run))).toBe(true)
-        expect(Option.isNone(yield* Fiber.poll(write))).toBe(true)
+        expect(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(run.pollUnsafe())))).toBe(true)
+        expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(write.pollUnsafe())))).toBe(true)
         yield* TestClock.adjust("200 millis")
-        expect(Option.isSome(yield* Fiber.poll(write))).toBe(true)
+        expect(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(write.pollUnsafe())))).toBe(true)
       }).pipe(
         Effect.provide(
           TestCluster.layer({ nodes: ["node"], client: { attemptTimeout: "5 seconds", deadline: "5 seconds" } })
@@ -194,21 +195,21 @@ for (const region of ["interruptible", "uninterruptible"] as const) {
       const cluster = yield* TestCluster
       yield* GhostDB.get("n:key")
       yield* cluster.inject("node", { latency: "4 seconds" }, { command: "put" })
-      const loaded = Effect.fork(numbers.getOrElse("key", Effect.succeed(1)))
+      const loaded = Effect.forkChild(numbers.getOrElse("key", Effect.succeed(1)))
       yield* loaded
       yield* settle
       yield* TestClock.adjust("1 second")
-      const write = yield* Effect.fork(Effect[region](Effect.exit(GhostDB.delete("n:key"))))
+      const write = yield* Effect.forkChild(Effect[region](Effect.exit(GhostDB.delete("n:key"))))
       yield* settle
       yield* TestClock.adjust("2 seconds")
       yield* loaded
       yield* settle
       yield* TestClock.adjust("2900 millis")
       yield* settle
-      expect(Option.isNone(yield* Fiber.poll(write))).toBe(true)
+      expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(write.pollUnsafe())))).toBe(true)
       yield* TestClock.adjust("200 millis")
       yield* settle
-      expect(Option.isSome(yield* Fiber.poll(write))).toBe(true)
+      expect(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(write.pollUnsafe())))).toBe(true)
     }).pipe(
       Effect.provide(
         TestCluster.layer({ nodes: ["node"], client: { attemptTimeout: "5 seconds", deadline: "5 seconds" } })
@@ -220,9 +221,9 @@ for (const region of ["interruptible", "uninterruptible"] as const) {
 it.effect("neither a remembered failure nor a refresh replaces a put made meanwhile", () =>
   Effect.gen(function* () {
     const options = { failure: { schema: NotFound, ttl: 60 }, staleFor: "1 minute" } as const
-    const gate = yield* Effect.makeLatch(false)
+    const gate = yield* Latch.make(false)
     const failing = gate.whenOpen(Effect.fail(new NotFound()))
-    const before = yield* Effect.fork(Effect.flip(exact.getOrElse("failing", failing, options)))
+    const before = yield* Effect.forkChild(Effect.flip(exact.getOrElse("failing", failing, options)))
     yield* settle
     yield* exact.put("failing", 100)
     yield* gate.open
@@ -249,7 +250,7 @@ it.effect("two layers on one client do not share runs in flight", () =>
     const context = yield* Layer.build(near)
     const fibers = yield* Effect.forEach(
       [numbers.getOrElse("key", effect), Effect.provide(numbers.getOrElse("key", effect), context)],
-      (lookup) => Effect.fork(lookup)
+      (lookup) => Effect.forkChild(lookup)
     )
     yield* settle
     expect(state.runs).toBe(2)

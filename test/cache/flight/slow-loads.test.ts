@@ -1,6 +1,6 @@
 /** One caller's trouble stays its own: a load that is interrupted, or that hangs, does not hold up the other callers. */
 import { describe, expect } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema } from "effect"
+import { Effect, Fiber, Option, Schema, Clock } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.js"
 import { all } from "../../support/cache.js"
@@ -26,7 +26,7 @@ describe("after an interrupted load", () => {
     Effect.gen(function* () {
       const { fiber: first } = yield* heldUp(read)
       const [second, third] = [yield* start(read(load)), yield* start(read(Effect.succeed("third")))]
-      yield* Effect.all([Fiber.interrupt(first), pass(10)])
+      yield* Effect.all([Effect.andThen(Fiber.interrupt(first), Fiber.await(first)), pass(10)])
       return { second, third }
     })
 
@@ -34,7 +34,7 @@ describe("after an interrupted load", () => {
   const timeouts = (load: Effect.Effect<string>) =>
     Effect.gen(function* () {
       const request = (at: number) => Effect.delay(Effect.timeoutOption(read(load), 2000), 500 * at)
-      const results = yield* Effect.fork(Effect.forEach(Array.from({ length: 16 }).keys(), request, all))
+      const results = yield* Effect.forkChild(Effect.forEach(Array.from({ length: 16 }).keys(), request, all))
       for (let step = 0; step < 20; step++) yield* pass(500)
       return (yield* Fiber.join(results)).filter(Option.isNone).length
     })
@@ -65,9 +65,9 @@ describe("after an interrupted load", () => {
       let isInterrupted = false
       const onInterrupt = () => Effect.sync(() => (isInterrupted = true))
       const { second, third } = yield* takenOver(Effect.onInterrupt(Effect.never, onInterrupt))
-      yield* Effect.all([Fiber.interrupt(second), pass(10)])
+      yield* Effect.all([Effect.andThen(Fiber.interrupt(second), Fiber.await(second)), pass(10)])
       expect(isInterrupted).toBe(false)
-      yield* Effect.all([Fiber.interrupt(third), pass(10)])
+      yield* Effect.all([Effect.andThen(Fiber.interrupt(third), Fiber.await(third)), pass(10)])
       expect(isInterrupted).toBe(true)
     }))
 
@@ -76,7 +76,7 @@ describe("after an interrupted load", () => {
       const failing = Effect.delay(Effect.fail("closed"), 100)
       expect(yield* within(100, Fiber.join((yield* takenOver(failing)).third))).toBe("closed")
       const { second, third } = yield* takenOver(failing)
-      expect(yield* Effect.zipRight(Fiber.interrupt(second), within(100, Fiber.join(third)))).toBe("third")
+      expect(yield* Effect.andThen(Effect.andThen(Fiber.interrupt(second), Fiber.await(second)), within(100, Fiber.join(third)))).toBe("third")
     }))
 
   test("a batch is taken over as one", () =>
@@ -109,11 +109,11 @@ describe("a slow load", () => {
 
   test("has one timer for all its callers, which ends with it", () =>
     Effect.gen(function* () {
-      const clock = yield* Effect.clock
+      const clock = yield* Clock.Clock
       let timers = 0
       const counting = Clocks.make({
-        wall: () => clock.unsafeCurrentTimeMillis(),
-        monotonic: () => clock.unsafeCurrentTimeNanos(),
+        wall: () => clock.currentTimeMillisUnsafe(),
+        monotonic: () => clock.monotonicTimeNanosUnsafe(),
         sleep: (duration) =>
           Effect.acquireUseRelease(
             Effect.sync(() => timers++),
@@ -121,7 +121,7 @@ describe("a slow load", () => {
             () => Effect.sync(() => timers--)
           )
       })
-      const { finish } = yield* heldUp((row) => Effect.withClock(read(row), counting))
+      const { finish } = yield* heldUp((row) => Effect.provideService(read(row), Clock.Clock, counting))
       const before = timers
       for (let caller = 0; caller < 3; caller++) yield* start(read(Effect.succeed("needless")))
       expect(timers - before).toBe(1)

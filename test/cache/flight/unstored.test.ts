@@ -1,6 +1,6 @@
 /** A load that stores nothing is still not for callers who began after a write, and is shared if there was none. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Fiber, Layer, Logger, LogLevel, Option, Schema, type Scope } from "effect"
+import { Context, Effect, Fiber, Layer, Option, Schema, type Scope, Latch, References } from "effect"
 import { Client, Gateway, GhostDB, type GhostDBService, SocketTransport, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { ownPrefix } from "../../redis/observed.js"
@@ -63,18 +63,18 @@ for (const [name, clients, isSkipped] of [
         Effect.gen(function* () {
           const [one, other] = yield* clients
           for (const [key, write] of Object.entries(writes)) {
-            const [began, gate] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+            const [began, gate] = [yield* Latch.make(), yield* Latch.make()]
             const ask = (load: Effect.Effect<string, string>) =>
-              Effect.fork(inProcess(one)(valueOrError(store.getOrElse(key, load))))
-            const first = yield* ask(Effect.zipRight(began.open, gate.whenOpen(result)))
+              Effect.forkChild(inProcess(one)(valueOrError(store.getOrElse(key, load))))
+            const first = yield* ask(Effect.andThen(began.open, gate.whenOpen(result)))
             yield* began.await
             yield* inProcess(other)(write(key))
             const late = yield* ask(Effect.succeed("new"))
-            yield* Effect.zipRight(settle, gate.open)
+            yield* Effect.andThen(settle, gate.open)
             const old = yield* Fiber.join(first)
             expect(yield* Fiber.join(late), key).toBe(key === "no write" ? old : "new")
           }
-        }).pipe(Logger.withMinimumLogLevel(LogLevel.None))
+        }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
       )
     }
 
@@ -110,10 +110,10 @@ describe("a failure goes only to callers whose types have it", () => {
   ] as const) {
     it.effect(name, () =>
       Effect.gen(function* () {
-        const gate = yield* Effect.makeLatch()
-        yield* Effect.zipRight(Effect.fork(leader(gate.whenOpen(Effect.fail("failure")))), settle)
-        const second = yield* Effect.fork(follower(Effect.succeed("own")))
-        yield* Effect.zipRight(settle, gate.open)
+        const gate = yield* Latch.make()
+        yield* Effect.andThen(Effect.forkChild(leader(gate.whenOpen(Effect.fail("failure")))), settle)
+        const second = yield* Effect.forkChild(follower(Effect.succeed("own")))
+        yield* Effect.andThen(settle, gate.open)
         expect(yield* Fiber.join(second)).toBe(expected)
       }).pipe(Effect.provide(TestCluster.layer()))
     )

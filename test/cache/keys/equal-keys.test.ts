@@ -1,7 +1,8 @@
 /** Keys have the same text exactly when they are equal, and the text shows no secret. */
 import { createHash } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, HashMap, HashSet, Option, Redacted, Request, RequestResolver, Schema } from "effect"
+import * as Requests from "../../support/Requests.js"
+import { Effect, HashMap, HashSet, Option, Redacted, Request, Schema } from "effect"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as Sha256 from "../../../src/cache/keys/Sha256.js"
 import * as StoreKeys from "../../../src/cache/keys/StoreKeys.js"
@@ -56,8 +57,8 @@ const kindOf = (random: Random.Random, depth: number): Kind => {
     () => among(Schema.String, ["", "7", "null", '","', "Aa", "BB"]),
     () => among(Schema.Number, [0, 7, 10, -1.5]),
     () => among(Schema.NullOr(Schema.Boolean), [true, false, null]),
-    () => among(Schema.Union(Schema.String, Schema.Number), [7, "7", "a"]),
-    () => among(Schema.Date, [0, 1, 1e12], (time) => new Date(time)),
+    () => among(Schema.Union([Schema.String, Schema.Number]), [7, "7", "a"]),
+    () => among(Schema.DateFromString, [0, 1, 1e12], (time) => new Date(time)),
     () => among(redacted(Schema.String), ["hunter2", "hunter3"], (text) => Redacted.make(text))
   ]
   if (depth === 0) return random.pick(leaves)()
@@ -75,7 +76,7 @@ const kindOf = (random: Random.Random, depth: number): Kind => {
   const struct = ([x, y]: Array<unknown>) => (random.chance(0.5) ? { x, y } : { y, x })
   return random.pick<() => Kind>([
     () => kind(Schema.Struct({ x: a.schema, y: b.schema }), both(struct)),
-    () => kind(Schema.Tuple(a.schema, b.schema), both(Array.from)),
+    () => kind(Schema.Tuple([a.schema, b.schema]), both(Array.from)),
     () => kind(Schema.Array(a.schema), () => joined(some(a), Array.from)),
     () =>
       kind(
@@ -92,7 +93,7 @@ const kindOf = (random: Random.Random, depth: number): Kind => {
     () => kind(Schema.Option(a.schema), maybe(Option.none, Option.some)),
     () =>
       kind(
-        Schema.Struct({ page: Schema.optional(Schema.Tuple(a.schema)) }),
+        Schema.Struct({ page: Schema.optional(Schema.Tuple([a.schema])) }),
         maybe(
           () => random.pick([{}, { page: undefined }]),
           (page) => ({ page: [page] })
@@ -151,7 +152,7 @@ describe("an optional argument", () => {
 
   it.effect("may be undefined as a member too, but a required argument may not", () =>
     Effect.gen(function* () {
-      const f = counting(Schema.Tuple(paged(Schema.Number)))
+      const f = counting(Schema.Tuple([paged(Schema.Number)]))
       expect(yield* f({ page: undefined })).toBe(yield* f({}))
       expect(defectOf(yield* Effect.exit(f(undefined)))).toContain("does not fit its schema")
     }).pipe(Effect.provide(GhostDBTest))
@@ -159,7 +160,7 @@ describe("an optional argument", () => {
 })
 
 describe("a Set", () => {
-  const fix = StoreKeys.make("f:", Schema.Tuple(setOf(Schema.String), Schema.Unknown) as AnySchema)
+  const fix = StoreKeys.make("f:", Schema.Tuple([setOf(Schema.String), Schema.Unknown]) as AnySchema)
 
   it("is sorted in the key alone: not in the copy, and not in the caller's lists", () => {
     const list = ["d", "c"]
@@ -185,7 +186,7 @@ it("a HashSet of structs inside an Option has one key, although its order differ
 describe("a secret", () => {
   it.effect("reaches the function, but not its errors", () =>
     Effect.gen(function* () {
-      const options = { args: Schema.Tuple(redacted(Schema.String)), schema: Schema.Number, prefix: "f:", ttl: 60 }
+      const options = { args: Schema.Tuple([redacted(Schema.String)]), schema: Schema.Number, prefix: "f:", ttl: 60 }
       const f = GhostDB.cachedFunction((token) => Effect.succeed(Number(Redacted.value(token))), options)
       expect(yield* f(Redacted.make("12"))).toBe(12)
       // NaN cannot be stored, and the warning names the key.
@@ -198,7 +199,7 @@ describe("a secret", () => {
 
   it("is stored under the SHA-256 of the whole key, a format that must not change", () => {
     const digest = createHash("sha256").update('f:["a",1]').digest("hex")
-    const fix = StoreKeys.make("f:", Schema.Tuple(redacted(Schema.String), Schema.Number) as AnySchema)
+    const fix = StoreKeys.make("f:", Schema.Tuple([redacted(Schema.String), Schema.Number]) as AnySchema)
     expect(fix([Redacted.make("a"), 1]).key).toBe(`f:{sha256:${digest}}`)
   })
 
@@ -212,16 +213,16 @@ describe("a secret", () => {
 
 it.effect("a cached resolver merges equal struct keys, and a bad key fails only its own request", () =>
   Effect.gen(function* () {
-    class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: number; readonly nth: number }> {}
+    class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: number; readonly nth: number }, string, never> {}
     const asked: Array<number> = []
-    const source = RequestResolver.makeBatched((requests: ReadonlyArray<NameOf>) => {
+    const source = Requests.makeBatched((requests: ReadonlyArray<NameOf>) => {
       asked.push(...requests.map(({ id }) => id))
-      return Effect.forEach(requests, (request) => Request.succeed(request, `user ${request.id}`), { discard: true })
+      return Effect.forEach(requests, (request) => Requests.succeed(request, `user ${request.id}`), { discard: true })
     })
     const store = GhostDB.forSchema(Schema.String, { key: Schema.Struct({ id: Schema.Int }), ttl: 60 })
     const resolver = Resolver.cached(source, { store, key: ({ id }) => ({ id }) })
     const nameOf = (id: number, nth: number) =>
-      Effect.catchAllDefect(Effect.request(new NameOf({ id, nth }), resolver), () => Effect.succeed("refused"))
+      Effect.catchDefect(Effect.request(new NameOf({ id, nth }), resolver), () => Effect.succeed("refused"))
     const names = yield* Effect.forEach([1, 2, 1, 0.5, 2], nameOf, { concurrency: "unbounded" })
     expect(names).toEqual(["user 1", "user 2", "user 1", "refused", "user 2"])
     expect(asked).toEqual([1, 2])

@@ -55,7 +55,7 @@ it("what needs exact expiry is refused without it", () => {
 })
 
 it("a cached function has the arguments of its schema", () => {
-  const options = { args: Schema.Tuple(Schema.Number), schema: User, prefix: "u:", onDecodeError: "miss" } as const
+  const options = { args: Schema.Tuple([Schema.Number]), schema: User, prefix: "u:", onDecodeError: "miss" } as const
   const cached = GhostDB.cachedFunction((id) => find(id), options)
   expectTypeOf(cached(1)).toEqualTypeOf<Effect.Effect<User, "gone", GhostDB>>()
   expectTypeOf(cached.refresh(1)).toEqualTypeOf<Effect.Effect<User, "gone" | NoMoreServers, GhostDB>>()

@@ -1,6 +1,6 @@
 /** Keys that a function can tell apart never share an entry, and a load sees the key that it is stored under. */
 import { describe, expect, it } from "@effect/vitest"
-import { Cause, Duration, Effect, Exit, HashSet, Option, Redacted, Schema } from "effect"
+import { Cause, Duration, Effect, Exit, HashSet, Option, Redacted, Schema, SchemaGetter } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Difference from "../../../src/cache/codec/Difference.js"
 import { settle } from "../../support/cache.js"
@@ -10,29 +10,29 @@ const Company = Schema.Struct({ company: Schema.String })
 const Project = Schema.Struct({ company: Schema.String, project: Schema.String })
 class Cat extends Schema.Class<Cat>("Cat")({ name: Schema.String }) {}
 class Dog extends Schema.Class<Dog>("Dog")({ name: Schema.String }) {}
-const ById = Schema.transform(Schema.String, Project, {
-  decode: (company) => ({ company, project: "" }),
-  encode: ({ company }) => company
-})
-const OneWay = Schema.transform(Schema.String, Company, {
-  decode: () => {
+const ById = Schema.String.pipe(Schema.decodeTo(Project, {
+  decode: SchemaGetter.transform((company) => ({ company, project: "" })),
+  encode: SchemaGetter.transform(({ company }) => company)
+}))
+const OneWay = Schema.String.pipe(Schema.decodeTo(Company, {
+  decode: SchemaGetter.transform(() => {
     throw new Error("a key is never decoded")
-  },
-  encode: ({ company }) => company
-})
+  }),
+  encode: SchemaGetter.transform(({ company }) => company)
+}))
 
 const payroll = { company: "acme", project: "payroll" }
 const website = { company: "acme", project: "website" }
 const secret = Symbol.for("secret")
 
-type Key = Schema.Schema<unknown, string>
+type Key = Schema.Codec<unknown, string>
 
 /** What a cached function and a store with this schema answer for each key in turn: the key's place, or a refusal. */
 const answers = (schema: unknown, keys: ReadonlyArray<unknown>) =>
   Effect.gen(function* () {
     let place = 0
     const load = Effect.sync(() => place)
-    const options = { args: Schema.Tuple(schema as Key), schema: Schema.Number, prefix: "f:", ttl: 60 }
+    const options = { args: Schema.Tuple([schema as Key]), schema: Schema.Number, prefix: "f:", ttl: 60 }
     const cached = GhostDB.cachedFunction((_: unknown) => load, options)
     const store = GhostDB.forSchema(Schema.Number, { key: schema as Key, prefix: "s:", ttl: 60 })
     const through = (lookup: (key: unknown) => Effect.Effect<number, unknown, GhostDB>) =>
@@ -51,21 +51,21 @@ describe("keys that differ", () => {
   const cases: ReadonlyArray<readonly [string, unknown, ReadonlyArray<unknown>, ReadonlyArray<unknown>]> = [
     [
       "in a later member of a union",
-      Schema.Union(Company, Project),
+      Schema.Union([Company, Project]),
       [payroll, website, { company: "acme" }],
       [0, 1, 2]
     ],
-    ["deep inside such a union", Schema.Array(Schema.Union(Company, Project)), [[payroll], [website]], [0, 1]],
-    ["in being a number or its text", Schema.Union(Schema.String, Schema.Number), [7, "7", 7, "7"], [0, 1, 0, 1]],
+    ["deep inside such a union", Schema.Array(Schema.Union([Company, Project])), [[payroll], [website]], [0, 1]],
+    ["in being a number or its text", Schema.Union([Schema.String, Schema.Number]), [7, "7", 7, "7"], [0, 1, 0, 1]],
     ["in being a number or its text, under any schema", Schema.Unknown, [7, "7"], [0, 1]],
     ["in being a number or a bigint", Schema.Unknown, [{ id: 7 }, { id: 7n }], [0, refused]],
     ["in a member that the schema lacks", Company, [{ company: "acme" }, payroll], [0, refused]],
     ["in a symbol's member", Company, [{ company: "acme" }, { company: "acme", [secret]: 1 }], [0, refused]],
     ["in what a transformation drops", ById, [payroll, website], [refused, refused]],
-    ["in their class", Schema.Union(Cat, Dog), [new Cat({ name: "a" }), new Dog({ name: "a" })], [0, refused]],
+    ["in their class", Schema.Union([Cat, Dog]), [new Cat({ name: "a" }), new Dog({ name: "a" })], [0, refused]],
     [
       "in being a date or its text",
-      Schema.Union(Schema.Date, Schema.String),
+      Schema.Union([Schema.DateFromString, Schema.String]),
       [new Date(0), new Date(0).toISOString(), "order-1"],
       [0, refused, 2]
     ]
@@ -138,8 +138,8 @@ describe("a key that is changed after the call", () => {
     }).pipe(Effect.provide(GhostDBTest))
 
   /** Reads its argument late, as a query does that first waits for a connection. */
-  const fetchPage = (query: typeof Query.Type) => Effect.map(Effect.yieldNow(), () => query.page)
-  const pageOf = GhostDB.cachedFunction(fetchPage, { ...stale, args: Schema.Tuple(Query), schema: Schema.Number })
+  const fetchPage = (query: typeof Query.Type) => Effect.map(Effect.yieldNow, () => query.page)
+  const pageOf = GhostDB.cachedFunction(fetchPage, { ...stale, args: Schema.Tuple([Query]), schema: Schema.Number })
 
   it.effect("does not reach the background load of a cached function", () =>
     Effect.map(reloaded(pageOf), (pages) => expect(pages).toEqual([1, 2, 3]))
@@ -161,7 +161,7 @@ describe("a key that is changed after the call", () => {
         return `page ${this.page}`
       }
     }
-    const options = { args: Schema.Tuple(Query), schema: Schema.String, prefix: "shown:", ttl: 60 }
+    const options = { args: Schema.Tuple([Query]), schema: Schema.String, prefix: "shown:", ttl: 60 }
     const cursor = new Cursor()
     const call = GhostDB.cachedFunction((query) => Effect.succeed(String(query)), options)(cursor)
     cursor.page++
@@ -179,7 +179,7 @@ describe("a key that is changed after the call", () => {
       let loads = 0
       const next = GhostDB.cachedFunction(
         (query) => Effect.sync(() => Object.assign(query, { page: query.page + 1 }).page + 10 * loads++),
-        { ...stale, args: Schema.Tuple(Query), schema: Schema.Number, tags: (_, [{ page }]) => [`page:${page}`] }
+        { ...stale, args: Schema.Tuple([Query]), schema: Schema.Number, tags: (_, [{ page }]) => [`page:${page}`] }
       )({ page: 1 })
       expect([yield* next, yield* next]).toEqual([2, 2])
       yield* GhostDB.expireTags(["page:1"])
@@ -203,7 +203,7 @@ describe("a key that is changed after the call", () => {
 })
 
 it.effect("a loader's record { 7: … } answers the numeric key 7, even if keys may be strings too", () => {
-  const store = GhostDB.forSchema(Schema.String, { key: Schema.Union(Schema.String, Schema.Number), ttl: 60 })
+  const store = GhostDB.forSchema(Schema.String, { key: Schema.Union([Schema.String, Schema.Number]), ttl: 60 })
   const found = store.getOrElseMany([7, "a"], () => Effect.succeed({ 7: "seven", a: "A" }))
   return Effect.map(Effect.provide(found, GhostDBTest), (found) => expect([...found.values()]).toEqual(["seven", "A"]))
 })

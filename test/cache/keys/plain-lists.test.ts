@@ -1,13 +1,13 @@
 import { expect, it } from "@effect/vitest"
-import { Either, Schema } from "effect"
+import { Result, Schema } from "effect"
 import * as StoreKeys from "../../../src/cache/keys/StoreKeys.js"
 
 const schemas = [
-  Schema.Tuple(Schema.String, Schema.Number),
-  Schema.Tuple(Schema.NonEmptyString, Schema.Int),
-  Schema.Tuple(Schema.String, Schema.NumberFromString),
+  Schema.Tuple([Schema.String, Schema.Number]),
+  Schema.Tuple([Schema.NonEmptyString, Schema.Int]),
+  Schema.Tuple([Schema.String, Schema.NumberFromString]),
   Schema.Array(Schema.String)
-] as ReadonlyArray<unknown> as ReadonlyArray<Schema.Schema<unknown>>
+] as ReadonlyArray<unknown> as ReadonlyArray<Schema.Codec<unknown>>
 
 const keys = [
   ["a", 1],
@@ -23,8 +23,8 @@ const keys = [
 ]
 
 it("a list of strings and numbers has the text that encoding it gives, or is refused alike", () => {
-  const textsBy = (schema: Schema.Schema<unknown>) =>
-    keys.map((key) => Either.getOrUndefined(Either.try(() => StoreKeys.make("p:", schema)(key).key)))
+  const textsBy = (schema: Schema.Codec<unknown>) =>
+    keys.map((key) => Result.getOrUndefined(Result.try(() => StoreKeys.make("p:", schema)(key).key)))
   // The keys of a suspended schema are always encoded.
   for (const schema of schemas) expect(textsBy(schema)).toEqual(textsBy(Schema.suspend(() => schema)))
 })

@@ -1,6 +1,7 @@
 /** Stale values, refreshes, timeouts and background work. */
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import { Deferred, Duration, Effect, Exit, Fiber, Option, Schema, Scope, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Deferred, Duration, Effect, Exit, Fiber, Option, Schema, Scope, Latch } from "effect"
 import { GhostDB, LoadTimeout, TestCluster } from "effect-ghostdb"
 import { all, counter, settle } from "../../support/cache.js"
 import { anotherProcess, inMemory, inProcess } from "../../support/clusters.js"
@@ -48,9 +49,9 @@ describe("refreshes", () => {
         expect(yield* exact.getOrElse("joined", Effect.never, stale)).toBe(1)
         yield* settle
         const strict = { staleFor: Duration.zero } as const
-        const waiting = yield* Effect.fork(exact.getOrElse("joined", Effect.succeed(2), strict))
+        const waiting = yield* Effect.forkChild(exact.getOrElse("joined", Effect.succeed(2), strict))
         yield* settle
-        expect(yield* Fiber.poll(waiting)).toEqual(Option.none())
+        expect(yield* Effect.sync(() => Option.fromNullishOr(waiting.pollUnsafe()))).toEqual(Option.none())
         yield* TestClock.adjust("10 seconds")
         expect(yield* Fiber.join(waiting)).toBe(2)
       })
@@ -145,12 +146,12 @@ describe("refreshes", () => {
               connection.isOpen = false
             })
         )
-        const gate = yield* Effect.makeLatch(false)
+        const gate = yield* Latch.make(false)
         const query = Effect.flatMap(connection, (connection) =>
           gate.whenOpen(Effect.suspend(() => (connection.isOpen ? Effect.succeed(1) : Effect.die("closed"))))
         )
         const ask = Effect.scoped(exact.getOrElse("scoped", query))
-        const [first, second] = yield* Effect.all([Effect.fork(ask), Effect.fork(ask)])
+        const [first, second] = yield* Effect.all([Effect.forkChild(ask), Effect.forkChild(ask)])
         yield* settle
         yield* Fiber.interrupt(first)
         yield* settle
@@ -163,7 +164,7 @@ describe("refreshes", () => {
         expect(yield* ask).toBe(1)
         yield* settle
         const closed = yield* Deferred.make<void>()
-        const tracked = Effect.zipRight(
+        const tracked = Effect.andThen(
           Effect.flatMap(Effect.scope, (scope) => Scope.addFinalizer(scope, Deferred.succeed(closed, undefined))),
           Effect.succeed(5)
         )
@@ -186,15 +187,15 @@ describe("timeouts", () => {
         const { close, effect, open, state } = yield* counter
         yield* close
         const options = { timeout: { hard: "2 seconds" } } as const
-        const caller = yield* Effect.fork(Effect.flip(exact.getOrElse("hard", effect, options)))
+        const caller = yield* Effect.forkChild(Effect.flip(exact.getOrElse("hard", effect, options)))
         yield* settle
         yield* TestClock.adjust("1 second")
-        const later = yield* Effect.fork(Effect.flip(exact.getOrElse("hard", effect, options)))
+        const later = yield* Effect.forkChild(Effect.flip(exact.getOrElse("hard", effect, options)))
         yield* settle
-        expect(yield* Fiber.poll(caller)).toEqual(Option.none())
+        expect(yield* Effect.sync(() => Option.fromNullishOr(caller.pollUnsafe()))).toEqual(Option.none())
         yield* TestClock.adjust("1 second")
         expect(yield* Fiber.join(caller)).toEqual(new LoadTimeout({ key: "n:hard", waited: 2000 }))
-        expect(yield* Fiber.poll(later)).toEqual(Option.none())
+        expect(yield* Effect.sync(() => Option.fromNullishOr(later.pollUnsafe()))).toEqual(Option.none())
         yield* TestClock.adjust("1 second")
         expect(yield* Fiber.join(later)).toBeInstanceOf(LoadTimeout)
         yield* open
@@ -208,23 +209,23 @@ describe("timeouts", () => {
     it.effect("hard: once the client is closed, the effect runs in its caller", () =>
       Effect.gen(function* () {
         const scope = yield* Scope.make()
-        const client = yield* Effect.flatMap(TestCluster, (cluster) => Scope.extend(cluster.client(), scope))
+        const client = yield* Effect.flatMap(TestCluster, (cluster) => Scope.provide(cluster.client(), scope))
         const within = GhostDB.forSchema(Schema.Number, { ttl: 60, timeout: { hard: "2 seconds" } })
         const load = <E>(key: string, effect: Effect.Effect<number, E>) =>
           Effect.provideService(within.getOrElse(key, effect), GhostDB, client)
         const { effect, state } = yield* counter
-        const inFlight = yield* Effect.fork(load("a", Effect.delay(effect, "1 second")))
+        const inFlight = yield* Effect.forkChild(load("a", Effect.delay(effect, "1 second")))
         yield* settle
         yield* Scope.close(scope, Exit.void)
         yield* settle
         yield* TestClock.adjust("1 second")
         expect(yield* Fiber.join(inFlight)).toBe(1)
         expect(yield* load("b", effect)).toBe(2)
-        const late = yield* Effect.fork(Effect.flip(load("c", Effect.never)))
+        const late = yield* Effect.forkChild(Effect.flip(load("c", Effect.never)))
         yield* settle
         yield* TestClock.adjust("2 seconds")
         expect(yield* Fiber.join(late)).toBeInstanceOf(LoadTimeout)
-        expect(Exit.isInterrupted(yield* Effect.exit(load("d", Effect.interrupt)))).toBe(true)
+        expect(Exit.hasInterrupts(yield* Effect.exit(load("d", Effect.interrupt)))).toBe(true)
         expect(state.runs).toBe(2)
       }).pipe(Effect.provide(TestCluster.layer()))
     )
@@ -233,7 +234,7 @@ describe("timeouts", () => {
       Effect.gen(function* () {
         const { close, effect, state } = yield* counter
         yield* close
-        const caller = yield* Effect.fork(exact.getOrElse("left", effect, { timeout: { hard: "2 seconds" } }))
+        const caller = yield* Effect.forkChild(exact.getOrElse("left", effect, { timeout: { hard: "2 seconds" } }))
         yield* settle
         yield* Fiber.interrupt(caller)
         yield* settle
@@ -246,7 +247,7 @@ describe("timeouts", () => {
         yield* exact.put("soft", 1)
         yield* TestClock.adjust("1 minute")
         const elsewhere = inProcess(anotherProcess(yield* GhostDB))
-        const slow = yield* Effect.fork(elsewhere(exact.getOrElse("locked", Effect.never, { lock: true })))
+        const slow = yield* Effect.forkChild(elsewhere(exact.getOrElse("locked", Effect.never, { lock: true })))
         yield* settle
         const waits = yield* Effect.forEach(
           [
@@ -254,15 +255,15 @@ describe("timeouts", () => {
             exact.getOrElse("soft", Effect.never, { timeout: { soft: "2 seconds" } }),
             exact.getOrElse("locked", Effect.succeed(3), { lock: { wait: "2 seconds" } })
           ],
-          (wait: Effect.Effect<unknown, unknown, GhostDB>) => Effect.forkDaemon(Effect.uninterruptible(wait))
+          (wait: Effect.Effect<unknown, unknown, GhostDB>) => Effect.forkDetach(Effect.uninterruptible(wait))
         )
         yield* settle
         for (let second = 0; second < 2; second++) {
-          expect(yield* Effect.forEach(waits, (wait) => Fiber.poll(wait))).toEqual(waits.map(() => Option.none()))
+          expect(yield* Effect.forEach(waits, (wait) => Effect.sync(() => Option.fromNullishOr(wait.pollUnsafe())))).toEqual(waits.map(() => Option.none()))
           yield* TestClock.adjust("1 second")
           yield* settle
         }
-        const results = yield* Effect.forEach(waits, (wait) => Fiber.poll(wait))
+        const results = yield* Effect.forEach(waits, (wait) => Effect.sync(() => Option.fromNullishOr(wait.pollUnsafe())))
         expect(results).toEqual(
           [new LoadTimeout({ key: "n:region", waited: 2000 }), 1, 3].map((value) => Option.some(Exit.succeed(value)))
         )
@@ -287,9 +288,9 @@ describe("timeouts", () => {
         expect(yield* exact.getOrElse("soft", effect, options)).toBe(1)
         yield* TestClock.adjust("1 minute")
         yield* close
-        const caller = yield* Effect.fork(exact.getOrElse("soft", effect, options))
+        const caller = yield* Effect.forkChild(exact.getOrElse("soft", effect, options))
         yield* settle
-        expect(yield* Fiber.poll(caller)).toEqual(Option.none())
+        expect(yield* Effect.sync(() => Option.fromNullishOr(caller.pollUnsafe()))).toEqual(Option.none())
         yield* TestClock.adjust("1 second")
         expect(yield* Fiber.join(caller)).toBe(1)
         yield* open
@@ -307,7 +308,7 @@ describe("refresh ahead", () => {
   /** An effect that takes a second. */
   const slow = Effect.map(counter, ({ effect, state }) => ({
     state,
-    effect: Effect.zipLeft(effect, Effect.sleep("1 second"))
+    effect: Effect.tap(effect, () => Effect.sleep("1 second"))
   }))
   // With ln(random) = -10, refreshes start in the last ten seconds.
   const unlikely = always(Math.exp(-10.01))
@@ -316,7 +317,7 @@ describe("refresh ahead", () => {
     it.effect("a value is refreshed before it expires, more likely the nearer that is; no caller waits", () =>
       Effect.gen(function* () {
         const { effect, state } = yield* slow
-        const first = yield* Effect.fork(exact.getOrElse("ahead", effect, ahead))
+        const first = yield* Effect.forkChild(exact.getOrElse("ahead", effect, ahead))
         yield* settle
         yield* TestClock.adjust("1 second")
         expect(yield* Fiber.join(first)).toBe(1)
@@ -340,7 +341,7 @@ describe("refresh ahead", () => {
       Effect.gen(function* () {
         const { effect, state } = yield* slow
         const options = { ...ahead, lock: true }
-        const first = yield* Effect.fork(exact.getOrElse("ahead:lock", effect, options))
+        const first = yield* Effect.forkChild(exact.getOrElse("ahead:lock", effect, options))
         yield* settle
         yield* TestClock.adjust("1 second")
         yield* Fiber.join(first)
@@ -402,14 +403,14 @@ describe("options for a single value", () => {
 it.effect("equivalent schemas created separately share a run; different ones do not", () =>
   Effect.gen(function* () {
     class User extends Schema.Class<User>("User")({ id: Schema.Number }) {}
-    const lookups = [() => Schema.Array(User), () => Schema.Array(Schema.Union(User, Schema.Never))]
+    const lookups = [() => Schema.Array(User), () => Schema.Array(Schema.Union([User, Schema.Never]))]
     for (const [at, schema] of lookups.entries()) {
       const { effect, state } = yield* counter
       const user = () =>
         Effect.as(effect, [new User({ id: 1 })]).pipe(
           // A separate schema for each caller.
           GhostDB.cached(`users:${at}`, {
-            schema: schema() as Schema.Schema<ReadonlyArray<User>, ReadonlyArray<{ readonly id: number }>>
+            schema: schema() as Schema.Codec<ReadonlyArray<User>, ReadonlyArray<{ readonly id: number }>>
           })
         )
       const found = yield* Effect.all(
@@ -424,7 +425,7 @@ it.effect("equivalent schemas created separately share a run; different ones do 
     const { close, effect, open, state } = yield* counter
     yield* close
     const different = yield* Effect.forEach([Schema.Number, Schema.Int, Schema.Number], (schema) =>
-      Effect.fork(effect.pipe(GhostDB.cached("number", { schema })))
+      Effect.forkChild(effect.pipe(GhostDB.cached("number", { schema })))
     )
     yield* settle
     expect(state.runs).toBe(2)
@@ -437,12 +438,12 @@ it.effect("mutually recursive classes are shared and cached like any other value
   Effect.gen(function* () {
     class Folder extends Schema.Class<Folder>("Folder")({
       name: Schema.String,
-      files: Schema.Array(Schema.suspend((): Schema.Schema<File> => File)),
-      folders: Schema.Array(Schema.suspend((): Schema.Schema<Folder> => Folder))
+      files: Schema.Array(Schema.suspend((): Schema.Codec<File> => File)),
+      folders: Schema.Array(Schema.suspend((): Schema.Codec<Folder> => Folder))
     }) {}
     class File extends Schema.Class<File>("File")({
       name: Schema.String,
-      links: Schema.Array(Schema.suspend((): Schema.Schema<Folder> => Folder))
+      links: Schema.Array(Schema.suspend((): Schema.Codec<Folder> => Folder))
     }) {}
     const { effect, state } = yield* counter
     const empty = new Folder({ name: "b", files: [], folders: [] })

@@ -20,7 +20,7 @@ describe("a process stores no invalid entry, which might replace one that is val
       const hidden = PendingRemovals.of(backendOf(yield* GhostDB).context)
       const plain = GhostDB.store("name", Schema.String, { ttl: "1 day" })
       const hide = Effect.sync(() => hidden.add(version, PendingRemovals.withoutRetries()))
-      yield* plain.getOrElse("key", Effect.as(Effect.zipRight(hide, GhostDB.dependsOn(["tag"])), "in doubt"))
+      yield* plain.getOrElse("key", Effect.as(Effect.andThen(hide, GhostDB.dependsOn(["tag"])), "in doubt"))
       expect(yield* elsewhere(GhostDB.get("name:key"))).toEqual(Option.none())
     }))
 
@@ -36,7 +36,7 @@ describe("a process stores no invalid entry, which might replace one that is val
 test("an entry keeps its tag's version if its put has arrived, although the reply was lost", () =>
   Effect.gen(function* () {
     const db = yield* tapped((command, key, send) =>
-      command === "put" && key === "name:key" ? Effect.zipRight(send, busy) : send
+      command === "put" && key === "name:key" ? Effect.andThen(send, busy) : send
     )
     yield* Effect.all([inProcess(db)(read(Effect.succeed("new"))), pass(3_600_000)])
     expect(yield* names.get("key")).toEqual(Option.some("new"))

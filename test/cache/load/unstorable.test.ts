@@ -1,6 +1,8 @@
 /** A value that was loaded reaches its callers. If it cannot be stored, it is not, and the log says why. */
 import { describe, expect, it } from "@effect/vitest"
-import { Duration, Effect, Option, Request, RequestResolver, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import * as Requests from "../../support/Requests.js"
+import { Duration, Effect, Option, Request, Schema } from "effect"
 import { GhostDB, Resolver, TestCluster } from "effect-ghostdb"
 import { all, settle } from "../../support/cache.js"
 import { recorder } from "../../support/recorder.js"
@@ -8,8 +10,8 @@ import { recorder } from "../../support/recorder.js"
 const cluster = TestCluster.layer({ client: { maxRequestBytes: 10_000 } })
 const texts = GhostDB.forSchema(Schema.String, { prefix: "text:", expiry: "exact", ttl: 60, staleFor: "1 hour" })
 
-class TextOf extends Request.TaggedClass("TextOf")<string, never, { readonly text: string }> {}
-const echo = RequestResolver.fromFunction(({ text }: TextOf) => text)
+class TextOf extends Request.TaggedClass("TextOf")<{ readonly text: string }, string, never> {}
+const echo = Requests.fromFunction(({ text }: TextOf) => text)
 
 for (const [kind, text, reason] of [
   ["is cut inside an emoji", "Well done 🎉".slice(0, 11), "lone surrogate"],
@@ -24,7 +26,7 @@ for (const [kind, text, reason] of [
         ([, second]) => second
       ),
       "a load in the background": texts.getOrElse("a", load, { timeout: { hard: "1 hour" } }),
-      refresh: Effect.zipRight(texts.put("a", "old"), texts.refresh("a", load)),
+      refresh: Effect.andThen(texts.put("a", "old"), texts.refresh("a", load)),
       "a cached resolver": Effect.request(new TextOf({ text }), Resolver.cached(echo, { store: texts, key: () => "a" }))
     }
     for (const [name, read] of Object.entries(reads)) {

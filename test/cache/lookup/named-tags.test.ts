@@ -1,6 +1,6 @@
 /** Tags that a read names, and tags that come from its key, beyond the rows in the table of reads. */
 import { expect } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema } from "effect"
+import { Effect, Fiber, Option, Schema, Clock } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.js"
 import { pass, test } from "../../support/logged.js"
@@ -32,7 +32,7 @@ test("the tag of one key of a running batch does not keep callers from sharing t
     const { finish } = yield* heldUp((row) => byKey.getOrElseMany(["1", "2"], rows(row)))
     yield* GhostDB.expireTags(["user:1"])
     const later = yield* Effect.forEach(["1", "2"], (id) => start(byKey.getOrElse(id, Effect.succeed("new"))))
-    expect(yield* Effect.zipRight(finish, Effect.forEach(later, Fiber.join))).toEqual(["new", "old"])
+    expect(yield* Effect.andThen(finish, Effect.forEach(later, Fiber.join))).toEqual(["new", "old"])
   }))
 
 test("a caller who comes after a clear does not get the load of a store that is not yet clearable", () =>
@@ -41,13 +41,13 @@ test("a caller who comes after a clear does not get the load of a store that is 
     const { finish } = yield* heldUp((row) => untagged.getOrElse("1", row))
     yield* Effect.all([pass(10), clearable.clear])
     const later = yield* start(clearable.getOrElse("1", Effect.succeed("new")))
-    expect(yield* Effect.zipRight(finish, Fiber.join(later))).toBe("new")
+    expect(yield* Effect.andThen(finish, Fiber.join(later))).toBe("new")
   }))
 
 test("a tag that the entry inherits later does not hide the expiry of one that it lacks", () =>
   Effect.gen(function* () {
     const parts = GhostDB.store("part", Schema.String, { ttl, tags: ["parts"] })
-    const withPart = (row: Effect.Effect<string>) => Effect.zipLeft(row, parts.getOrElse("1", Effect.succeed("part")))
+    const withPart = (row: Effect.Effect<string>) => Effect.tap(row, () => parts.getOrElse("1", Effect.succeed("part")))
     const { finish } = yield* heldUp((row) => untagged.getOrElse("1", withPart(row)))
     yield* Effect.all([pass(10), GhostDB.expireTags(["user:1", "parts"]), pass(10), finish])
     expect(yield* byKey.getOrElse("1", Effect.succeed("new"))).toBe("new")
@@ -59,13 +59,13 @@ test("the key's tag is foreseen beside one of the value, and after a key that ha
     const store = GhostDB.store("name", Schema.String, { ttl, tags })
     yield* Effect.all([store.get("odd"), pass(60_000)])
     const { finish } = yield* heldUp((row) => store.getOrElse("1", row))
-    const clock = yield* Effect.clock
+    const clock = yield* Clock.Clock
     const behind = Clocks.make({
-      wall: () => clock.unsafeCurrentTimeMillis() - 5000,
-      monotonic: () => clock.unsafeCurrentTimeNanos(),
+      wall: () => clock.currentTimeMillisUnsafe() - 5000,
+      monotonic: () => clock.monotonicTimeNanosUnsafe(),
       sleep: (duration) => clock.sleep(duration)
     })
-    yield* Effect.all([elsewhere(Effect.withClock(GhostDB.expireTags(["user:1"]), behind)), finish])
+    yield* Effect.all([elsewhere(Effect.provideService(GhostDB.expireTags(["user:1"]), Clock.Clock, behind)), finish])
     expect(yield* store.get("1")).toEqual(Option.none())
   }))
 
@@ -76,10 +76,10 @@ test("a tag that is foreseen wrongly ends no load and no entry", () =>
     const { finish } = yield* heldUp((row) => store.getOrElse("1", row))
     yield* Effect.all([pass(10), GhostDB.expireTags(["other"])])
     const later = yield* start(store.getOrElse("1", Effect.succeed("needless")))
-    expect(yield* Effect.zipRight(finish, Fiber.join(later))).toBe("old")
+    expect(yield* Effect.andThen(finish, Fiber.join(later))).toBe("old")
     expect(yield* store.add("1", "added")).toBe("NOT_STORED")
     expect(yield* store.get("1")).toEqual(Option.some("old"))
-    expect(yield* Effect.zipRight(GhostDB.expireTags(["user:1"]), store.get("1"))).toEqual(Option.none())
+    expect(yield* Effect.andThen(GhostDB.expireTags(["user:1"]), store.get("1"))).toEqual(Option.none())
   }))
 
 test("a tags function that throws does not fail a hit", () =>
@@ -97,7 +97,7 @@ test("a cached failure heeds a tag that it lacks", () =>
     const read = Effect.exit(byKey.getOrElse("1", Effect.succeed("Ann"), { failure }))
     yield* Effect.all([Effect.exit(untagged.getOrElse("1", Effect.fail("gone"), { failure })), pass(10)])
     expect((yield* read)._tag).toBe("Failure")
-    expect((yield* Effect.zipRight(GhostDB.expireTags(["user:1"]), read))._tag).toBe("Success")
+    expect((yield* Effect.andThen(GhostDB.expireTags(["user:1"]), read))._tag).toBe("Success")
   }))
 
 test("add takes an entry for absent if get does", () =>
@@ -112,7 +112,7 @@ test("an entry that does not say when it was loaded ends by any expiry of a tag 
   Effect.gen(function* () {
     const store = GhostDB.forSchema(Schema.String, { ttl, expiry: "exact" })
     const read = (row: string) => store.getOrElse("1", Effect.succeed(row), { tags: ["user:1"] })
-    expect(yield* Effect.zipRight(store.put("1", "old"), read("loaded"))).toBe("old")
+    expect(yield* Effect.andThen(store.put("1", "old"), read("loaded"))).toBe("old")
     yield* GhostDB.expireTags(["user:1"])
     expect([yield* read("new"), yield* read("loaded")]).toEqual(["new", "new"])
   }))

@@ -1,6 +1,7 @@
 /** Each option of a store is checked, and so are the arguments of what is built on stores. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Equal, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Equal, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest, type StoreOptions } from "effect-ghostdb"
 import { all } from "../../support/cache.js"
 import { defectOf } from "../../support/exits.js"
@@ -41,7 +42,7 @@ it.each(Object.entries(wrong))("a wrong %s is refused by name", (name, value) =>
 describe("untyped code gets a defect that says why", () => {
   const plain = GhostDB.forSchema(schema)
   const exact = GhostDB.forSchema(schema, { expiry: "exact" })
-  const [one, args] = [() => Effect.succeed(1), Schema.Tuple(Schema.Int)]
+  const [one, args] = [() => Effect.succeed(1), Schema.Tuple([Schema.Int])]
   const cached = (options: object) => GhostDB.cachedFunction(one, { schema, args, prefix: "f:", ...options })
   const cases: Record<string, () => Effect.Effect<unknown, unknown, GhostDB>> = {
     "tags: only a store with expiry": () => plain.put("a", 1, { tags: ["a"] } as never),
@@ -55,7 +56,7 @@ describe("untyped code gets a defect that says why", () => {
     "needs a prefix of its own": () => cached({ prefix: undefined })(1),
     "args is a Schema.Tuple": () => cached({ args: schema })(1),
     "a key does not fit its schema": () => cached({})(1.5),
-    "must encode it as JSON": () => cached({ args: Schema.Tuple(Schema.Unknown) })(new Map() as never)
+    "must encode it as JSON": () => cached({ args: Schema.Tuple([Schema.Unknown]) })(new Map() as never)
   }
   for (const [message, call] of Object.entries(cases)) {
     it.effect(message, () =>
@@ -71,7 +72,7 @@ it.effect("a load function that uses its argument as a string or number gets the
     const store = GhostDB.forSchema(Schema.String, { prefix: "p:", ttl: 1, expiry: "exact" })
     const read = store.getOrElse("7", (key) => Effect.succeed(`/users/${key}/${Number(key) + 1}`))
     const later = TestClock.adjust("1 second")
-    expect(yield* Effect.all([read, Effect.zipRight(later, read)])).toEqual(["/users/7/8", "/users/7/8"])
+    expect(yield* Effect.all([read, Effect.andThen(later, read)])).toEqual(["/users/7/8", "/users/7/8"])
     yield* later
     const same = yield* store.getOrElse("7", (old) => Effect.succeed(`${Equal.equals(old, Option.some("/users/7/8"))}`))
     expect(same).toBe("true")
@@ -83,7 +84,7 @@ it.effect("the index of Effect.forEach is neither an argument nor an option", ()
     let runs = 0
     const count = GhostDB.cachedFunction(() => Effect.sync(() => ++runs), {
       schema,
-      args: Schema.Tuple(Schema.String),
+      args: Schema.Tuple([Schema.String]),
       prefix: "f:",
       expiry: "exact",
       tags: (_, [tag]) => [tag]

@@ -1,6 +1,7 @@
 /** Cache-aside for many keys with one loader. */
 import { describe, expect, it } from "@effect/vitest"
-import { Data, Deferred, Effect, Exit, Fiber, Option, Ref, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Data, Deferred, Effect, Exit, Fiber, Option, Ref, Schema, Latch } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { all, counter, settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -51,11 +52,11 @@ describe("getOrElseMany", () => {
   it.effect("a key that the loader does not return is left out; others waiting for it run their own effect", () =>
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
-      const batch = yield* Effect.fork(
+      const batch = yield* Effect.forkChild(
         numbers.getOrElseMany(["known", "unknown"], () => Effect.as(Deferred.await(gate), [["known", 1] as const]))
       )
       yield* TestClock.adjust("1 millis")
-      const single = yield* Effect.fork(numbers.getOrElse("unknown", Effect.succeed(7)))
+      const single = yield* Effect.forkChild(numbers.getOrElse("unknown", Effect.succeed(7)))
       yield* TestClock.adjust("1 millis")
       yield* Deferred.succeed(gate, undefined)
       expect([...(yield* Fiber.join(batch))]).toEqual([["known", 1]])
@@ -85,7 +86,7 @@ describe("getOrElseMany", () => {
       expect(yield* calls).toEqual([["a", "bb"]])
       const ended = yield* Deferred.make<void>()
       const hanging = () => Effect.onInterrupt(Effect.never, () => Deferred.succeed(ended, undefined))
-      const fiber = yield* Effect.fork(numbers.getOrElseMany(["c", "d"], hanging, options))
+      const fiber = yield* Effect.forkChild(numbers.getOrElseMany(["c", "d"], hanging, options))
       yield* TestClock.adjust("1 millis")
       expect(yield* Deferred.isDone(ended)).toBe(false)
       yield* Fiber.interrupt(fiber)
@@ -97,9 +98,9 @@ describe("getOrElseMany", () => {
     Effect.gen(function* () {
       const { calls, loader } = yield* lengths
       const gate = yield* Deferred.make<number>()
-      const first = yield* Effect.fork(numbers.getOrElse("a", Deferred.await(gate)))
+      const first = yield* Effect.forkChild(numbers.getOrElse("a", Deferred.await(gate)))
       yield* TestClock.adjust("1 millis")
-      const batch = yield* Effect.fork(numbers.getOrElseMany(["a", "bb"], loader))
+      const batch = yield* Effect.forkChild(numbers.getOrElseMany(["a", "bb"], loader))
       yield* TestClock.adjust("1 millis")
       expect(yield* calls).toEqual([["bb"]])
       yield* Deferred.succeed(gate, 100)
@@ -110,11 +111,11 @@ describe("getOrElseMany", () => {
       ])
 
       const open = yield* Deferred.make<void>()
-      const loading = yield* Effect.fork(
-        numbers.getOrElseMany(["x", "y"], (keys) => Effect.zipRight(Deferred.await(open), loader(keys)))
+      const loading = yield* Effect.forkChild(
+        numbers.getOrElseMany(["x", "y"], (keys) => Effect.andThen(Deferred.await(open), loader(keys)))
       )
       yield* TestClock.adjust("1 millis")
-      const joined = yield* Effect.fork(numbers.getOrElse("x", Effect.dieMessage("not shared")))
+      const joined = yield* Effect.forkChild(numbers.getOrElse("x", Effect.die(new Error("not shared"))))
       yield* TestClock.adjust("1 millis")
       yield* Deferred.succeed(open, undefined)
       expect(yield* Fiber.join(joined)).toBe(1)
@@ -136,13 +137,13 @@ describe("getOrElseMany", () => {
   it.effect("the loader is interrupted with its last caller", () =>
     Effect.gen(function* () {
       const ended = yield* Deferred.make<void>()
-      const fiber = yield* Effect.fork(
+      const fiber = yield* Effect.forkChild(
         numbers.getOrElseMany(["a", "b"], () =>
           Effect.onInterrupt(Effect.never, () => Deferred.succeed(ended, undefined))
         )
       )
       yield* TestClock.adjust("1 millis")
-      expect(Exit.isInterrupted(yield* Fiber.interrupt(fiber))).toBe(true)
+      expect(Exit.hasInterrupts(yield* Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))).toBe(true)
       yield* Deferred.await(ended)
     }).pipe(Effect.provide(TestCluster.layer()))
   )
@@ -150,9 +151,9 @@ describe("getOrElseMany", () => {
   it.effect("if the caller that loads is interrupted, the others load together", () =>
     Effect.gen(function* () {
       const { calls, loader } = yield* lengths
-      const first = yield* Effect.fork(numbers.getOrElseMany(["a", "bb", "ccc"], () => Effect.never))
+      const first = yield* Effect.forkChild(numbers.getOrElseMany(["a", "bb", "ccc"], () => Effect.never))
       yield* TestClock.adjust("1 millis")
-      const second = yield* Effect.fork(numbers.getOrElseMany(["bb", "dddd", "a"], loader))
+      const second = yield* Effect.forkChild(numbers.getOrElseMany(["bb", "dddd", "a"], loader))
       yield* TestClock.adjust("1 millis")
       expect(yield* calls).toEqual([["dddd"]])
       yield* Fiber.interrupt(first)
@@ -168,12 +169,12 @@ describe("getOrElseMany", () => {
   it.scoped("a caller that shares the lookup of a key that was found does not wait for the loader", () =>
     Effect.gen(function* () {
       yield* numbers.put("a", 10)
-      const [replies, asked] = [yield* Effect.makeLatch(), [] as Array<string>]
+      const [replies, asked] = [yield* Latch.make(), [] as Array<string>]
       const db = yield* tapped(afterGet((key) => Effect.as(replies.await, asked.push(key))))
       const answered: Array<number> = []
       const batch = numbers.getOrElseMany(["a", "bb"], () => Effect.never)
       const single = Effect.map(numbers.getOrElse("a", Effect.succeed(0)), (value) => answered.push(value))
-      yield* Effect.all([Effect.fork(inProcess(db)(Effect.all([batch, single], all))), settle, replies.open, settle])
+      yield* Effect.all([Effect.forkChild(inProcess(db)(Effect.all([batch, single], all))), settle, replies.open, settle])
       expect([asked.toSorted(), answered]).toEqual([["n:a", "n:bb"], [10]])
     }).pipe(Effect.provide(TestCluster.layer()))
   )
@@ -182,8 +183,8 @@ describe("getOrElseMany", () => {
     Effect.gen(function* () {
       const gate = yield* Deferred.make<void>()
       const { loader } = yield* lengths
-      const batch = yield* Effect.fork(
-        numbers.getOrElseMany(["a", "bb"], (keys) => Effect.zipRight(Deferred.await(gate), loader(keys)))
+      const batch = yield* Effect.forkChild(
+        numbers.getOrElseMany(["a", "bb"], (keys) => Effect.andThen(Deferred.await(gate), loader(keys)))
       )
       yield* TestClock.adjust("1 millis")
       yield* numbers.put("a", 50)
@@ -224,13 +225,13 @@ describe("getOrElseMany", () => {
         const users = GhostDB.forSchema(Schema.Number, { prefix, ttl: 60 })
         const { close, effect, open, state } = yield* counter
         yield* close
-        const failing = () => Effect.zipRight(effect, Effect.fail("there is no such user"))
-        const some = yield* Effect.fork(Effect.flip(users.getOrElseMany(["a", "none"], failing, first)))
+        const failing = () => Effect.andThen(effect, Effect.fail("there is no such user"))
+        const some = yield* Effect.forkChild(Effect.flip(users.getOrElseMany(["a", "none"], failing, first)))
         yield* settle
         // These may wait for the others, who wait for the first.
-        const others = yield* Effect.fork(Effect.flip(users.getOrElseMany(["a"], failing)))
+        const others = yield* Effect.forkChild(Effect.flip(users.getOrElseMany(["a"], failing)))
         yield* settle
-        const waiting = yield* Effect.fork(Effect.replicateEffect(users.getOrElse("a", effect, one), 10, all))
+        const waiting = yield* Effect.forkChild(Effect.replicateEffect(users.getOrElse("a", effect, one), 10, all))
         yield* settle
         expect(state.runs).toBe(1)
         yield* open

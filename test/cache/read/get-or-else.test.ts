@@ -1,21 +1,6 @@
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import {
-  Clock,
-  Deferred,
-  Duration,
-  Effect,
-  Either,
-  Exit,
-  Fiber,
-  Layer,
-  Logger,
-  Metric,
-  Option,
-  Schedule,
-  Schema,
-  Scope,
-  TestClock
-} from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Clock, Deferred, Duration, Effect, Result, Exit, Fiber, Layer, Logger, Metric, Option, Schedule, Schema, Scope, Latch } from "effect"
 import { ClientMetrics, GhostDB, GhostDBTest, KeyError, NodeServer, NoMoreServers, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
 import { observedOnRedis } from "../../redis/observed.js"
@@ -98,7 +83,7 @@ for (const [name, layer, isSkipped] of [
           let runs = 0
           const failure = { schema: NotFound, ttl: Duration.millis(500) }
           const lookup = (error: NotFound | Unavailable) =>
-            Effect.either(
+            Effect.result(
               exact.getOrElse(
                 "negative",
                 Effect.suspend(() => {
@@ -116,12 +101,12 @@ for (const [name, layer, isSkipped] of [
             Option.some({ failure: { _tag: "NotFound", id: 1 }, expiresAt: (yield* Clock.currentTimeMillis) + 500 })
           )
           yield* TestClock.adjust("499 millis")
-          expect(yield* lookup(new NotFound({ id: 2 }))).toEqual(Either.left(new NotFound({ id: 1 })))
+          expect(yield* lookup(new NotFound({ id: 2 }))).toEqual(Result.fail(new NotFound({ id: 1 })))
           expect(runs).toBe(3)
           // It does not count as a value, and blocks no add.
           expect(yield* exact.get("negative")).toEqual(Option.none())
           yield* TestClock.adjust("1 millis")
-          expect(yield* lookup(new NotFound({ id: 4 }))).toEqual(Either.left(new NotFound({ id: 4 })))
+          expect(yield* lookup(new NotFound({ id: 4 }))).toEqual(Result.fail(new NotFound({ id: 4 })))
           expect(yield* exact.getOrElse("negative", Effect.succeed(5))).toBe(5)
           expect(yield* exact.getOrElse("negative", Effect.die("must not run"), { failure })).toBe(5)
         })
@@ -165,7 +150,7 @@ for (const [name, layer, isSkipped] of [
 
       it.effect("a value that the schema cannot encode is returned, and not stored", () =>
         Effect.gen(function* () {
-          const positive = GhostDB.forSchema(Schema.Positive, { prefix: "positive:" })
+          const positive = GhostDB.forSchema(Schema.Number.check(Schema.isGreaterThan(0)), { prefix: "positive:" })
           expect(yield* positive.getOrElse("a", Effect.succeed(-1))).toBe(-1)
           expect(yield* GhostDB.get("positive:a")).toEqual(Option.none())
         })
@@ -190,13 +175,13 @@ describe("cache-aside: interruption", () => {
         expect(new Set(together)).toEqual(new Set([7]))
         expect((yield* node.commandCounts).get - before.get).toBe(1)
 
-        const [first, ...others] = yield* Effect.all(Array.from({ length: 100 }, () => Effect.fork(caller)))
-        yield* Effect.yieldNow()
+        const [first, ...others] = yield* Effect.all(Array.from({ length: 100 }, () => Effect.forkChild(caller)))
+        yield* Effect.yieldNow
         yield* Fiber.interrupt(first!)
         expect(new Set(yield* Effect.forEach(others, (fiber) => Fiber.join(fiber)))).toEqual(new Set([7]))
         expect((yield* node.commandCounts).get - before.get).toBeLessThanOrEqual(3)
-        const lone = yield* Effect.fork(caller)
-        yield* Effect.yieldNow()
+        const lone = yield* Effect.forkChild(caller)
+        yield* Effect.yieldNow
         yield* Fiber.interrupt(lone)
         expect(yield* caller).toBe(7)
       }).pipe(Effect.provide(clientOf([server!], patient)))
@@ -209,18 +194,18 @@ describe("cache-aside: interruption", () => {
         const { close, effect, open, state } = yield* counter
         yield* close
         const [first, second] = yield* Effect.all([
-          Effect.fork(numbers.getOrElse("shared", effect)),
-          Effect.fork(numbers.getOrElse("shared", effect))
+          Effect.forkChild(numbers.getOrElse("shared", effect)),
+          Effect.forkChild(numbers.getOrElse("shared", effect))
         ])
         yield* settle
         expect(state).toEqual({ runs: 1, interrupted: 0 })
         // Interrupting a caller that only waits does not affect the run.
-        const leaves = yield* Effect.fork(numbers.getOrElse("shared", effect))
+        const leaves = yield* Effect.forkChild(numbers.getOrElse("shared", effect))
         yield* settle
         yield* Fiber.interrupt(leaves)
         expect(state).toEqual({ runs: 1, interrupted: 0 })
         yield* Fiber.interrupt(first)
-        const third = yield* Effect.fork(numbers.getOrElse("shared", effect))
+        const third = yield* Effect.forkChild(numbers.getOrElse("shared", effect))
         yield* settle
         expect(state).toEqual({ runs: 2, interrupted: 1 })
         yield* open
@@ -230,8 +215,8 @@ describe("cache-aside: interruption", () => {
 
         yield* close
         const lone = yield* Effect.all([
-          Effect.fork(numbers.getOrElse("given up", effect)),
-          Effect.fork(numbers.getOrElse("given up", effect))
+          Effect.forkChild(numbers.getOrElse("given up", effect)),
+          Effect.forkChild(numbers.getOrElse("given up", effect))
         ])
         yield* settle
         yield* Fiber.interruptAll(lone)
@@ -252,7 +237,7 @@ describe("cache-aside: interruption", () => {
           [numbers, same, other]
             .map((store) => store.getOrElse("whose", effect))
             .concat(numbers.getOrElse("whose", effect).pipe(inProcess(elsewhere))),
-          (lookup) => Effect.fork(lookup)
+          (lookup) => Effect.forkChild(lookup)
         )
         yield* settle
         expect(state.runs).toBe(3)
@@ -295,9 +280,9 @@ describe("cache-aside: stale while refreshing", () => {
         expect((yield* Metric.value(ClientMetrics.cacheAsideStaleHits)).count).toBe(staleHits.count + 15)
         // Without staleFor it is a miss, and waits for the refresh in flight.
         expect(yield* exact.get("swr")).toEqual(Option.none())
-        const waiting = yield* Effect.fork(exact.getOrElse("swr", effect))
+        const waiting = yield* Effect.forkChild(exact.getOrElse("swr", effect))
         yield* settle
-        expect(yield* Fiber.poll(waiting)).toEqual(Option.none())
+        expect(yield* Effect.sync(() => Option.fromNullishOr(waiting.pollUnsafe()))).toEqual(Option.none())
         yield* open
         expect(yield* Fiber.join(waiting)).toBe(2)
         expect(yield* exact.getOrElse("swr", effect, stale)).toBe(2)
@@ -344,7 +329,7 @@ describe("cache-aside: stale while refreshing", () => {
         yield* exact.getOrElse("swr:caller", effect, stale)
         yield* TestClock.adjust("60 seconds")
         yield* close
-        yield* Fiber.join(yield* Effect.fork(exact.getOrElse("swr:caller", effect, stale)))
+        yield* Fiber.join(yield* Effect.forkChild(exact.getOrElse("swr:caller", effect, stale)))
         yield* settle
         yield* open
         yield* settle
@@ -387,7 +372,7 @@ describe("cache-aside: stale while refreshing", () => {
       Effect.gen(function* () {
         const { effect, state } = yield* counter
         const options = { ...stale, lock: true }
-        const latch = yield* Effect.makeLatch(false)
+        const latch = yield* Latch.make(false)
         const late = inProcess(
           anotherProcess(yield* GhostDB, (_, key, command) =>
             ReservedKeys.isVolatile(key) ? latch.whenOpen(command) : command
@@ -443,13 +428,13 @@ describe("cache-aside: the lock", () => {
         const { close, effect, open, state } = yield* counter
         const [one, two] = yield* twoProcesses
         yield* close
-        const first = yield* Effect.fork(one(numbers.getOrElse("lock", effect, { lock })))
+        const first = yield* Effect.forkChild(one(numbers.getOrElse("lock", effect, { lock })))
         yield* settle
-        const second = yield* Effect.fork(two(numbers.getOrElse("lock", effect, { lock })))
+        const second = yield* Effect.forkChild(two(numbers.getOrElse("lock", effect, { lock })))
         yield* settle
         yield* TestClock.adjust("4 seconds")
         expect(state.runs).toBe(1)
-        expect(yield* Fiber.poll(second)).toEqual(Option.none())
+        expect(yield* Effect.sync(() => Option.fromNullishOr(second.pollUnsafe()))).toEqual(Option.none())
         yield* open
         expect(yield* Fiber.join(first)).toBe(1)
         yield* TestClock.adjust("100 millis")
@@ -464,11 +449,11 @@ describe("cache-aside: the lock", () => {
         const { close, effect, open, state } = yield* counter
         const [one, two] = yield* twoProcesses
         yield* close
-        const first = yield* Effect.fork(
-          one(numbers.getOrElse("lock:fails", Effect.zipRight(effect, Effect.fail("no")), { lock }))
+        const first = yield* Effect.forkChild(
+          one(numbers.getOrElse("lock:fails", Effect.andThen(effect, Effect.fail("no")), { lock }))
         )
         yield* settle
-        const second = yield* Effect.fork(two(numbers.getOrElse("lock:fails", effect, { lock })))
+        const second = yield* Effect.forkChild(two(numbers.getOrElse("lock:fails", effect, { lock })))
         yield* settle
         yield* open
         expect(yield* Effect.flip(Fiber.join(first))).toBe("no")
@@ -477,9 +462,9 @@ describe("cache-aside: the lock", () => {
         expect(yield* Fiber.join(second)).toBe(2)
 
         yield* close
-        const third = yield* Effect.fork(one(numbers.getOrElse("lock:interrupted", effect, { lock })))
+        const third = yield* Effect.forkChild(one(numbers.getOrElse("lock:interrupted", effect, { lock })))
         yield* settle
-        const fourth = yield* Effect.fork(two(numbers.getOrElse("lock:interrupted", effect, { lock })))
+        const fourth = yield* Effect.forkChild(two(numbers.getOrElse("lock:interrupted", effect, { lock })))
         yield* settle
         yield* Fiber.interrupt(third)
         yield* open
@@ -498,12 +483,12 @@ describe("cache-aside: the lock", () => {
         const [one, two] = yield* twoProcesses
         const patient = { lock: { ...lock, poll: Schedule.spaced("2 seconds"), wait: "1 minute" } } as const
         yield* close
-        yield* Effect.forkDaemon(mortal(numbers.getOrElse("lock:dies", effect, { lock })))
+        yield* Effect.forkDetach(mortal(numbers.getOrElse("lock:dies", effect, { lock })))
         yield* settle
         alive = false
         expect(state.runs).toBe(1)
         const others = yield* Effect.forEach([one, two], (process) =>
-          Effect.fork(process(numbers.getOrElse("lock:dies", effect, patient)))
+          Effect.forkChild(process(numbers.getOrElse("lock:dies", effect, patient)))
         )
         yield* settle
         // Each look renews the server's own TTL; the deadline is in the value.
@@ -523,13 +508,13 @@ describe("cache-aside: the lock", () => {
         const { close, effect, open, state } = yield* counter
         const [one, two] = yield* twoProcesses
         yield* close
-        const first = yield* Effect.fork(one(numbers.getOrElse("lock:wait", effect, { lock })))
+        const first = yield* Effect.forkChild(one(numbers.getOrElse("lock:wait", effect, { lock })))
         yield* settle
         const seldom = { lock: { ...lock, poll: Schedule.spaced("1 second") } } as const
-        const second = yield* Effect.fork(two(numbers.getOrElse("lock:wait", Effect.succeed(100), seldom)))
+        const second = yield* Effect.forkChild(two(numbers.getOrElse("lock:wait", Effect.succeed(100), seldom)))
         yield* settle
         yield* TestClock.adjust("4900 millis")
-        expect(yield* Fiber.poll(second)).toEqual(Option.none())
+        expect(yield* Effect.sync(() => Option.fromNullishOr(second.pollUnsafe()))).toEqual(Option.none())
         yield* TestClock.adjust("200 millis")
         expect(yield* Fiber.join(second)).toBe(100)
         expect(state.runs).toBe(1)
@@ -545,9 +530,9 @@ describe("cache-aside: the lock", () => {
         const [first, second] = yield* twoProcesses
         const patient = { lock: { ...lock, poll: Schedule.spaced("2 seconds"), wait: "1 minute" } } as const
         yield* Effect.zip(one.close, two.close)
-        const slow = yield* Effect.fork(first(numbers.getOrElse("lock:lease", one.effect, { lock })))
+        const slow = yield* Effect.forkChild(first(numbers.getOrElse("lock:lease", one.effect, { lock })))
         yield* settle
-        const successor = yield* Effect.fork(second(numbers.getOrElse("lock:lease", two.effect, patient)))
+        const successor = yield* Effect.forkChild(second(numbers.getOrElse("lock:lease", two.effect, patient)))
         yield* settle
         yield* TestClock.adjust("10100 millis")
         expect([one.state.runs, two.state.runs]).toEqual([1, 1])
@@ -570,9 +555,9 @@ describe("cache-aside: the lock", () => {
         let lost = 0
         const unlucky = anotherProcess(db, (command, _, effect) =>
           command === "add"
-            ? Effect.zipRight(
+            ? Effect.andThen(
                 Effect.sync(() => lost++),
-                Effect.zipRight(effect, effect)
+                Effect.andThen(effect, effect)
               )
             : effect
         )
@@ -597,7 +582,7 @@ describe("cache-aside: the lock", () => {
     it.effect("a foreign value under the lock's key is never deleted", () =>
       Effect.gen(function* () {
         yield* Effect.flatMap(GhostDB, (db) => db.put(ReservedKeys.lock("n:lock:foreign"), "somebody's value"))
-        const lookup = yield* Effect.fork(numbers.getOrElse("lock:foreign", Effect.succeed(1), { lock }))
+        const lookup = yield* Effect.forkChild(numbers.getOrElse("lock:foreign", Effect.succeed(1), { lock }))
         yield* settle
         yield* TestClock.adjust("6 seconds")
         expect(yield* Fiber.join(lookup)).toBe(1)
@@ -613,7 +598,7 @@ describe("cache-aside: the lock", () => {
         const down = inProcess(
           anotherProcess(yield* GhostDB, (_, key, command) =>
             ReservedKeys.isVolatile(key)
-              ? Effect.zipRight(Effect.fail(new NoMoreServers({ failures: [] }) as never), command)
+              ? Effect.andThen(Effect.fail(new NoMoreServers({ failures: [] }) as never), command)
               : command
           )
         )
@@ -637,13 +622,13 @@ describe("cache-aside: the lock", () => {
       let runs = 0
       const effect = Effect.suspend(() => {
         runs++
-        return Effect.zipRight(Deferred.succeed(started, undefined), Effect.as(Deferred.await(release), 42))
+        return Effect.andThen(Deferred.succeed(started, undefined), Effect.as(Deferred.await(release), 42))
       })
       const locked = numbers.getOrElse("lock", effect, { lock: { lease: "1 minute", wait: "1 minute" } })
       const lookup = Effect.provide(locked, clientOf(servers, patient))
-      const first = yield* Effect.fork(lookup)
+      const first = yield* Effect.forkChild(lookup)
       yield* Deferred.await(started)
-      const others = yield* Effect.forEach([1, 2, 3], () => Effect.fork(lookup))
+      const others = yield* Effect.forEach([1, 2, 3], () => Effect.forkChild(lookup))
       // They have looked at the lock, and found it held.
       yield* Effect.repeat(
         Effect.forEach(servers, ({ node }) => node.commandCounts),
@@ -665,7 +650,7 @@ describe("cache-aside: an outage", () => {
     const logger = Logger.make(({ message }) => {
       messages.push(String(Array.isArray(message) ? message[0] : message))
     })
-    return { messages, layer: Logger.replace(Logger.defaultLogger, logger) }
+    return { messages, layer: Logger.layer([logger]) }
   })
 
   withLayer(inMemory())((it) => {
@@ -686,7 +671,7 @@ describe("cache-aside: an outage", () => {
           yield* TestClock.adjust("1 minute")
           const { clock, step } = yield* Clocks.settable
           yield* step(-3_600_000)
-          yield* Effect.withClock(numbers.getOrElse("outage", effect), clock)
+          yield* Effect.provideService(numbers.getOrElse("outage", effect), Clock.Clock, clock)
           expect(ours()).toBe(2)
           expect(yield* outages).toBe(before + 12)
           yield* nodes.start
@@ -705,7 +690,7 @@ describe("cache-aside: an outage", () => {
           inProcess(
             anotherProcess(db, (command, _, effect) =>
               commands.includes(command)
-                ? Effect.zipRight(Effect.fail(new NoMoreServers({ failures: [] }) as never), effect)
+                ? Effect.andThen(Effect.fail(new NoMoreServers({ failures: [] }) as never), effect)
                 : effect
             )
           )
@@ -721,7 +706,7 @@ describe("cache-aside: an outage", () => {
 
     it.scoped("callers that share a lookup each treat an outage or a broken entry by their own options", () =>
       Effect.gen(function* () {
-        const replies = yield* Effect.makeLatch()
+        const replies = yield* Latch.make()
         let lookups = 0
         const db = yield* tapped((command, key, send) => {
           if (command !== "get") return send
@@ -731,7 +716,7 @@ describe("cache-aside: an outage", () => {
         const together = (reads: ReadonlyArray<Effect.Effect<number, unknown, GhostDB>>) =>
           Effect.gen(function* () {
             yield* replies.close
-            const callers = yield* Effect.fork(inProcess(db)(Effect.forEach(reads, Effect.isSuccess, all)))
+            const callers = yield* Effect.forkChild(inProcess(db)(Effect.forEach(reads, Effect.isSuccess, all)))
             yield* Effect.all([settle, replies.open])
             return yield* Fiber.join(callers)
           })

@@ -1,6 +1,7 @@
 /** A batch does not load the keys that other callers store while it is looking them up. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Schema, Latch } from "effect"
 import { GhostDB, type GhostDBService, GhostDBTest } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -20,9 +21,9 @@ const overtakenBatch = (staleKeys: ReadonlyArray<string>, options: object = {}) 
     }
     const gates: Array<Effect.Effect<unknown>> = []
     for (const group of groups) {
-      const gate = yield* Effect.makeLatch()
+      const gate = yield* Latch.make()
       gates.push(gate.open)
-      for (const key of group) yield* Effect.fork(store.getOrElse(key, gate.whenOpen(Effect.succeed("new"))))
+      for (const key of group) yield* Effect.forkChild(store.getOrElse(key, gate.whenOpen(Effect.succeed("new"))))
     }
     yield* settle
 

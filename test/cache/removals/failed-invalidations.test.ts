@@ -46,8 +46,8 @@ for (const [through, client] of Object.entries(clients)) {
         Effect.gen(function* () {
           const [here, there] = [inProcess(yield* client), inProcess(yield* other)]
           yield* here(Effect.all([names.put("1", "old"), names.get("1")]))
-          yield* Effect.zipRight(outage, Effect.exit(here(invalidate)))
-          yield* Effect.zipRight(pass(2000), heal)
+          yield* Effect.andThen(outage, Effect.exit(here(invalidate)))
+          yield* Effect.andThen(pass(2000), heal)
           expect(yield* there(names.get("1"))).toEqual(Option.some("old"))
           expect(yield* here(names.get("1"))).toEqual(Option.none())
           expect((yield* here(names.getSomes(["1", "2"]))).size).toBe(0)
@@ -65,7 +65,7 @@ test("an interrupted delete is retried in the background", () =>
     const cluster = yield* TestCluster
     yield* plain.put("1", "old")
     for (const node of cluster.nodes) yield* cluster.inject(node, "hang", { command: "delete", times: 1 })
-    yield* Effect.flatMap(Effect.zipLeft(Effect.fork(plain.delete("1")), settle), (fiber) => Fiber.interrupt(fiber))
+    yield* Effect.flatMap(Effect.tap(Effect.forkChild(plain.delete("1")), () => settle), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
     yield* pass(100)
     expect(yield* GhostDB.get("plain:1")).toEqual(Option.none())
   }))
@@ -75,8 +75,8 @@ const cutShort = (write: (hang: Effect.Effect<void>) => Effect.Effect<unknown, u
   Effect.gen(function* () {
     const cluster = yield* TestCluster
     const hang = Effect.forEach(cluster.nodes, (node) => cluster.inject(node, "hang", { command: "get" }))
-    const fiber = yield* Effect.fork(write(Effect.asVoid(hang)))
-    yield* Effect.all([settle, Fiber.interrupt(fiber), heal])
+    const fiber = yield* Effect.forkChild(write(Effect.asVoid(hang)))
+    yield* Effect.all([settle, Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)), heal])
   })
 
 test("a refresh that is interrupted before its write removes the old value", () =>
@@ -89,10 +89,10 @@ test("a refresh that is interrupted before its write removes the old value", () 
 
 test("after a put that is interrupted before its write, no caller joins an earlier load", () =>
   Effect.gen(function* () {
-    yield* Effect.zipRight(Effect.fork(names.getOrElse("1", Effect.delay(Effect.succeed("old"), 10))), settle)
-    yield* cutShort((hang) => Effect.zipRight(hang, names.put("1", "new")))
-    const later = yield* Effect.fork(names.getOrElse("1", Effect.succeed("new")))
-    yield* Effect.zipRight(settle, pass(10))
+    yield* Effect.andThen(Effect.forkChild(names.getOrElse("1", Effect.delay(Effect.succeed("old"), 10))), settle)
+    yield* cutShort((hang) => Effect.andThen(hang, names.put("1", "new")))
+    const later = yield* Effect.forkChild(names.getOrElse("1", Effect.succeed("new")))
+    yield* Effect.andThen(settle, pass(10))
     expect(yield* Fiber.join(later)).toBe("new")
   }))
 
@@ -110,19 +110,19 @@ test("a failed put removes no value that may live only in the cache, and neither
     yield* Effect.all([plain.put("1", "old"), sessions.put("1", "old"), names.put("1", "old"), outage])
     yield* Effect.all([Effect.exit(plain.put("1", "new")), Effect.exit(sessions.put("1", "new"))])
     yield* Effect.exit(names.refresh("1", Effect.as(GhostDB.put("other", 1), "new")))
-    yield* Effect.zipRight(heal, pass(1000))
+    yield* Effect.andThen(heal, pass(1000))
     for (const read of [plain.get("1"), sessions.get("1"), names.get("1")])
       expect(yield* read).toEqual(Option.some("old"))
   }))
 
 test("a wrapper that takes the tenant from its caller gets each retry as that tenant", () =>
   Effect.gen(function* () {
-    const Tenant = Context.GenericTag<string>("test/Tenant")
+    const Tenant = Context.Service<string>("test/Tenant")
     const wrapper = ofTenant(yield* GhostDB, Effect.map(Effect.serviceOption(Tenant), Option.getOrThrow))
     const as = <A, E>(tenants: string, effect: Effect.Effect<A, E, GhostDB>) =>
       Effect.forEach([...tenants], (tenant) => inProcess(wrapper)(Effect.provideService(effect, Tenant, tenant)))
     yield* Effect.all([as("abc", plain.put("1", "old")), outage, as("ab", Effect.exit(plain.delete("1"))), heal])
-    yield* Effect.zipRight(as("c", plain.put("1", "new")), pass(300))
+    yield* Effect.andThen(as("c", plain.put("1", "new")), pass(300))
     expect(yield* as("abc", Effect.map(plain.get("1"), Option.getOrNull))).toEqual([null, null, "new"])
   }))
 

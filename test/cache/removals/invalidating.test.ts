@@ -1,7 +1,8 @@
 /** The form of a write. `tables/invalidations.test.ts` has the rules that it shares with all invalidations. */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Layer, Metric, Option, Request, RequestResolver, Schema, Scope, Stream } from "effect"
+import * as Requests from "../../support/Requests.js"
+import { Effect, Exit, Fiber, Layer, Metric, Option, Request, Schema, Scope, Stream, Latch } from "effect"
 import { Client, ClientMetrics, GhostDB, GhostDBTest, SocketTransport, TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { anotherProcess, inProcess } from "../../support/clusters.js"
@@ -28,7 +29,7 @@ const database = () => {
     page: pages.getOrElse("1", name),
     save: Effect.promise(() => new Promise<void>((resolve) => (answer = resolve))),
     saveAtOnce: Effect.sync(() => (row = "new")),
-    commit: Effect.zipRight(
+    commit: Effect.andThen(
       Effect.sync(() => {
         row = "new"
         answer()
@@ -48,7 +49,7 @@ describe("the invalidation follows the write", () => {
       Effect.gen(function* () {
         const { name, saveAtOnce } = database()
         yield* name
-        const exit = yield* Effect.exit(Effect.zipRight(saveAtOnce, end).pipe(names.invalidating("1")))
+        const exit = yield* Effect.exit(Effect.andThen(saveAtOnce, end).pipe(names.invalidating("1")))
         expect(String(exit)).toBe(String(yield* Effect.exit(end)))
         expect(yield* elsewhere(name)).toBe("new")
       }))
@@ -62,14 +63,13 @@ describe("the invalidation follows the write", () => {
     "a write beside one that fails": (save) =>
       Effect.all([save, Effect.fail("refused")], { concurrency: 2 }).pipe(names.invalidating("1")),
     "a write in a batch of requests": (save) => {
-      const resolver = RequestResolver.makeBatched((requests: Array<Save>) =>
-        Effect.zipRight(
+      const resolver = Requests.makeBatched((requests: Array<Save>) =>
+        Effect.andThen(
           save,
-          Effect.forEach(requests, (request) => Request.succeed(request, requests.length), { discard: true })
-        )
-      )
+          Effect.forEach(requests, (request) => Requests.succeed(request, requests.length), { discard: true })
+        ))
       const one = (id: string) => Effect.request(new Save({ id }), resolver).pipe(names.invalidating(id))
-      return Effect.forEach(["1", "2"], one, { batching: true })
+      return Effect.forEach(["1", "2"], one, { concurrency: "unbounded" })
     },
     "a write in a transaction": (save) => save.pipe(names.invalidating("1"), Transactions.around)
   })) {
@@ -78,7 +78,7 @@ describe("the invalidation follows the write", () => {
         const { commit, name, save } = database()
         yield* name
         const caller = yield* start(form(save))
-        const interrupting = yield* start(Fiber.interrupt(caller))
+        const interrupting = yield* start(Effect.andThen(Fiber.interrupt(caller), Fiber.await(caller)))
         yield* pass(60_000)
         expect(yield* elsewhere(name)).toBe("old")
         yield* Effect.all([commit, Fiber.join(interrupting)])
@@ -90,7 +90,7 @@ describe("the invalidation follows the write", () => {
     Effect.gen(function* () {
       const { commit, name, save } = database()
       yield* name
-      const read = Effect.orElse(
+      const read = Effect.catch(
         Effect.as(Effect.timeout(save.pipe(names.invalidating("1")), 100), "in time"),
         () => name
       )
@@ -109,14 +109,14 @@ describe("the invalidation follows the write", () => {
         ["new", 0],
         ["old", 1]
       ])
-      expect(yield* Effect.zipRight(pass(5000), name)).toBe("new")
+      expect(yield* Effect.andThen(pass(5000), name)).toBe("new")
     }))
 })
 
 describe("a write that fails while a statement is on its way", () => {
   const refused = Effect.delay(Effect.fail("refused"), 10)
   type Form = (save: Effect.Effect<void>) => Effect.Effect<unknown, unknown>
-  const abandoning: Form = (save) => Effect.zipRight(Effect.forkDaemon(save), refused)
+  const abandoning: Form = (save) => Effect.andThen(Effect.forkDetach(save), refused)
 
   for (const [what, form] of Object.entries<Form>({
     "a stream": (save) =>
@@ -145,19 +145,19 @@ describe("a write that fails while a statement is on its way", () => {
     ["whose commit fails", (body: Body) => withoutAnswer(() => body), "new"],
     [
       "of your own that fails",
-      (body: Body) => Transactions.around(Effect.zipRight(body, Effect.fail("no answer"))),
+      (body: Body) => Transactions.around(Effect.andThen(body, Effect.fail("no answer"))),
       "new"
     ],
     [
       "that is rolled back, which needs none",
-      (body: Body) => withoutAnswer(() => Effect.zipRight(body, Effect.fail("refused"))),
+      (body: Body) => withoutAnswer(() => Effect.andThen(body, Effect.fail("refused"))),
       "old"
     ]
   ] as const) {
     test(`so it is with a transaction ${what}`, () =>
       Effect.gen(function* () {
         const { page, saveAtOnce } = database()
-        const body = Effect.zipRight(Effect.void.pipe(names.invalidating("1")), GhostDB.expireTags(["pages"]))
+        const body = Effect.andThen(Effect.void.pipe(names.invalidating("1")), GhostDB.expireTags(["pages"]))
         yield* Effect.all([Effect.exit<unknown, unknown, GhostDB>(form(body)), page, saveAtOnce, pass(5000)])
         expect(yield* elsewhere(page)).toBe(gives)
       }))
@@ -165,7 +165,7 @@ describe("a write that fails while a statement is on its way", () => {
 
   test("the second removals keep their order", () =>
     Effect.gen(function* () {
-      const [{ page, saveAtOnce }, arrives] = [database(), yield* Effect.makeLatch(true)]
+      const [{ page, saveAtOnce }, arrives] = [database(), yield* Latch.make(true)]
       const slow = anotherProcess(yield* GhostDB, (command, _, send) =>
         command === "delete" ? arrives.whenOpen(send) : send
       )
@@ -263,20 +263,19 @@ describe("a write that does not end", () => {
 
 test("a write keeps its forks and its batch", () =>
   Effect.gen(function* () {
-    const forked = yield* Effect.fork(Effect.delay(Effect.succeed("sent"), 10)).pipe(names.invalidating("1"))
-    expect(yield* Effect.zipRight(pass(10), Fiber.join(forked))).toBe("sent")
-    const resolver = RequestResolver.makeBatched((requests: Array<Save>) =>
-      Effect.forEach(requests, (request) => Request.succeed(request, requests.length), { discard: true })
-    )
+    const forked = yield* Effect.forkChild(Effect.delay(Effect.succeed("sent"), 10)).pipe(names.invalidating("1"))
+    expect(yield* Effect.andThen(pass(10), Fiber.join(forked))).toBe("sent")
+    const resolver = Requests.makeBatched((requests: Array<Save>) =>
+      Effect.forEach(requests, (request) => Requests.succeed(request, requests.length), { discard: true }))
     const one = (id: string) => Effect.request(new Save({ id }), resolver).pipe(names.invalidating(id))
-    expect(yield* Effect.forEach(["1", "2"], one, { batching: true })).toEqual([2, 2])
+    expect(yield* Effect.forEach(["1", "2"], one, { concurrency: "unbounded" })).toEqual([2, 2])
   }))
 
 test("in an outage, each removal is queued, logged and counted, and they keep their order", (logged) =>
   Effect.gen(function* () {
     const { page, saveAtOnce } = database()
     const pending = Effect.map(Metric.value(ClientMetrics.pendingRemovals), ({ count }) => count)
-    const before = yield* Effect.zipLeft(pending, Effect.all([page, refuse("delete")]))
+    const before = yield* Effect.tap(pending, () => Effect.all([page, refuse("delete")]))
     const write: Effect.Effect<string, never, GhostDB> = saveAtOnce.pipe(
       names.invalidating("1"),
       GhostDB.invalidatingTags(["pages"])
@@ -292,14 +291,14 @@ test("in an outage, each removal is queued, logged and counted, and they keep th
 describe("a client that closes", () => {
   const opened = Effect.gen(function* () {
     const scope = yield* Scope.make()
-    const client = yield* Scope.extend((yield* TestCluster).client(), scope)
+    const client = yield* Scope.provide((yield* TestCluster).client(), scope)
     return { there: inProcess(client), close: Scope.close(scope, Exit.void) }
   })
 
   type Form = (save: Effect.Effect<void>) => Effect.Effect<unknown, unknown, GhostDB>
   for (const [what, form] of Object.entries<Form>({
     "a write": names.invalidating("1"),
-    "a transaction": (save) => Transactions.around(Effect.zipRight(names.delete("1"), save))
+    "a transaction": (save) => Transactions.around(Effect.andThen(names.delete("1"), save))
   })) {
     test(`waits for ${what} and its invalidation`, (logged) =>
       Effect.gen(function* () {
@@ -316,7 +315,7 @@ describe("a client that closes", () => {
     "uninterruptible writes": (save) => Effect.uninterruptible(save.pipe(names.invalidating("1"))),
     "writes in transactions": (save) =>
       Transactions.around(save.pipe(GhostDB.invalidatingTags(["users"]), names.invalidating("1"))),
-    "transactions that delete": (save) => Transactions.around(Effect.zipRight(names.delete("1"), save))
+    "transactions that delete": (save) => Transactions.around(Effect.andThen(names.delete("1"), save))
   })) {
     for (const durations of [[70], [70, 110]]) {
       test(`ends ${durations.length} workers that keep making ${what}, and loses no removal`, (logged) =>
@@ -329,7 +328,7 @@ describe("a client that closes", () => {
           const closing = yield* start(close)
           for (let step = 0; step < 6; step++) yield* Effect.all([pass(40), name])
           yield* Fiber.join(closing)
-          const exits = yield* Effect.forEach(workers, (fiber) => Fiber.poll(fiber))
+          const exits = yield* Effect.forEach(workers, (fiber) => Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe())))
           expect(exits.map(Option.exists(Exit.isFailure))).not.toContain(false)
           expect([yield* name, logged("are lost"), logged("end your writers first").length]).toEqual([`${row}`, [], 1])
         }))
@@ -365,13 +364,13 @@ describe("a client that closes", () => {
 
   for (const [what, around] of Object.entries<(rest: Effect.Effect<unknown, unknown, GhostDB>) => ReturnType<Form>>({
     write: names.invalidating("other"),
-    transaction: (rest) => Transactions.around(Effect.zipRight(names.delete("other"), rest))
+    transaction: (rest) => Transactions.around(Effect.andThen(names.delete("other"), rest))
   })) {
     test(`lets a ${what} that it waits for begin further writes`, (logged) =>
       Effect.gen(function* () {
         const [{ name, saveAtOnce }, { close, there }] = [database(), yield* opened]
         const inner = Effect.all([saveAtOnce.pipe(names.invalidating("1")), Effect.void], { concurrency: 2 })
-        const writer = yield* Effect.zipRight(name, start(there(around(Effect.delay(inner, 100)))))
+        const writer = yield* Effect.andThen(name, start(there(around(Effect.delay(inner, 100)))))
         const closing = yield* start(close)
         yield* Effect.all([pass(100), Fiber.join(writer), Fiber.join(closing)])
         expect([yield* name, logged("GhostDB")]).toEqual(["new", []])
@@ -383,14 +382,14 @@ describe("a client that closes", () => {
       const [{ name, saveAtOnce }, { close, there }] = [database(), yield* opened]
       const last = Effect.ensuring(Effect.never, saveAtOnce.pipe(names.invalidating("1")))
       const [worker] = yield* Effect.all([start(there(last)), there(names.delete("1")), close])
-      expect(yield* Effect.zipRight(Fiber.interrupt(worker), name)).toBe("new")
+      expect(yield* Effect.andThen(Effect.andThen(Fiber.interrupt(worker), Fiber.await(worker)), name)).toBe("new")
     }))
 
   test("nor the writes of a program whose client was closed from the start", () =>
     Effect.gen(function* () {
       const [{ name, saveAtOnce }, { close, there }] = [database(), yield* opened]
-      const write = Effect.flatMap(Effect.fork(there(saveAtOnce.pipe(names.invalidating("1")))), Fiber.join)
-      expect(yield* Effect.zipRight(Effect.all([close, write, write]), name)).toBe("new")
+      const write = Effect.flatMap(Effect.forkChild(there(saveAtOnce.pipe(names.invalidating("1")))), Fiber.join)
+      expect(yield* Effect.andThen(Effect.all([close, write, write]), name)).toBe("new")
     }))
 
   test("sends what waits for a retry, in its order", (logged) =>
@@ -424,7 +423,7 @@ describe("a client that closes", () => {
       const [{ inject, nodes }, { close, there }] = [yield* TestCluster, yield* opened]
       for (const node of nodes) yield* inject(node, "hang")
       const caller = yield* start(there(names.delete("1")))
-      yield* Effect.all([Fiber.interrupt(caller), close])
+      yield* Effect.all([Effect.andThen(Fiber.interrupt(caller), Fiber.await(caller)), close])
       expect(logged("are lost")).toEqual([expect.stringContaining("name:1")])
     }))
 })
@@ -475,7 +474,7 @@ describe("a retry that is on its way does not remove a later value", () => {
   for (const way of ["remove", "clear"] as const) {
     test(`after a ${way} of Persistence`, () =>
       Effect.gen(function* () {
-        const [arrives, db] = [yield* Effect.makeLatch(true), yield* GhostDB]
+        const [arrives, db] = [yield* Latch.make(true), yield* GhostDB]
         const slow = anotherProcess(db, (command, _, send) => (command === "delete" ? arrives.whenOpen(send) : send))
         const store = yield* inProcess(slow)(persisted("app"))
         yield* Effect.all([store.set("1", ["old"]), refuse("delete")])

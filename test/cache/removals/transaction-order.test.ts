@@ -1,6 +1,7 @@
 /** The order of a transaction's removals: a value that is made of others must go after them. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Metric, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, Metric, Schema } from "effect"
 import { ClientMetrics, GhostDB, GhostDBTest, NoMoreServers, Transactions } from "effect-ghostdb"
 import * as Order from "../../../src/cache/removals/Order.js"
 import * as Removals from "../../../src/cache/removals/Removals.js"
@@ -27,8 +28,8 @@ const writerWith = (before: (key: string) => Effect.Effect<unknown, NoMoreServer
   Effect.map(GhostDB, (db) => {
     const service: typeof db = {
       ...db,
-      delete: (key) => Effect.zipRight(before(key), db.delete(key)),
-      put: (key, value, ttl) => Effect.zipRight(before(key), db.put(key, value, ttl))
+      delete: (key) => Effect.andThen(before(key), db.delete(key)),
+      put: (key, value, ttl) => Effect.andThen(before(key), db.put(key, value, ttl))
     }
     return service
   })
@@ -58,7 +59,7 @@ describe("a reader between the removals leaves no old value", () => {
         const { page, rename } = yield* start
         const delayOf = (key: string) => (key.endsWith("page") ? 100 : key.endsWith("card") ? 200 : 300)
         const writer = yield* writerWith((key) => Effect.sleep(delayOf(key)))
-        const fiber = yield* Effect.fork(Effect.provideService(Transactions.around(rename), GhostDB, writer))
+        const fiber = yield* Effect.forkChild(Effect.provideService(Transactions.around(rename), GhostDB, writer))
         for (let step = 0; step < 20; step++) yield* Effect.all([settle, TestClock.adjust(50), settle, page])
         yield* Fiber.join(fiber)
         expect(yield* page).toBe("Bea")
@@ -157,7 +158,7 @@ describe("many removals", () => {
     Effect.gen(function* () {
       const client = Service.backendOf(yield* GhostDB)
       const silent: Backend = { ...client, delete: () => Effect.delay(Effect.die("silent"), client.context.deadline) }
-      const fiber = yield* Effect.fork(Removals.attempt({ backend: silent, kind: "entries", keys }))
+      const fiber = yield* Effect.forkChild(Removals.attempt({ backend: silent, kind: "entries", keys }))
       yield* Effect.all([settle, TestClock.adjust(client.context.deadline)])
       expect((yield* Fiber.join(fiber))?.keys).toEqual(keys)
     }))

@@ -23,7 +23,7 @@ test("lookup says why it has missed, and why its value is not stored", () =>
   Effect.gen(function* () {
     expect(yield* told("1")).toStrictEqual({ outcome: "miss", reason: "absent" })
     expect(yield* told("1")).toStrictEqual({ outcome: "hit" })
-    expect(yield* Effect.zipRight(pass(3_600_001), told("1"))).toStrictEqual({ outcome: "miss", reason: "expired" })
+    expect(yield* Effect.andThen(pass(3_600_001), told("1"))).toStrictEqual({ outcome: "miss", reason: "expired" })
     yield* GhostDB.expireTags(["names"])
     expect(yield* told("1", Effect.succeed("brief"))).toEqual({
       outcome: "miss",
@@ -62,7 +62,7 @@ test("an interrupted load and a common value of a tenant are counted, and a key 
     const common = GhostDB.store("common", Schema.String, { ttl: "1 hour", namespace: "common" })
     const { fiber } = yield* heldUp((row) => common.getOrElse("1", row))
     const next = yield* start(inA(common.getOrElse("1", names.getOrElse("1", Effect.succeed("Ann")))))
-    yield* Effect.all([Fiber.interrupt(fiber), Fiber.join(next)])
+    yield* Effect.all([Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)), Fiber.join(next)])
     const { hits, misses, missReasons, notStored } = (yield* statsOf("common"))!
     expect([hits, misses, missReasons, notStored]).toEqual([0, 2, { absent: 2 }, { interrupted: 1, inner: 1 }])
   }))

@@ -1,6 +1,7 @@
 /** The statistics by which users judge what their stores gain. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Layer, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Layer, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 
 const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
@@ -30,7 +31,7 @@ it.effect("each hit is credited with the mean time of one key, whatever the size
 it.effect("a hit is not credited with the time of a load that has failed", () =>
   Effect.gen(function* () {
     const read = prices.getOrElse("tea", Effect.as(TestClock.adjust(10), 1))
-    const failing = prices.getOrElse("coffee", Effect.zipRight(TestClock.adjust(2000), Effect.fail("timed out")))
+    const failing = prices.getOrElse("coffee", Effect.andThen(TestClock.adjust(2000), Effect.fail("timed out")))
     yield* Effect.all([read, Effect.flip(failing), read])
     expect(yield* stats).toMatchObject({ savedMillis: 10, loadMillis: 2010 })
   }).pipe(Effect.provide(GhostDBTest))

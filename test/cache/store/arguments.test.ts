@@ -1,6 +1,6 @@
 /** Which arguments of a cached function make its key, and what the log says of the others. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Either, Option, Schema } from "effect"
+import { Context, Effect, Result, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { todos, watch } from "../../near/local/todos.js"
@@ -35,7 +35,7 @@ describe.each(Object.entries({ memoize, query }))("%s", (_, define) => {
 
   test("warns when it is bound, without requiring the client", (logged) =>
     Effect.gen(function* () {
-      const bound = yield* Effect.zipRight(watched, define(list, Schema.Tuple(Schema.Number)).bound)
+      const bound = yield* Effect.andThen(watched, define(list, Schema.Tuple([Schema.Number])).bound)
       expect(yield* Effect.provideService(bound(7, 2), GhostDB, undefined as never)).toBe("7 undefined")
       expect(logged("args lacks")).toHaveLength(1)
     }))
@@ -43,7 +43,7 @@ describe.each(Object.entries({ memoize, query }))("%s", (_, define) => {
   test("does not warn after either remedy, nor of the index of forEach", (logged) =>
     Effect.gen(function* () {
       const wrapped = define((org) => list(org), Schema.Number)
-      expect(yield* Effect.zipRight(watched, Effect.forEach([7, 8], wrapped))).toEqual(["7 undefined", "8 undefined"])
+      expect(yield* Effect.andThen(watched, Effect.forEach([7, 8], wrapped))).toEqual(["7 undefined", "8 undefined"])
       expect(yield* define(list, withOptional(Schema.Number, Schema.Number))(7, 2)).toBe("7 2")
       expect(logged("GhostDB")).toEqual([])
     }))
@@ -55,7 +55,7 @@ describe("the args of memoize", () => {
     "a struct": [Schema.Struct({ id: Schema.Number }), [{ id: 7 }], '{"id":7}'],
     "a list that may be null": [Schema.NullOr(Schema.Array(Schema.Number)), [[7, 8]], "[7,8]"],
     "an option of a list": [Schema.Option(Schema.Array(Schema.Number)), [Option.none()], '{"_tag":"None"}'],
-    "a tuple of one": [Schema.Tuple(Schema.Number), [7], "[7]"],
+    "a tuple of one": [Schema.Tuple([Schema.Number]), [7], "[7]"],
     "an array": [Schema.Array(Schema.Number), [7, 8], "[7,8]"],
     "a tuple with a rest": [Schema.NonEmptyArray(Schema.Number), [7, 8], "[7,8]"]
   }
@@ -69,8 +69,8 @@ describe("the args of memoize", () => {
   }
 
   it("cannot wrap an array, which the compiler takes for several arguments", () => {
-    const [one, two] = [Schema.Tuple(Schema.Number), Schema.Tuple(Schema.Number, Schema.Number)]
-    for (const args of [Schema.Union(one, two), Schema.suspend(() => two)])
+    const [one, two] = [Schema.Tuple([Schema.Number]), Schema.Tuple([Schema.Number, Schema.Number])]
+    for (const args of [Schema.Union([one, two]), Schema.suspend(() => two)])
       expect(() => memoize(list, args)).toThrow("put it into a Schema.Tuple")
   })
 
@@ -95,16 +95,16 @@ describe("the args of memoize", () => {
         f.refresh("ann"),
         f.invalidating("ann")(Effect.void),
         GhostDB.expireTags(["ann"]),
-        GhostDB.deleteMany(Either.getOrThrow(rule.entriesOf('{"id":"ann"}')).keys)
+        GhostDB.deleteMany(Result.getOrThrow(rule.entriesOf('{"id":"ann"}')).keys)
       ]
-      expect(yield* Effect.forEach(writes, (write) => Effect.zipRight(write, f("ann")))).toEqual([..."123456"])
+      expect(yield* Effect.forEach(writes, (write) => Effect.andThen(write, f("ann")))).toEqual([..."123456"])
     }))
 })
 
 test("an audit names a user from the context, and a name that is used twice, as causes", () =>
   Effect.gen(function* () {
-    class User extends Context.Tag("User")<User, string>() {}
-    const own = GhostDB.memoize("own", () => Effect.map(User, String), { ...base, args: Schema.Tuple() })
+    class User extends Context.Service<User, string>()("User") {}
+    const own = GhostDB.memoize("own", () => Effect.map(User, String), { ...base, args: Schema.Tuple([]) })
     const reads = Effect.forEach(["ann", "bob"], (user) => Effect.provideService(own(), User, user))
     expect(defectOf(yield* Effect.exit(GhostDB.auditAll(reads)))).toMatch(
       /the current user, or two queries .* same name/

@@ -62,7 +62,7 @@ for (const [form, once] of Object.entries(forms)) {
       Effect.gen(function* () {
         for (const expire of [GhostDB.expireTags(once(keys)), store.expireTags(once(keys))]) {
           for (const _ of [1, 2]) {
-            yield* Effect.zipRight(store.putMany(entries), expire)
+            yield* Effect.andThen(store.putMany(entries), expire)
             expect((yield* store.getSomes(keys)).size).toBe(0)
           }
         }
@@ -98,7 +98,7 @@ it.effect("a collection is read anew in each run", () =>
 it.effect("an iterable that refuses a second reading serves one run", () =>
   Effect.gen(function* () {
     const readings = [keys.values()]
-    const stream = { [Symbol.iterator]: () => Option.getOrThrow(Option.fromNullable(readings.pop())) }
+    const stream = { [Symbol.iterator]: () => Option.getOrThrow(Option.fromNullishOr(readings.pop())) }
     expect([...(yield* GhostDB.deleteMany(stream)).keys()]).toEqual(keys)
   }).pipe(Effect.provide(GhostDBTest))
 )

@@ -1,7 +1,7 @@
 // Nothing here runs: the test is whether it compiles.
 // @effect-diagnostics floatingEffect:off
 import { expectTypeOf, it } from "@effect/vitest"
-import { type Effect, type Either, type Option, Schema } from "effect"
+import { type Effect, type Result, type Option, Schema } from "effect"
 import {
   type BoundStore,
   GhostDB,
@@ -29,9 +29,9 @@ it("reads fail only with the loader's errors", () => {
   expectTypeOf(users.request("1")).toEqualTypeOf<Read<Option.Option<User>>>()
   expectTypeOf(users.getSomes(["1"])).toEqualTypeOf<Read<ReadonlyMap<string, User>>>()
   expectTypeOf(users.getMany(["1"])).toEqualTypeOf<
-    Read<ReadonlyMap<string, Either.Either<Option.Option<User>, never>>>
+    Read<ReadonlyMap<string, Result.Result<Option.Option<User>, never>>>
   >()
-  const user = GhostDB.memoize("find", find, { args: Schema.Tuple(Schema.Number), schema: User, ttl: "1 hour" })
+  const user = GhostDB.memoize("find", find, { args: Schema.Tuple([Schema.Number]), schema: User, ttl: "1 hour" })
   expectTypeOf(user(1).pipe(GhostDB.withNamespace("a"), GhostDB.auditAll)).toEqualTypeOf<Read<User, "gone">>()
 })
 
@@ -57,7 +57,7 @@ it("a store has a short type", () => {
     failure: { schema: Schema.Literal("gone"), ttl: "1 minute" }
   })
   expectTypeOf(byNumber).toEqualTypeOf<NamedStore<User, number, "gone">>()
-  const user = GhostDB.memoize("find", find, { args: Schema.Tuple(Schema.Number), schema: User, ttl: "1 hour" })
+  const user = GhostDB.memoize("find", find, { args: Schema.Tuple([Schema.Number]), schema: User, ttl: "1 hour" })
   user satisfies Memoized<[id: number], User, "gone">
 })
 
@@ -90,7 +90,7 @@ it("the short types refuse other stores", () => {
 })
 
 it("memoize has neither key nor clearable", () => {
-  const options = { args: Schema.Tuple(Schema.Number), schema: User, ttl: "1 hour" } as const
+  const options = { args: Schema.Tuple([Schema.Number]), schema: User, ttl: "1 hour" } as const
   GhostDB.memoize("find", find, options)
   // @ts-expect-error The arguments are the key.
   GhostDB.memoize("find", find, { ...options, key: Schema.Number })

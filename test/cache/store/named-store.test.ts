@@ -29,8 +29,8 @@ describe("a load gives what a hit would", () => {
     refresh: users.refresh("1", load),
     "a load with a timeout": users.getOrElse("1", load, { timeout: { hard: "1 second" } }),
     "a transaction": Transactions.around(users.getOrElse("1", load)),
-    "an outage": Effect.zipRight(refuse("get"), users.getOrElse("1", load)),
-    memoize: GhostDB.memoize("find", (_: number) => load, { args: Schema.Tuple(Schema.Number), schema: User, ttl })(1)
+    "an outage": Effect.andThen(refuse("get"), users.getOrElse("1", load)),
+    memoize: GhostDB.memoize("find", (_: number) => load, { args: Schema.Tuple([Schema.Number]), schema: User, ttl })(1)
   }
   for (const [name, call] of Object.entries(calls))
     test(`in ${name}`, () => Effect.map(call, (user) => expect(user).toStrictEqual({ name: "Ann" })))
@@ -67,7 +67,7 @@ describe("a read does not fail", () => {
       expect(yield* lists.getOrElse({ page: 1.5 }, Effect.succeed(7))).toBe(7)
       expect(yield* lists.get({ page: 1.5 })).toEqual(Option.none())
       const half = GhostDB.memoize("half", (n: number) => Effect.succeed(n / 2), {
-        args: Schema.Tuple(Schema.Int),
+        args: Schema.Tuple([Schema.Int]),
         schema: Schema.Number,
         ttl
       })
@@ -119,9 +119,9 @@ describe("a node that hangs", () => {
     Effect.gen(function* () {
       yield* rows("cached")
       yield* (yield* TestCluster).inject("node-1", "hang")
-      const first = yield* Effect.fork(rows("loaded"))
+      const first = yield* Effect.forkChild(rows("loaded"))
       yield* pass(400)
-      expect(yield* Fiber.poll(first)).toEqual(Option.none())
+      expect(yield* Effect.sync(() => Option.fromNullishOr(first.pollUnsafe()))).toEqual(Option.none())
       yield* pass(100)
       const values = yield* Fiber.join(first)
       expect(new Set(values)).toEqual(new Set(["cached", "loaded"]))
@@ -134,11 +134,11 @@ describe("a node that hangs", () => {
       const { heal, inject, nodes } = yield* TestCluster
       yield* rows("cached")
       for (const node of nodes) yield* inject(node, "hang")
-      yield* Effect.zipRight(Effect.fork(rows("loaded")), pass(500))
+      yield* Effect.andThen(Effect.forkChild(rows("loaded")), pass(500))
       for (let step = 0; step < 60; step++) {
-        const read = yield* Effect.fork(text("1", "loaded"))
+        const read = yield* Effect.forkChild(text("1", "loaded"))
         yield* pass(200)
-        expect(Option.isSome(yield* Fiber.poll(read))).toBe(true)
+        expect(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(read.pollUnsafe())))).toBe(true)
       }
       yield* heal()
       for (let step = 0; step < 10; step++) yield* pass(500)
@@ -148,7 +148,7 @@ describe("a node that hangs", () => {
   test("is replaced by a fallback node, although no read waits for it", () =>
     Effect.gen(function* () {
       yield* (yield* TestCluster).inject("node-1", "hang")
-      yield* Effect.fork(rows("first"))
+      yield* Effect.forkChild(rows("first"))
       for (let step = 0; step < 10; step++) yield* pass(500)
       yield* rows("first")
       expect(new Set(yield* rows("second"))).toEqual(new Set(["first"]))
@@ -196,7 +196,7 @@ describe("lookup", () => {
       expect(yield* Effect.all([look("b"), look("b")], all)).toEqual([hit, hit])
       yield* pass(50_000)
       expect(yield* look("b")).toEqual(["a", "stale", 70, 0])
-      yield* Effect.zipRight(settle, pass(70_000))
+      yield* Effect.andThen(settle, pass(70_000))
       expect(yield* look("c", { timeout: { soft: "1 second" } })).toEqual(["c", "miss", 0, 60])
       expect(yield* Transactions.around(look("d"))).toEqual(["d", "miss", 0, null])
     }))
@@ -210,6 +210,6 @@ describe("lookup", () => {
   test("gives neither an age nor the time left for a plain JSON entry", () =>
     Effect.gen(function* () {
       const look = GhostDB.forSchema(Schema.String, { ttl }).lookup("1", Effect.succeed("a"))
-      expect(shown(yield* Effect.zipRight(look, look))).toEqual(["a", "hit", null, null])
+      expect(shown(yield* Effect.andThen(look, look))).toEqual(["a", "hit", null, null])
     }))
 })

@@ -1,6 +1,6 @@
 /** A write that stores nothing still removes the value that it was to replace. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Either, Option, Schema } from "effect"
+import { Effect, Result, Option, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import { inProcess } from "../../support/clusters.js"
@@ -22,7 +22,7 @@ for (const [why, value] of [
         ["2", value],
         ["3", "new"]
       ])
-      expect([...results.values()]).toEqual([Either.right("NOT_STORED"), Either.right("STORED")])
+      expect([...results.values()]).toEqual([Result.succeed("NOT_STORED"), Result.succeed("STORED")])
       expect(yield* posts.add("4", value)).toBe("NOT_STORED")
       expect(Object.fromEntries(yield* posts.getSomes(["1", "2", "3", "4"]))).toEqual({ 3: "new", 4: "old" })
     }).pipe(Effect.provide(cluster))

@@ -1,6 +1,7 @@
 /** What a store does on every server, beyond reading and writing. */
 import { describe, expect, layer as withLayer } from "@effect/vitest"
-import { Effect, Fiber, HashMap, type Layer, Metric, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, HashMap, type Layer, Metric, Option, Schema, Latch, Clock } from "effect"
 import { ClientMetrics, GhostDB } from "effect-ghostdb"
 import { counter } from "../../support/cache.js"
 
@@ -21,8 +22,8 @@ const table = () => {
 
 /** An effect that gives its value when it is let go. */
 const held = <A>(value: A) =>
-  Effect.map(Effect.all([Effect.makeLatch(false), Effect.makeLatch(false)]), ([begun, gate]) => ({
-    effect: Effect.as(Effect.zipRight(begun.open, gate.await), value),
+  Effect.map(Effect.all([Latch.make(false), Latch.make(false)]), ([begun, gate]) => ({
+    effect: Effect.as(Effect.andThen(begun.open, gate.await), value),
     begun: begun.await,
     letGo: gate.open
   }))
@@ -85,15 +86,15 @@ const contract = <E>(
           store.clear,
           store.get("a")
         ])
-        const clock = yield* Effect.clock
-        const results = yield* Effect.promise(() => Effect.runPromise(Effect.withClock(enter(alone), clock)))
+        const clock = yield* Clock.Clock
+        const results = yield* Effect.promise(() => Effect.runPromise(Effect.provideService(enter(alone), Clock.Clock, clock)))
         const [some, none] = [Option.some(1), Option.none()]
         expect(results).toEqual([1, some, undefined, none, "STORED", new Map([["a", 2]]), undefined, none])
       }))
 
     test("no key of a schema is refused, and no two meet", () =>
       Effect.gen(function* () {
-        const key = Schema.Union(Schema.String, Schema.Null, Schema.Array(Schema.NullOr(Schema.Number)))
+        const key = Schema.Union([Schema.String, Schema.Null, Schema.Array(Schema.NullOr(Schema.Number))])
         const store = make(Schema.Number, { key, ttl: 60 })
         const keys = [
           "",
@@ -192,7 +193,7 @@ const contract = <E>(
         test("is not made fresh by a load from before", () =>
           Effect.gen(function* () {
             const [{ end, store }, old] = [pages(), yield* held(0)]
-            const loading = yield* Effect.fork(store.getOrElse("a", old.effect))
+            const loading = yield* Effect.forkChild(store.getOrElse("a", old.effect))
             yield* Effect.all([old.begun, end(true), old.letGo, Fiber.join(loading)])
             expect(yield* store.get("a")).toEqual(Option.none())
           }))
@@ -253,7 +254,7 @@ const contract = <E>(
     test("a cached function has delete and refresh for the same arguments", () =>
       Effect.gen(function* () {
         const source = yield* counter
-        const args = Schema.Tuple(Schema.String, Schema.Record({ key: Schema.String, value: Schema.Number }))
+        const args = Schema.Tuple([Schema.String, Schema.Record(Schema.String, Schema.Number)])
         const rate = yield* makeFunction(() => source.effect, { ...exact(), args, schema: Schema.Number }).bound
         const [one, same] = [rate("a", { x: 1, y: 2 }), rate("a", { y: 2, x: 1 })]
         expect(yield* Effect.all([one, same, rate("a", {})])).toEqual([1, 1, 2])

@@ -1,19 +1,9 @@
 // Nothing here runs: the test is whether it compiles.
 // @effect-diagnostics floatingEffect:off
-import type { Persistence } from "@effect/experimental"
-import type { KeyValueStore } from "@effect/platform"
+import * as Requests from "../../support/Requests.js"
+import type { Persistence, KeyValueStore } from "effect/persistence"
+import { Context, Effect, type Result, type Layer, Option, Request, Schema, SchemaGetter } from "effect"
 import { describe, expectTypeOf, it } from "@effect/vitest"
-import {
-  Context,
-  Effect,
-  type Either,
-  type Layer,
-  Option,
-  type ParseResult,
-  Request,
-  RequestResolver,
-  Schema
-} from "effect"
 import {
   type DeleteResult,
   type GetOrElseOptions,
@@ -32,14 +22,14 @@ import * as GhostDBPersistence from "effect-ghostdb/Persistence"
 
 class User extends Schema.Class<User>("User")({ id: Schema.Number, name: Schema.optional(Schema.String) }) {}
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}) {}
-class Database extends Context.Tag("Database")<Database, unknown>() {}
-class Cipher extends Context.Tag("Cipher")<Cipher, unknown>() {}
-const Secret = Schema.transformOrFail(Schema.String, Schema.Number, {
-  decode: (text) => Effect.as(Cipher, text.length),
-  encode: (count) => Effect.as(Cipher, "x".repeat(count))
-})
+class Database extends Context.Service<Database, unknown>()("Database") {}
+class Cipher extends Context.Service<Cipher, unknown>()("Cipher") {}
+const Secret = Schema.String.pipe(Schema.decodeTo(Schema.Number, {
+  decode: SchemaGetter.transformEffect((text) => Effect.as(Cipher, text.length)),
+  encode: SchemaGetter.transformEffect((count) => Effect.as(Cipher, "x".repeat(count)))
+}))
 
-type ParseError = ParseResult.ParseError
+type ParseError = Schema.SchemaError
 declare const fetchUser: Effect.Effect<User, NotFound | "down", Database>
 
 describe("a store", () => {
@@ -153,22 +143,22 @@ describe("a store", () => {
   })
 
   it("the encoded side of a schema must be JSON", () => {
-    GhostDB.forSchema(Schema.Struct({ at: Schema.Date, tags: Schema.Array(Schema.NullOr(Schema.String)) }))
+    GhostDB.forSchema(Schema.Struct({ at: Schema.DateFromString, tags: Schema.Array(Schema.NullOr(Schema.String)) }))
     GhostDB.forSchema(Schema.Struct({ a: Schema.optional(Schema.Struct({ b: Schema.optional(Schema.Number) })) }))
-    GhostDB.forSchema(Schema.Union(User, Schema.Tuple(Schema.Literal("none"), Schema.Number)))
+    GhostDB.forSchema(Schema.Union([User, Schema.Tuple([Schema.Literal("none"), Schema.Number])]))
     GhostDB.forSchema(Schema.Option(User))
-    GhostDB.forSchema(Schema.ReadonlyMap({ key: Schema.String, value: User }))
-    GhostDB.forSchema(Schema.Record({ key: Schema.String, value: Schema.Boolean }))
+    GhostDB.forSchema(Schema.ReadonlyMap(Schema.String, User))
+    GhostDB.forSchema(Schema.Record(Schema.String, Schema.Boolean))
     interface Tree {
       readonly children: ReadonlyArray<Tree>
     }
-    const Tree: Schema.Schema<Tree> = Schema.Struct({ children: Schema.Array(Schema.suspend(() => Tree)) })
+    const Tree: Schema.Codec<Tree> = Schema.Struct({ children: Schema.Array(Schema.suspend(() => Tree)) })
     GhostDB.forSchema(Tree)
   })
 
   it("a schema may encode to what a driver returns", () => {
-    GhostDB.forSchema(Schema.Struct({ at: Schema.DateFromSelf }), { key: Schema.DateFromSelf })
-    GhostDB.forSchema(Schema.Record({ key: Schema.String, value: Schema.BigIntFromSelf }))
+    GhostDB.forSchema(Schema.Struct({ at: Schema.Date }), { key: Schema.Date })
+    GhostDB.forSchema(Schema.Record(Schema.String, Schema.BigInt))
     GhostDB.forSchema(Schema.UndefinedOr(Schema.String))
     GhostDB.forSchema(Schema.Array(Schema.UndefinedOr(Schema.String)))
     GhostDB.forSchema(Schema.Struct({ a: Schema.UndefinedOr(Schema.String) }))
@@ -176,8 +166,8 @@ describe("a store", () => {
       readonly at: Date
       readonly replies: ReadonlyArray<Reply>
     }
-    const Reply: Schema.Schema<Reply> = Schema.Struct({
-      at: Schema.DateFromSelf,
+    const Reply: Schema.Codec<Reply> = Schema.Struct({
+      at: Schema.Date,
       replies: Schema.Array(Schema.suspend(() => Reply))
     })
     GhostDB.forSchema(Reply)
@@ -185,15 +175,15 @@ describe("a store", () => {
 
   it("otherwise a schema has to encode to JSON by itself", () => {
     // @ts-expect-error the encoded side of the schema must be JSON
-    GhostDB.forSchema(Schema.Struct({ at: Schema.DateFromSelf, link: Schema.instanceOf(URL) }))
+    GhostDB.forSchema(Schema.Struct({ at: Schema.Date, link: Schema.instanceOf(URL) }))
     // @ts-expect-error
     GhostDB.forSchema(Schema.declare(Buffer.isBuffer))
     // @ts-expect-error
     GhostDB.forSchema(Schema.instanceOf(Int8Array))
     // @ts-expect-error
-    GhostDB.forSchema(Schema.OptionFromSelf(Schema.DateFromSelf))
+    GhostDB.forSchema(Schema.Option(Schema.Date))
     // @ts-expect-error
-    GhostDB.forSchema(Schema.ReadonlySetFromSelf(Schema.BigIntFromSelf))
+    GhostDB.forSchema(Schema.ReadonlySet(Schema.BigInt))
     // @ts-expect-error
     GhostDB.forSchema(Schema.Void)
     // @ts-expect-error
@@ -263,7 +253,7 @@ describe("a store of a Schema.Class", () => {
     structs.putMany([["1", { id: 1 }]])
     // @ts-expect-error no such member
     structs.put("1", { id: 1, nam: "Ada" })
-    const dates = GhostDB.forSchema(Schema.Date)
+    const dates = GhostDB.forSchema(Schema.DateFromString)
     dates.put("1", new Date())
   })
 
@@ -277,13 +267,13 @@ describe("a store of a Schema.Class", () => {
 
 describe("functions that are generic in the schema", () => {
   it("require JsonEncoded, and pass it on", () => {
-    const storeOf = <A, I>(schema: Schema.Schema<A, I> & JsonEncoded<I>, prefix: string) =>
+    const storeOf = <A, I>(schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>, prefix: string) =>
       GhostDB.forSchema(schema, { prefix, ttl: "5 minutes" })
     expectTypeOf(storeOf(User, "u:").get("1")).toEqualTypeOf<
       Effect.Effect<Option.Option<User>, NoMoreServers | KeyError | ParseError, GhostDB>
     >()
     const remember = <A, I, E, R>(
-      schema: Schema.Schema<A, I> & JsonEncoded<I>,
+      schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>,
       effect: Effect.Effect<A, E, R>,
       options?: GetOrElseOptions<A, "server">
     ) => GhostDB.forSchema(schema, { onDecodeError: "miss" }).getOrElse("1", effect, options)
@@ -293,7 +283,7 @@ describe("functions that are generic in the schema", () => {
   })
 
   it("refuse a schema that has to encode to JSON by itself, and does not", () => {
-    const storeOf = <A, I>(schema: Schema.Schema<A, I> & JsonEncoded<I>, prefix: string) =>
+    const storeOf = <A, I>(schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>, prefix: string) =>
       GhostDB.forSchema(schema, { prefix })
     // @ts-expect-error the encoded side must be JSON
     storeOf(Schema.instanceOf(URL), "d:")
@@ -302,7 +292,7 @@ describe("functions that are generic in the schema", () => {
 
 describe("many keys", () => {
   it("each key has its result, or its error", () => {
-    type Results<A, E> = ReadonlyMap<string, Either.Either<A, E>>
+    type Results<A, E> = ReadonlyMap<string, Result.Result<A, E>>
     expectTypeOf(GhostDB.getMany(["a"])).toEqualTypeOf<
       Effect.Effect<Results<Option.Option<Json>, NoMoreServers | KeyError>, never, GhostDB>
     >()
@@ -337,8 +327,8 @@ describe("many keys", () => {
 
 describe("what builds on the cache", () => {
   it("Resolver.cached keeps the request's types", () => {
-    class NameOf extends Request.TaggedClass("NameOf")<string, NotFound, { readonly id: number }> {}
-    const resolver = RequestResolver.fromEffect((_: NameOf) => Effect.succeed("name"))
+    class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: number }, string, NotFound> {}
+    const resolver = Requests.fromEffect((_: NameOf) => Effect.succeed("name"))
     const names = GhostDB.forSchema(Schema.String)
     const cached = Resolver.cached(resolver, { store: names, key: ({ id }) => String(id) })
     expectTypeOf(Effect.request(new NameOf({ id: 1 }), cached)).toEqualTypeOf<
@@ -356,7 +346,7 @@ describe("what builds on the cache", () => {
       Layer.Layer<Persistence.BackingPersistence, never, GhostDB>
     >()
     expectTypeOf(GhostDBPersistence.layerResult({ prefix: "a" })).toEqualTypeOf<
-      Layer.Layer<Persistence.ResultPersistence, never, GhostDB>
+      Layer.Layer<Persistence.Persistence, never, GhostDB>
     >()
     expectTypeOf(NearCache.layer({ capacity: 1, ttl: 1 })).toEqualTypeOf<
       Layer.Layer<GhostDB | NearCache, never, GhostDB>

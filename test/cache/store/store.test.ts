@@ -1,5 +1,7 @@
 import { describe, expect, layer as withLayer } from "@effect/vitest"
-import { Clock, Duration, Effect, Either, Exit, Option, Request, RequestResolver, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import * as Requests from "../../support/Requests.js"
+import { Clock, Duration, Effect, Result, Exit, Option, Request, Schema } from "effect"
 import { GhostDB, KeyError, Resolver } from "effect-ghostdb"
 import { observedOnRedis } from "../../redis/observed.js"
 import { inMemory, Nodes, observedOverHttp } from "../../support/clusters.js"
@@ -8,7 +10,7 @@ import { defectOf } from "../../support/exits.js"
 class User extends Schema.Class<User>("User")({
   id: Schema.Number,
   name: Schema.optional(Schema.String),
-  born: Schema.Date,
+  born: Schema.DateFromString,
   boss: Schema.OptionFromNullOr(Schema.Number)
 }) {}
 
@@ -21,11 +23,8 @@ const lone = "a\ud800"
 interface Nested {
   readonly next: Nested | number
 }
-const Nested: Schema.Schema<Nested> = Schema.Struct({
-  next: Schema.Union(
-    Schema.Number,
-    Schema.suspend(() => Nested)
-  )
+const Nested: Schema.Codec<Nested> = Schema.Struct({
+  next: Schema.Union([Schema.Number, Schema.suspend(() => Nested)])
 })
 const nested = (depth: number): string => `${'{"next":'.repeat(depth)}1${"}".repeat(depth)}`
 
@@ -115,9 +114,9 @@ for (const [name, layer, isSkipped] of [
           const strict = GhostDB.forSchema(User, { prefix: "old:" })
           const lenient = GhostDB.forSchema(User, { prefix: "old:", onDecodeError: "miss" })
           const error = yield* Effect.flip(strict.get("1"))
-          expect(error._tag).toBe("ParseError")
+          expect(error._tag).toBe("SchemaError")
           expect(error.message).toContain("id")
-          expect((yield* Effect.flip(strict.getOrElse("1", Effect.succeed(ada))))._tag).toBe("ParseError")
+          expect((yield* Effect.flip(strict.getOrElse("1", Effect.succeed(ada))))._tag).toBe("SchemaError")
           expect(yield* lenient.get("1")).toEqual(Option.none())
           expect(yield* lenient.getOrElse("1", Effect.succeed(ada))).toEqual(ada)
           expect(yield* strict.get("1")).toEqual(Option.some(ada))
@@ -132,7 +131,7 @@ for (const [name, layer, isSkipped] of [
           expect(yield* GhostDB.forSchema(User, { prefix: "python:" }).get("1")).toEqual(Option.some(user))
           // It has no envelope, so an exact store does not recognise it as its own.
           const exact = { prefix: "python:", expiry: "exact" } as const
-          expect((yield* Effect.flip(GhostDB.forSchema(User, exact).get("1")))._tag).toBe("ParseError")
+          expect((yield* Effect.flip(GhostDB.forSchema(User, exact).get("1")))._tag).toBe("SchemaError")
           const lenient = GhostDB.forSchema(User, { ...exact, onDecodeError: "miss" })
           expect(yield* lenient.get("1")).toEqual(Option.none())
         })
@@ -142,30 +141,30 @@ for (const [name, layer, isSkipped] of [
         Effect.gen(function* () {
           const nodes = yield* Nodes
           const read = <A, E, R>({ get }: { get: (key: string) => Effect.Effect<A, E, R> }, json: string) =>
-            Effect.zipRight(nodes.write("hostile", json), Effect.either(get("hostile")))
+            Effect.andThen(nodes.write("hostile", json), Effect.result(get("hostile")))
 
           const Roles = Schema.Struct({ admin: Schema.optional(Schema.Boolean) })
-          const Record = Schema.Record({ key: Schema.String, value: Roles })
+          const Record = Schema.Record(Schema.String, Roles)
           const polluted = '{"__proto__": {"admin": true}, "x": {"__proto__": {"admin": true}}, "constructor": {}}'
-          const record = Option.getOrThrow(Either.getOrThrow(yield* read(GhostDB.forSchema(Record), polluted)))
+          const record = Option.getOrThrow(Result.getOrThrow(yield* read(GhostDB.forSchema(Record), polluted)))
           expect(Object.getPrototypeOf(record)).toBe(Object.prototype)
           expect(Object.keys(record).sort()).toEqual(["constructor", "x"])
           expect(record.x?.admin).toBeUndefined()
           expect(record.admin).toBeUndefined()
-          const struct = Option.getOrThrow(Either.getOrThrow(yield* read(GhostDB.forSchema(Roles), polluted)))
+          const struct = Option.getOrThrow(Result.getOrThrow(yield* read(GhostDB.forSchema(Roles), polluted)))
           expect(struct.admin).toBeUndefined()
           expect(({} as { admin?: unknown }).admin).toBeUndefined()
 
           expect(yield* read(GhostDB.forSchema(Nested), nested(100))).toEqual(
-            Either.right(Option.some(JSON.parse(nested(100))))
+            Result.succeed(Option.some(JSON.parse(nested(100))))
           )
           const tooDeep = yield* read(GhostDB.forSchema(Nested), nested(1500))
-          expect(Either.isLeft(tooDeep) && tooDeep.left.message).toMatch(/nested more than 512 levels/)
+          expect(Result.isFailure(tooDeep) && tooDeep.failure.message).toMatch(/nested more than 512 levels/)
 
           expect(yield* read(GhostDB.forSchema(Schema.Number), "12345678901234567890")).toEqual(
-            Either.right(Option.some(Number("12345678901234567890")))
+            Result.succeed(Option.some(Number("12345678901234567890")))
           )
-          expect(Either.isLeft(yield* read(GhostDB.forSchema(Schema.Finite), "1e400"))).toBe(true)
+          expect(Result.isFailure(yield* read(GhostDB.forSchema(Schema.Finite), "1e400"))).toBe(true)
         })
       )
 
@@ -185,7 +184,7 @@ for (const [name, layer, isSkipped] of [
             yield* nodes.write("envelope", json)
             const strict = GhostDB.forSchema(Schema.Number, { expiry: "exact" })
             const lenient = GhostDB.forSchema(Schema.Number, { expiry: "exact", onDecodeError: "miss" })
-            expect((yield* Effect.flip(strict.get("envelope")))._tag, json).toBe("ParseError")
+            expect((yield* Effect.flip(strict.get("envelope")))._tag, json).toBe("SchemaError")
             expect(yield* lenient.get("envelope")).toEqual(Option.none())
             expect(yield* lenient.add("envelope", 1)).toBe("NOT_STORED")
           }
@@ -198,7 +197,7 @@ for (const [name, layer, isSkipped] of [
       it.effect("getMany, putMany and deleteMany return a result for each key, and request each key once", () =>
         Effect.gen(function* () {
           const nodes = yield* Nodes
-          const error = (prefix = "") => Either.left(new KeyError({ key: `${prefix}${lone}`, reason: "NotWellFormed" }))
+          const error = (prefix = "") => Result.fail(new KeyError({ key: `${prefix}${lone}`, reason: "NotWellFormed" }))
           const before = yield* nodes.counts
 
           const stored = yield* GhostDB.putMany(
@@ -211,27 +210,27 @@ for (const [name, layer, isSkipped] of [
             { ttl: 60 }
           )
           expect([...stored]).toEqual([
-            ["m:1", Either.right("STORED")],
-            ["m:2", Either.right("STORED")],
+            ["m:1", Result.succeed("STORED")],
+            ["m:2", Result.succeed("STORED")],
             [lone, error()]
           ])
           const found = yield* GhostDB.getMany(["m:2", "m:1", "m:3", lone, "m:1"])
           expect([...found]).toEqual([
-            ["m:2", Either.right(Option.some({ two: 2 }))],
-            ["m:1", Either.right(Option.some(1))],
-            ["m:3", Either.right(Option.none())],
+            ["m:2", Result.succeed(Option.some({ two: 2 }))],
+            ["m:1", Result.succeed(Option.some(1))],
+            ["m:3", Result.succeed(Option.none())],
             [lone, error()]
           ])
           const removed = yield* GhostDB.deleteMany(new Set(["m:1", "m:3", lone]))
           expect([...removed]).toEqual([
-            ["m:1", Either.right("REMOVED")],
-            ["m:3", Either.right("NOT_FOUND")],
+            ["m:1", Result.succeed("REMOVED")],
+            ["m:3", Result.succeed("NOT_FOUND")],
             [lone, error()]
           ])
           const { delete: deletes, get, put } = yield* nodes.counts
           expect([get - before.get, put - before.put, deletes - before.delete]).toEqual([3, 2, 2])
 
-          const numbers = GhostDB.forSchema(Schema.NonNegative, { prefix: "m:" })
+          const numbers = GhostDB.forSchema(Schema.Number.check(Schema.isGreaterThanOrEqualTo(0)), { prefix: "m:" })
           const results = yield* numbers.putMany(
             new Map([
               ["a", 1],
@@ -240,15 +239,15 @@ for (const [name, layer, isSkipped] of [
             ])
           )
           expect([...results.keys()]).toEqual(["a", "b", lone])
-          expect(results.get("a")).toEqual(Either.right("STORED"))
-          expect(Option.map(Either.getLeft(results.get("b")!), ({ _tag }) => _tag)).toEqual(Option.some("ParseError"))
+          expect(results.get("a")).toEqual(Result.succeed("STORED"))
+          expect(Option.map(Result.getFailure(results.get("b")!), ({ _tag }) => _tag)).toEqual(Option.some("SchemaError"))
           expect(results.get(lone)).toEqual(error("m:"))
           const values = yield* numbers.getMany(["a", "2"])
-          expect(values.get("a")).toEqual(Either.right(Option.some(1)))
-          expect(Option.map(Either.getLeft(values.get("2")!), ({ _tag }) => _tag)).toEqual(Option.some("ParseError"))
+          expect(values.get("a")).toEqual(Result.succeed(Option.some(1)))
+          expect(Option.map(Result.getFailure(values.get("2")!), ({ _tag }) => _tag)).toEqual(Option.some("SchemaError"))
           expect([...(yield* numbers.deleteMany(["a", "b"]))]).toEqual([
-            ["a", Either.right("REMOVED")],
-            ["b", Either.right("NOT_FOUND")]
+            ["a", Result.succeed("REMOVED")],
+            ["b", Result.succeed("NOT_FOUND")]
           ])
         })
       )
@@ -262,14 +261,14 @@ for (const [name, layer, isSkipped] of [
           yield* numbers.put("a", 1)
           const before = yield* nodes.counts
           const keys = ["a", "b", "a", "a", "b"]
-          const found = yield* Effect.forEach(keys, letters.request, { batching: true })
+          const found = yield* Effect.forEach(keys, letters.request, { concurrency: "unbounded" })
           expect(found).toEqual(keys.map((key) => (key === "a" ? Option.some("A") : Option.none())))
           expect((yield* nodes.counts).get - before.get).toBe(2)
 
-          const cached = Effect.all([letters.request("a"), numbers.request("a")]).pipe(Effect.withRequestCaching(true))
+          const cached = Effect.all([letters.request("a"), numbers.request("a")]).pipe((self) => self)
           expect(yield* cached).toEqual([Option.some("A"), Option.some(1)])
-          expect(yield* Effect.either(Effect.forEach([lone], letters.request, { batching: true }))).toEqual(
-            Either.left(new KeyError({ key: `request:${lone}`, reason: "NotWellFormed" }))
+          expect(yield* Effect.result(Effect.forEach([lone], letters.request, { concurrency: "unbounded" }))).toEqual(
+            Result.fail(new KeyError({ key: `request:${lone}`, reason: "NotWellFormed" }))
           )
         })
       )
@@ -277,43 +276,40 @@ for (const [name, layer, isSkipped] of [
       it.effect("Resolver.cached passes on what is not stored to its resolver, in one batch", () =>
         Effect.gen(function* () {
           const nodes = yield* Nodes
-          class NameOf extends Request.TaggedClass("NameOf")<string, "unknown", { readonly id: number }> {}
+          class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: number }, string, "unknown"> {}
           const batches: Array<ReadonlyArray<number>> = []
-          const database = RequestResolver.makeBatched((requests: ReadonlyArray<NameOf>) => {
+          const database = Requests.makeBatched((requests: ReadonlyArray<NameOf>) => {
             batches.push(requests.map(({ id }) => id))
             return Effect.forEach(
               requests,
               (request) =>
-                Request.complete(
-                  request,
-                  request.id < 0 ? Exit.fail("unknown" as const) : Exit.succeed(`name ${request.id}`)
-                ),
+                Requests.complete(request, request.id < 0 ? Exit.fail("unknown" as const) : Exit.succeed(`name ${request.id}`)),
               { discard: true }
             )
           })
           const names = GhostDB.forSchema(Schema.String, { prefix: "name:" })
           const resolver = Resolver.cached(database, { store: names, key: ({ id }) => String(id), ttl: 60 })
-          const nameOf = (id: number) => Effect.either(Effect.request(new NameOf({ id }), resolver))
-          const all = (ids: ReadonlyArray<number>) => Effect.forEach(ids, nameOf, { batching: true })
+          const nameOf = (id: number) => Effect.result(Effect.request(new NameOf({ id }), resolver))
+          const all = (ids: ReadonlyArray<number>) => Effect.forEach(ids, nameOf, { concurrency: "unbounded" })
 
           yield* names.put("2", "stored")
           const before = yield* nodes.counts
           expect(yield* all([1, 2, 3, 1, -1, 3])).toEqual([
-            Either.right("name 1"),
-            Either.right("stored"),
-            Either.right("name 3"),
-            Either.right("name 1"),
-            Either.left("unknown"),
-            Either.right("name 3")
+            Result.succeed("name 1"),
+            Result.succeed("stored"),
+            Result.succeed("name 3"),
+            Result.succeed("name 1"),
+            Result.fail("unknown"),
+            Result.succeed("name 3")
           ])
           expect(batches).toEqual([[1, 3, -1]])
           const after = yield* nodes.counts
           expect([after.get - before.get, after.put - before.put]).toEqual([4, 2])
 
           expect(yield* all([3, 1, -1])).toEqual([
-            Either.right("name 3"),
-            Either.right("name 1"),
-            Either.left("unknown")
+            Result.succeed("name 3"),
+            Result.succeed("name 1"),
+            Result.fail("unknown")
           ])
           expect(batches).toEqual([[1, 3, -1], [-1]])
           yield* (yield* Nodes).pass("61 seconds")
@@ -330,19 +326,19 @@ describe("Store: an outage", () => {
     it.effect("each key fails with NoMoreServers; requests are answered by the resolver behind the cache", () =>
       Effect.gen(function* () {
         const nodes = yield* Nodes
-        class Double extends Request.TaggedClass("Double")<number, never, { readonly of: number }> {}
-        const database = RequestResolver.fromFunction((request: Double) => request.of * 2)
+        class Double extends Request.TaggedClass("Double")<{ readonly of: number }, number, never> {}
+        const database = Requests.fromFunction((request: Double) => request.of * 2)
         const numbers = GhostDB.forSchema(Schema.Number, { prefix: "double:" })
         const resolver = Resolver.cached(database, { store: numbers, key: (request) => String(request.of) })
         const double = (of: number) => Effect.request(new Double({ of }), resolver)
 
         yield* nodes.stop
         const results = yield* numbers.getMany(["1", "2"])
-        expect([...results.values()].map(Either.mapLeft(({ _tag }) => _tag))).toEqual([
-          Either.left("NoMoreServers"),
-          Either.left("NoMoreServers")
+        expect([...results.values()].map(Result.mapError(({ _tag }) => _tag))).toEqual([
+          Result.fail("NoMoreServers"),
+          Result.fail("NoMoreServers")
         ])
-        expect(yield* Effect.forEach([1, 2], double, { batching: true })).toEqual([2, 4])
+        expect(yield* Effect.forEach([1, 2], double, { concurrency: "unbounded" })).toEqual([2, 4])
         yield* nodes.start
         yield* TestClock.adjust("1 minute")
         expect(yield* numbers.get("1")).toEqual(Option.none())

@@ -3,7 +3,9 @@
  * cells of the first table list the second ways that break the rule.
  */
 import { describe } from "@effect/vitest"
-import { Context, Effect, Layer, Option, Request, RequestResolver, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import * as Requests from "../../support/Requests.js"
+import { Context, Effect, Layer, Option, Request, Schema } from "effect"
 import { GhostDB, type GhostDBService, Resolver, type TestCluster } from "effect-ghostdb"
 import { all, valueOrError } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -154,7 +156,7 @@ describe("a page and its part that are read through different services", () => {
 })
 
 describe("loads of different stores that share the body of a resolver", () => {
-  class Ask extends Request.TaggedClass("Ask")<string, never, { readonly key: string }> {}
+  class Ask extends Request.TaggedClass("Ask")<{ readonly key: string }, string, never> {}
 
   /** Each store, with the namespace of a caller whose `expireTags` must end its entries, if they have tags. */
   const stores = {
@@ -175,17 +177,16 @@ describe("loads of different stores that share the body of a resolver", () => {
         Effect.gen(function* () {
           const [tag, db] = [name.replaceAll(" ", "-"), yield* GhostDB]
           const resolver = Resolver.forCallers(
-            RequestResolver.makeBatched((batch: ReadonlyArray<Ask>) =>
-              Effect.zipRight(
+            Requests.makeBatched((batch: ReadonlyArray<Ask>) =>
+              Effect.andThen(
                 inProcess(db)(body(tag)),
-                Effect.forEach(batch, (request) => Request.succeed(request, "page"), { discard: true })
-              )
-            )
+                Effect.forEach(batch, (request) => Requests.succeed(request, "page"), { discard: true })
+              ))
           )
           const both = [first, stores[name]].map((one, at) => ({ ...one, one, key: `${tag} ${at}` }))
           const load = (key: string) => Effect.request(new Ask({ key }), resolver)
           yield* inA(
-            Effect.forEach(both, ({ key, store }) => store.getOrElse(key, load(key)), { ...all, batching: true })
+            Effect.forEach(both, ({ key, store }) => store.getOrElse(key, load(key)), { ...all, concurrency: "unbounded" })
           )
           const cached = ({ key, store }: (typeof both)[number]) => Effect.map(inA(store.get(key)), Option.isSome)
           const judged = both.filter(({ one }) => some.some((name) => stores[name] === one))
@@ -193,7 +194,7 @@ describe("loads of different stores that share the body of a resolver", () => {
           // The other tenant comes first, because the own one ends all entries.
           const after = yield* Effect.forEach(
             judged.toSorted((one) => (one.by === inB ? -1 : 1)),
-            (one) => Effect.zipRight(Effect.all([tick, (one.by ?? inA)(expire(tag))]), cached(one))
+            (one) => Effect.andThen(Effect.all([tick, (one.by ?? inA)(expire(tag))]), cached(one))
           )
           return before.includes(false) || after.includes(true)
         })

@@ -4,7 +4,8 @@
  * second load only if it has failed the lookup as a whole.
  */
 import { describe } from "@effect/vitest"
-import { Effect, type Scope, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, type Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { inProcess } from "../../support/clusters.js"
 import { busy, tapped } from "../../support/tapped.js"
@@ -64,9 +65,9 @@ const readsAfter =
           yield* elsewhere(Effect.all([GhostDB.flush, past]))
           const { fill, read } = yield* way(options)
           left = spared
-          const first = yield* read(Effect.as(Effect.zipRight(heal, duringLoad), "1"))
+          const first = yield* read(Effect.as(Effect.andThen(heal, duringLoad), "1"))
           yield* Effect.all([heal, GhostDB.awaitIdle])
-          const later = [yield* fill("2"), yield* read("3"), yield* Effect.zipRight(end, elsewhere(other.fill("4")))]
+          const later = [yield* fill("2"), yield* read("3"), yield* Effect.andThen(end, elsewhere(other.fill("4")))]
           return [first, ...later].join(" ")
         })
       // The client learns the key's tags, so that it can guess them.

@@ -1,6 +1,6 @@
 /** Loads of one key that overlap with each other and with writes. The columns are the ways to read. */
 import { describe } from "@effect/vitest"
-import { Effect, Fiber, Option } from "effect"
+import { Effect, Fiber, Option, Latch } from "effect"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -51,7 +51,7 @@ describe("on servers without fences, where only the client keeps a load from und
           Effect.gen(function* () {
             yield* Effect.all([reader.store.put(reader.key, "earlier"), pass(hour + 1)])
             const { finish } = yield* heldUp(reader.read)
-            return yield* Effect.zipRight(Effect.all([write, finish, GhostDB.awaitIdle]), reader.cached)
+            return yield* Effect.andThen(Effect.all([write, finish, GhostDB.awaitIdle]), reader.cached)
           }).pipe(here)
         )
       })
@@ -66,7 +66,7 @@ describe("on servers without fences, where only the client keeps a load from und
         const [{ cached, key, read, store }, db] = [yield* way(), yield* GhostDB]
         const tenant = ofTenant(db, "a")
         // This wrapper leaves the entry where it is, although its reads reach another key too.
-        const switched: GhostDBService = { ...db, get: (key) => Effect.zipRight(db.get("switch"), db.get(key)) }
+        const switched: GhostDBService = { ...db, get: (key) => Effect.andThen(db.get("switch"), db.get(key)) }
         const pairs = [
           [tenant, tenant],
           [db, switched],
@@ -74,7 +74,7 @@ describe("on servers without fences, where only the client keeps a load from und
         ] as const
         return yield* Effect.forEach(pairs, ([loader, writer]) =>
           Effect.gen(function* () {
-            const { finish } = yield* Effect.zipRight(GhostDB.flush, inProcess(loader)(heldUp(read)))
+            const { finish } = yield* Effect.andThen(GhostDB.flush, inProcess(loader)(heldUp(read)))
             yield* Effect.all([inProcess(writer)(store.refresh(key, Effect.succeed("new"))), finish])
             return yield* inProcess(loader)(cached)
           })
@@ -143,16 +143,16 @@ describe("a second caller, whose lookup has missed", () => {
       (way) =>
         Effect.gen(function* () {
           const { read } = yield* way()
-          const [reply, gate] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+          const [reply, gate] = [yield* Latch.make(), yield* Latch.make()]
           const at = (reached: typeof step) => (reached === step ? gate.await : Effect.void)
           let gets = 0
           const db = yield* tapped((command, _, send) => {
-            if (command === "put") return Effect.zipRight(at("storing"), Effect.zipLeft(send, at("stored")))
-            return command === "get" && ++gets === 1 ? Effect.zipLeft(send, reply.await) : send
+            if (command === "put") return Effect.andThen(at("storing"), Effect.tap(send, () => at("stored")))
+            return command === "get" && ++gets === 1 ? Effect.tap(send, () => reply.await) : send
           })
           const second = yield* start(inProcess(db)(read("second")))
           yield* start(inProcess(db)(read(Effect.as(at("loading"), "first"))))
-          return yield* Effect.zipRight(Effect.all([reply.open, settle, gate.open]), Fiber.join(second))
+          return yield* Effect.andThen(Effect.all([reply.open, settle, gate.open]), Fiber.join(second))
         })
     )
   }
@@ -163,19 +163,19 @@ describe("an earlier load does not replace the entry of a later one", () => {
     Effect.gen(function* () {
       const { cached, read } = yield* way(listed)
       const { finish } = yield* heldUp(read)
-      return [yield* Effect.zipRight(expireTag, read("new")), yield* Effect.zipRight(finish, cached)]
+      return [yield* Effect.andThen(expireTag, read("new")), yield* Effect.andThen(finish, cached)]
     })
   )
 
   /** Starts a reload just before the stale value ends, and lets it outlast its callers' patience. */
   const lateReload = ({ fill, read }: Reader) =>
-    Effect.zipRight(Effect.all([fill("stale"), pass(2 * hour - 1)]), Effect.zipLeft(heldUp(read), pass(5000)))
+    Effect.andThen(Effect.all([fill("stale"), pass(2 * hour - 1)]), Effect.tap(heldUp(read), () => pass(5000)))
 
   rule("if it is a reload that has outlasted the stale value", { ways: sharing, gives: ["new", "new"] }, (way) =>
     Effect.gen(function* () {
       const reader = yield* way({ staleFor: "1 hour" })
       const { finish } = yield* lateReload(reader)
-      return [yield* reader.read("new"), yield* Effect.zipRight(Effect.all([finish, settle]), reader.cached)]
+      return [yield* reader.read("new"), yield* Effect.andThen(Effect.all([finish, settle]), reader.cached)]
     })
   )
 
@@ -185,7 +185,7 @@ describe("an earlier load does not replace the entry of a later one", () => {
       const [ofA, ofB] = [inProcess(ofTenant(db, "a")), inProcess(ofTenant(db, "b"))]
       const { finish } = yield* ofA(lateReload(reader))
       yield* ofB(Effect.all([reader.read("of b"), reader.store.refresh(reader.key, Effect.succeed("of b"))]))
-      return yield* Effect.zipRight(Effect.all([finish, settle]), ofA(reader.cached))
+      return yield* Effect.andThen(Effect.all([finish, settle]), ofA(reader.cached))
     })
   )
 })
@@ -196,7 +196,7 @@ rule("with timeout.soft, a batch waits for the reload of each key", { ways: shar
     yield* Effect.all([readAll({ 1: "stale", 2: "stale" }), pass(hour + 1)])
     for (const key of [1, 2]) yield* start(readAll({ [key]: Effect.delay(Effect.succeed("new"), 100 * key) }))
     const batch = yield* start(readAll({ 1: "needless", 2: "needless" }))
-    return yield* Effect.zipRight(Effect.all([pass(100), pass(100)]), Fiber.join(batch))
+    return yield* Effect.andThen(Effect.all([pass(100), pass(100)]), Fiber.join(batch))
   })
 )
 
@@ -205,7 +205,7 @@ describe("a load whose lock meets an outage does not wait for its put, which arr
   for (const [when, failing] of Object.entries({ "when it reads the lock": 2, "when it reads the entry again": 3 })) {
     rule(when, { ways: sharing, gives: ["Ann", "Ann", "REMOVED"] }, (way) =>
       Effect.gen(function* () {
-        const [{ cached, key, read, store }, puts] = [yield* way({ lock: true }), yield* Effect.makeLatch()]
+        const [{ cached, key, read, store }, puts] = [yield* way({ lock: true }), yield* Latch.make()]
         let gets = 0
         const here = inProcess(
           yield* tapped((command, _, send) => {
@@ -215,7 +215,7 @@ describe("a load whose lock meets an outage does not wait for its put, which arr
         )
         return [
           yield* within(1, here(read("Ann"))),
-          yield* Effect.zipRight(Effect.all([puts.open, settle]), cached),
+          yield* Effect.andThen(Effect.all([puts.open, settle]), cached),
           yield* within(1, here(store.delete(key)))
         ]
       })

@@ -3,7 +3,7 @@
  * row. The rows that need Redis are in `test/redis/invalidation-table.test.ts`.
  */
 import { describe } from "@effect/vitest"
-import { Cause, Effect, Exit, Fiber, Option, Schema } from "effect"
+import { Cause, Effect, Exit, Fiber, Option, Schema, Latch } from "effect"
 import { GhostDB, type GhostDBService, type TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { anotherProcess, inProcess } from "../../support/clusters.js"
@@ -50,14 +50,14 @@ const interrupted = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
     yield* inject("hang", ["put", "delete", "flush"])
     const fiber = yield* start(effect)
-    yield* Effect.all([heal, Fiber.interrupt(fiber)])
+    yield* Effect.all([heal, Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))])
   })
 
 /** A process in which `before` and `after` run around each write. The second delays only the reply. */
 const watched = (before: (key: string) => Effect.Effect<unknown>, after: Effect.Effect<unknown>) =>
   tapped((command, key, send) =>
     command === "put" || command === "delete"
-      ? Effect.zipRight(
+      ? Effect.andThen(
           before(key),
           Effect.tap(send, ({ status }) => (status === 200 ? after : Effect.void))
         )
@@ -72,7 +72,7 @@ describe("without trouble", () => {
       Effect.gen(function* () {
         const { fill, invalidate, state } = way()
         yield* fill
-        return [yield* state, yield* Effect.zipRight(invalidate, state), yield* elsewhere(state)]
+        return [yield* state, yield* Effect.andThen(invalidate, state), yield* elsewhere(state)]
       }).pipe(behindNearCache)
   )
 
@@ -84,9 +84,9 @@ describe("without trouble", () => {
         const [{ invalidate, load }, db] = [way(), yield* GhostDB]
         // A tag that is only foreseen from the key may be wrong, and ends no load.
         const tagged = inProcess(db)(GhostDB.dependsOn(["user:1"]))
-        const { finish } = yield* heldUp((row) => load(Effect.zipRight(tagged, row)))
+        const { finish } = yield* heldUp((row) => load(Effect.andThen(tagged, row)))
         yield* invalidate
-        return yield* Effect.zipLeft(within(1, Effect.as(load(Effect.succeed("new")), "done")), finish)
+        return yield* Effect.tap(within(1, Effect.as(load(Effect.succeed("new")), "done")), () => finish)
       })
   )
 
@@ -184,7 +184,7 @@ describe("outages", () => {
     Effect.gen(function* () {
       const { fill, invalidate, state } = way()
       const [, , exit] = yield* Effect.all([fill, refuse("get"), Effect.exit(invalidate), heal, retry])
-      return [Exit.isFailure(exit) && Cause.isDie(exit.cause), yield* elsewhere(state)]
+      return [Exit.isFailure(exit) && Cause.hasDies(exit.cause), yield* elsewhere(state)]
     })
   )
 
@@ -197,8 +197,8 @@ describe("outages", () => {
     (way) =>
       Effect.gen(function* () {
         const { fill, invalidate, state } = way()
-        yield* Effect.all([fill, inOutage(Effect.zipRight(Effect.exit(invalidate), pass(60))), retry])
-        return [yield* elsewhere(state), yield* Effect.zipRight(Effect.all([fill, retry]), state)]
+        yield* Effect.all([fill, inOutage(Effect.andThen(Effect.exit(invalidate), pass(60))), retry])
+        return [yield* elsewhere(state), yield* Effect.andThen(Effect.all([fill, retry]), state)]
       })
   )
 
@@ -239,7 +239,7 @@ describe("outages", () => {
         const { fill, invalidate, state } = way()
         const page = elsewhere(pages.getOrElse("1", state))
         yield* Effect.all([fill, inOutage(invalidate), pages.delete("1")])
-        return [yield* page, yield* Effect.zipRight(retry, page)]
+        return [yield* page, yield* Effect.andThen(retry, page)]
       })
   )
 })
@@ -254,11 +254,11 @@ describe("a second write before the retry has ended", () => {
       { ways, gives: ["old", "ended", "ended"] },
       (way) =>
         Effect.gen(function* () {
-          const [{ fill, invalidate, state }, replies] = [way(), yield* Effect.makeLatch()]
+          const [{ fill, invalidate, state }, replies] = [way(), yield* Latch.make()]
           const here = inProcess(wrap(yield* watched(() => Effect.void, replies.await)))
           yield* Effect.all([fill, inOutage(here(invalidate)), retry, elsewhere(fill)])
           yield* inOutage(Effect.all([Effect.exit(here(invalidate)), replies.open, settle]))
-          return [yield* elsewhere(state), yield* here(state), yield* Effect.zipRight(retry, elsewhere(state))]
+          return [yield* elsewhere(state), yield* here(state), yield* Effect.andThen(retry, elsewhere(state))]
         })
     )
 
@@ -267,7 +267,7 @@ describe("a second write before the retry has ended", () => {
       { ways, gives: ["old", "ended", "ended"] },
       (way) =>
         Effect.gen(function* () {
-          const [{ fill, invalidate, state }, replies] = [way(), yield* Effect.makeLatch()]
+          const [{ fill, invalidate, state }, replies] = [way(), yield* Latch.make()]
           const here = inProcess(wrap(yield* watched(() => Effect.void, replies.await)))
           const earlier = [
             names.delete("1"),
@@ -277,7 +277,7 @@ describe("a second write before the retry has ended", () => {
           ]
           for (const call of earlier) yield* start(here(call))
           yield* Effect.all([pass(1), elsewhere(fill), inOutage(here(invalidate)), replies.open, settle])
-          return [yield* elsewhere(state), yield* here(state), yield* Effect.zipRight(retry, elsewhere(state))]
+          return [yield* elsewhere(state), yield* here(state), yield* Effect.andThen(retry, elsewhere(state))]
         })
     )
   }
@@ -300,7 +300,7 @@ describe("a second write before the retry has ended", () => {
         Effect.gen(function* () {
           const { fill, invalidate, state } = way()
           yield* Effect.all([fill, inOutage(invalidate), write])
-          return [yield* state, yield* Effect.zipRight(retry, elsewhere(state))]
+          return [yield* state, yield* Effect.andThen(retry, elsewhere(state))]
         }).pipe(inA)
     )
   }
@@ -326,7 +326,7 @@ describe("a second write before the retry has ended", () => {
         const { fill, invalidate, state } = way()
         const page = elsewhere(pages.getOrElse("1", state))
         yield* Effect.all([fill, inOutage(invalidate), pages.delete("2"), pages.put("1", "mine"), pages.delete("1")])
-        return [yield* page, yield* Effect.zipRight(retry, page)]
+        return [yield* page, yield* Effect.andThen(retry, page)]
       })
   )
 
@@ -353,7 +353,7 @@ describe("a second write before the retry has ended", () => {
           inOutage(Transactions.around(Effect.all([invalidate, pages.delete("1")]))),
           pages.delete("1")
         ])
-        return [yield* page, yield* Effect.zipRight(Effect.all([invalidate, retry]), page)]
+        return [yield* page, yield* Effect.andThen(Effect.all([invalidate, retry]), page)]
       })
   )
 })
@@ -376,7 +376,7 @@ describe("interruptions", () => {
       Effect.gen(function* () {
         const { fill, invalidate, state } = way()
         yield* Effect.all([fill, state, inject("hang"), interrupted(invalidate)])
-        return [yield* state, yield* Effect.zipRight(retry, elsewhere(state))]
+        return [yield* state, yield* Effect.andThen(retry, elsewhere(state))]
       }).pipe(behindNearCache)
   )
 
@@ -389,9 +389,9 @@ describe("interruptions", () => {
     (way) =>
       Effect.gen(function* () {
         const { fill, invalidate, state } = way()
-        const hasLeft = yield* Effect.makeLatch()
+        const hasLeft = yield* Latch.make()
         yield* fill
-        const process = yield* Effect.fork(elsewhere(Effect.zipRight(interrupted(invalidate), hasLeft.open)))
+        const process = yield* Effect.forkChild(elsewhere(Effect.andThen(interrupted(invalidate), hasLeft.open)))
         yield* Effect.all([hasLeft.await, pass(2000), Fiber.join(process)])
         return yield* state
       })
@@ -429,7 +429,7 @@ describe("transactions", () => {
     (way) => {
       const { fill, invalidate, state } = way()
       return Effect.forEach([Effect.fail("rolled back"), Effect.interrupt], (end) =>
-        Effect.zipRight(Effect.all([fill, start(Transactions.around(Effect.zipRight(invalidate, end)))]), state)
+        Effect.andThen(Effect.all([fill, start(Transactions.around(Effect.andThen(invalidate, end)))]), state)
       )
     }
   )
@@ -440,8 +440,8 @@ describe("transactions", () => {
     (way) =>
       Effect.gen(function* () {
         const { fill, invalidate, state } = way()
-        const exit = yield* Effect.zipRight(fill, inOutage(Transactions.around(invalidate)))
-        return [Exit.isSuccess(exit), yield* state, yield* Effect.zipRight(retry, elsewhere(state))]
+        const exit = yield* Effect.andThen(fill, inOutage(Transactions.around(invalidate)))
+        return [Exit.isSuccess(exit), yield* state, yield* Effect.andThen(retry, elsewhere(state))]
       })
   )
 
@@ -453,14 +453,14 @@ describe("transactions", () => {
     },
     (way) => {
       const { fill, invalidate, state } = way({ transactional: false })
-      return Effect.zipRight(fill, Transactions.around(Effect.zipRight(invalidate, state)))
+      return Effect.andThen(fill, Transactions.around(Effect.andThen(invalidate, state)))
     }
   )
 
   rule("so it is in a transaction that is not tracked", { ways: ofStores, gives: "ended" }, (way) =>
     Effect.gen(function* () {
       const [{ fill, invalidate, state }, sql] = [way(), yield* sqlClient]
-      return yield* Effect.zipRight(fill, sql.withTransaction(Effect.zipRight(invalidate, state)))
+      return yield* Effect.andThen(fill, sql.withTransaction(Effect.andThen(invalidate, state)))
     })
   )
 })

@@ -87,7 +87,7 @@ const waysByTag = {
   "expireAll with keepStale": ofStore((store) => store.expireAll(keepStale), freshValue)
 }
 
-const write = Effect.yieldNow()
+const write = Effect.yieldNow
 
 const waysAfterWriteByKey = {
   invalidating: ofStore((store) => write.pipe(store.invalidating("1"))),
@@ -115,12 +115,12 @@ const persistence = persisted("names")
 
 /** These are the calls that a `PersistedCache` makes. */
 const ofPersistence =
-  (invalidate: (store: Effect.Effect.Success<typeof persistence>) => Call<unknown>): Way =>
+  (invalidate: (store: Effect.Success<typeof persistence>) => Call<unknown>): Way =>
   () =>
     invalidator(
       (row) =>
         Effect.flatMap(persistence, ({ get, set }) =>
-          Effect.flatMap(Effect.zipRight(get("1"), row), (name) => set("1", [name]))
+          Effect.flatMap(Effect.andThen(get("1"), row), (name) => set("1", [name]))
         ),
       Effect.flatMap(persistence, ({ get }) => get("1")),
       Effect.flatMap(persistence, invalidate)
@@ -129,7 +129,7 @@ const ofPersistence =
 const keyValueStore = GhostDBKeyValueStore.make({ prefix: "names:" })
 
 const ofKeyValueStore =
-  (invalidate: (store: Effect.Effect.Success<typeof keyValueStore>) => Call<unknown>): Way =>
+  (invalidate: (store: Effect.Success<typeof keyValueStore>) => Call<unknown>): Way =>
   () =>
     invalidator(
       (row) => Effect.flatMap(Effect.all([keyValueStore, row]), ([store, name]) => store.set("1", name)),

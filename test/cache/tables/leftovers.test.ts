@@ -27,7 +27,7 @@ const heldAfter = (minutes: number) =>
 
 const parts = GhostDB.store("part", Schema.String, { ttl: "1 day", clearable: true, tags: (_, id) => [`user:${id}`] })
 const common = GhostDB.store("common", Schema.String, { ttl: "1 day", namespace: "common" })
-const declared = (row: Row) => Effect.zipRight(GhostDB.dependsOn(["user:1"]), row)
+const declared = (row: Row) => Effect.andThen(GhostDB.dependsOn(["user:1"]), row)
 
 /** The other ways that store are built on these. */
 const unlike = ["getOrElse", "getOrElseMany", "Resolver.cached", "refresh"] as const
@@ -40,7 +40,7 @@ const sources: Record<string, readonly [Options, (reader: Reader, row: Row) => R
   dependsOn: [{}, ({ read }, row) => read(declared(row))],
   "the tags of an inner row that is missing": [
     {},
-    ({ read }, row) => read(Effect.zipRight(Effect.ignore(parts.getOrElse("1", gone)), row))
+    ({ read }, row) => read(Effect.andThen(Effect.ignore(parts.getOrElse("1", gone)), row))
   ],
   "the tags of a common value in a transaction": [
     {},
@@ -90,7 +90,7 @@ rule("nor if it hangs up at any other moment", { ways: without(unlike, "Resolver
     yield* inject({ latency: "10 millis" })
     for (let millis = 5; millis < 50; millis += 10) {
       const fiber = yield* start(readAll({ [millis]: Effect.never }))
-      yield* Effect.all([pass(millis), start(Fiber.interrupt(fiber)), pass(200)])
+      yield* Effect.all([pass(millis), start(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))), pass(200)])
     }
     yield* Effect.flatMap(TestCluster, ({ heal }) => heal())
     return yield* heldAfter(11)
@@ -106,7 +106,7 @@ rule("nor if the load fails after a long time", { ways: storing, gives: 0 }, (wa
 )
 
 rule("nor if its process ends at once", { ways: storing, gives: 0 }, (way) =>
-  Effect.zipRight(elsewhere(Effect.flatMap(way(byKey), ({ read }) => read(gone))), heldAfter(11))
+  Effect.andThen(elsewhere(Effect.flatMap(way(byKey), ({ read }) => read(gone))), heldAfter(11))
 )
 
 rule("a cached failure leaves no more than its own TTL needs", { ways: storing, gives: 0 }, (way) =>
@@ -134,12 +134,12 @@ describe("a version that a load has made in vain still serves an entry", () => {
       rule(title, { ways: unlike, gives: Option.some("old") }, (way) =>
         Effect.gen(function* () {
           const { read } = yield* way({ tags: ["user:1"] })
-          const maker = yield* heldUp((row) => read(Effect.zipRight(row, gone)))
+          const maker = yield* heldUp((row) => read(Effect.andThen(row, gone)))
           const process = isElsewhere ? yield* (yield* TestCluster).client() : yield* GhostDB
           const user = yield* heldUp((row) => inProcess(process)(others.getOrElse("1", row)))
           const [first, second] = order === "before" ? [user, maker] : [maker, user]
           yield* Effect.all([first.finish, order === "while" ? Effect.void : pass(1000), second.finish])
-          return yield* Effect.zipRight(pass(59 * minute), others.get("1"))
+          return yield* Effect.andThen(pass(59 * minute), others.get("1"))
         })
       )
     }
@@ -153,6 +153,6 @@ rule(
     Effect.gen(function* () {
       const { cached, read } = yield* way(byKey)
       const { finish } = yield* heldUp(read)
-      return yield* Effect.zipRight(Effect.all([pass(20 * minute), finish]), cached)
+      return yield* Effect.andThen(Effect.all([pass(20 * minute), finish]), cached)
     })
 )

@@ -1,5 +1,6 @@
 /** The columns of the table of reads: every way to read, behind one interface. */
-import { Context, Effect, Option, Predicate, Request, RequestResolver, Schema } from "effect"
+import * as Requests from "../../support/Requests.js"
+import { Context, Effect, Option, Predicate, Request, Schema, SchemaGetter } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import { fromEither } from "../../../src/core/model/fromEither.js"
 import { all } from "../../support/cache.js"
@@ -14,10 +15,10 @@ type Row = string | Call<string>
 export const failure = { schema: Schema.Literal("gone"), ttl: "1 minute" } as const
 
 /** A schema whose values are not there at once, as if it asked a service. */
-export const slowToDecode = Schema.transformOrFail(Schema.String, Schema.String, {
-  decode: (text) => Effect.as(Effect.yieldNow(), text),
-  encode: (text) => Effect.succeed(text)
-})
+export const slowToDecode = Schema.String.pipe(Schema.decodeTo(Schema.String, {
+  decode: SchemaGetter.transformEffect((text) => Effect.as(Effect.yieldNow, text)),
+  encode: SchemaGetter.transformEffect((text) => Effect.succeed(text))
+}))
 
 /** A rule gives a store these options at most. All others keep their defaults. */
 export interface Options {
@@ -42,7 +43,7 @@ type OfCall = Pick<Options, "tags"> | undefined
 type Read = (keys: ReadonlyArray<string>, load: (key: string) => Call<string>, call: OfCall) => Call<Array<unknown>>
 
 const ttl = "1 hour"
-const schemaOf = (schema: Options["schema"]): Schema.Schema<string, string> => schema ?? Schema.String
+const schemaOf = (schema: Options["schema"]): Schema.Codec<string, string> => schema ?? Schema.String
 const storeOf = ({ schema, ...options }: Options) => GhostDB.store("name", schemaOf(schema), { ttl, ...options })
 type Store = ReturnType<typeof storeOf>
 
@@ -50,7 +51,7 @@ const effectOf = (row: Row) => (typeof row === "string" ? Effect.succeed(row) : 
 
 /** A read's error is shown as a text, so that a cell can list it among values. */
 const shown = <A>(call: Call<A>) =>
-  Effect.catchAll(call, (error) =>
+  Effect.catch(call, (error) =>
     Effect.succeed(`fails: ${Predicate.hasProperty(error, "_tag") ? error._tag : error}`)
   )
 
@@ -94,7 +95,7 @@ const eachKey =
   (read: (key: string, load: Call<string>, call: OfCall) => Call<string>): Read =>
   (keys, load, call) => {
     const one = (key: string) => read(key, load(key), call)
-    return keys.length === 1 ? Effect.forEach(keys, one) : Effect.forEach(keys, one, { ...all, batching: true })
+    return keys.length === 1 ? Effect.forEach(keys, one) : Effect.forEach(keys, one, { ...all, concurrency: "unbounded" })
   }
 
 const orElse = (found: Call<Option.Option<string>>, load: Call<string>) =>
@@ -119,14 +120,14 @@ const lookingWays = {
 }
 
 /** A cached function is made once, so each call brings its query as a service. */
-class Query extends Context.Tag("test/Query")<Query, { readonly load: Call<string> }>() {}
+class Query extends Context.Service<Query, { readonly load: Call<string> }>()("test/Query") {}
 
 export const memoized = (options: Options) => {
   const query = (_: string) => Effect.flatMap(Query, ({ load }) => load)
   const nameOf = GhostDB.memoize("name", query, {
     ttl,
     ...options,
-    args: Schema.Tuple(Schema.String),
+    args: Schema.Tuple([Schema.String]),
     schema: schemaOf(options.schema)
   })
   return {
@@ -149,18 +150,14 @@ const ofFunction =
       return readerOf(eachKey(memoized(options)[method]), twin, '["1"]')
     })
 
-class Ask extends Request.TaggedClass("Ask")<
-  string,
-  unknown,
-  { readonly key: string; readonly answer: Effect.Effect<string, unknown> }
-> {}
+class Ask extends Request.TaggedClass("Ask")<{ readonly key: string; readonly answer: Effect.Effect<string, unknown> }, string, unknown> {}
 
 const complete = (request: Ask) =>
-  Effect.flatMap(Effect.exit(request.answer), (exit) => Request.complete(request, exit))
+  Effect.flatMap(Effect.exit(request.answer), (exit) => Requests.complete(request, exit))
 
 /** A resolver with one body for the whole batch, which on Effect 4 has the context of the first caller. */
 const answering = () =>
-  RequestResolver.makeBatched((batch: ReadonlyArray<Ask>) => Effect.forEach(batch, complete, { ...all, discard: true }))
+  Requests.makeBatched((batch: ReadonlyArray<Ask>) => Effect.forEach(batch, complete, { ...all, discard: true }))
 
 const ask = (key: string, answer: Call<string>) =>
   Effect.map(GhostDB, (db) => new Ask({ key, answer: inProcess(db)(answer) }))

@@ -1,6 +1,6 @@
 /** Every way to read, against every rule that they share. `readers.ts` has the ways, and `table.ts` explains a row. */
 import { describe } from "@effect/vitest"
-import { Duration, Effect, Exit, Fiber, Option, Schema } from "effect"
+import { Duration, Effect, Exit, Fiber, Option, Schema, Clock, Latch } from "effect"
 import { GhostDB, GhostDBOff, TestCluster, Transactions } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.js"
 import { all, settle } from "../../support/cache.js"
@@ -42,7 +42,7 @@ const part = (row: string) => parts.getOrElse("1", Effect.succeed(row))
 /** Reads a page before and after an invalidation. It says "new" where it is not cached. */
 const pageAround = (invalidate: typeof expireTag) => {
   const read = page(Effect.succeed("new"))
-  return Effect.all([read, Effect.zipRight(invalidate, read)])
+  return Effect.all([read, Effect.andThen(invalidate, read)])
 }
 
 const resolver = ["Resolver.cached", "Resolver.cached in a service"] as const
@@ -54,7 +54,7 @@ describe("entries", () => {
     Effect.gen(function* () {
       const { fill, read } = yield* way()
       yield* Effect.all([fill("old"), pass(hour - 1)])
-      return [yield* read("new"), yield* Effect.zipRight(pass(2), read("new"))]
+      return [yield* read("new"), yield* Effect.andThen(pass(2), read("new"))]
     })
   )
 
@@ -64,7 +64,7 @@ describe("entries", () => {
     (way) =>
       Effect.gen(function* () {
         const { cached, read } = yield* way()
-        return [yield* read("Ann"), yield* elsewhere(cached), yield* Effect.zipRight(pass(hour + 1), cached)]
+        return [yield* read("Ann"), yield* elsewhere(cached), yield* Effect.andThen(pass(hour + 1), cached)]
       })
   )
 
@@ -221,7 +221,7 @@ describe("loads", () => {
         const { read } = yield* way()
         const request = (at: number) =>
           Effect.delay(Effect.timeoutOption(read(slowly("Ann", at === 0 ? 3000 : 800)), 2000), at)
-        const requests = yield* Effect.fork(Effect.forEach([0, 450, 900, 1350, 1800], request, all))
+        const requests = yield* Effect.forkChild(Effect.forEach([0, 450, 900, 1350, 1800], request, all))
         yield* pass(4000)
         return Option.getOrNull((yield* Fiber.join(requests)).at(-1)!)
       })
@@ -232,7 +232,7 @@ describe("loads", () => {
       const { fill, read } = yield* way()
       const { finish } = yield* heldUp(read)
       yield* Effect.all([elsewhere(fill("new")), pass(5000)])
-      return yield* Effect.zipLeft(within(10, read("loaded")), finish)
+      return yield* Effect.tap(within(10, read("loaded")), () => finish)
     })
   )
 
@@ -266,7 +266,7 @@ describe("tags", () => {
         Effect.gen(function* () {
           const { fill, read } = yield* way(options)
           yield* Effect.all([fill("old"), GhostDB.expireTags(["other"])])
-          return [yield* read("new"), yield* Effect.zipRight(elsewhere(expireTag), read("new"))]
+          return [yield* read("new"), yield* Effect.andThen(elsewhere(expireTag), read("new"))]
         })
     )
   }
@@ -277,7 +277,7 @@ describe("tags", () => {
       Effect.gen(function* () {
         const reader = yield* way(options)
         return yield* Effect.forEach([inB(expireTag), inA(expireTag), expireTag], (expire) =>
-          Effect.zipRight(Effect.all([inA(load(reader)), expire]), inA(reader.cached))
+          Effect.andThen(Effect.all([inA(load(reader)), expire]), inA(reader.cached))
         )
       })
   const ends = { ways: storing, gives: ["old", null, null] }
@@ -343,7 +343,7 @@ describe("tags", () => {
         Effect.gen(function* () {
           const [untagged, { read }] = [yield* way(), yield* way(options)]
           yield* Effect.all([expireTag, pass(10), untagged.fill("old"), pass(10)])
-          return [yield* read("new"), yield* Effect.zipRight(elsewhere(expireTag), read("new"))]
+          return [yield* read("new"), yield* Effect.andThen(elsewhere(expireTag), read("new"))]
         }).pipe(inA)
     )
   }
@@ -416,7 +416,7 @@ describe("tags", () => {
         const { finish } = yield* heldUp(untagged.read)
         yield* Effect.all([pass(10), between])
         const later = yield* start(read("new"))
-        return yield* Effect.zipRight(finish, Fiber.join(later))
+        return yield* Effect.andThen(finish, Fiber.join(later))
       })
     )
   }
@@ -437,7 +437,7 @@ describe("tags", () => {
       Effect.gen(function* () {
         const { fill, read } = yield* way(options)
         yield* Effect.all([elsewhere(fill("cached")), GhostDB.get("connect"), inject({ latency: "10 millis" })])
-        return yield* Effect.zipLeft(within(15, read("loaded")), pass(10))
+        return yield* Effect.tap(within(15, read("loaded")), () => pass(10))
       })
     )
 
@@ -446,15 +446,15 @@ describe("tags", () => {
       { ways: storing, gives: null },
       (way) =>
         Effect.gen(function* () {
-          const [{ cached, read }, clock] = [yield* way(options), yield* Effect.clock]
+          const [{ cached, read }, clock] = [yield* way(options), yield* Clock.Clock]
           const behind = Clocks.make({
-            wall: () => clock.unsafeCurrentTimeMillis() - 5000,
-            monotonic: () => clock.unsafeCurrentTimeNanos(),
+            wall: () => clock.currentTimeMillisUnsafe() - 5000,
+            monotonic: () => clock.monotonicTimeNanosUnsafe(),
             sleep: (duration) => clock.sleep(duration)
           })
           yield* pass(minute)
           const { finish } = yield* heldUp(read)
-          yield* Effect.all([elsewhere(Effect.withClock(expireTag, behind)), finish])
+          yield* Effect.all([elsewhere(Effect.provideService(expireTag, Clock.Clock, behind)), finish])
           return yield* cached
         })
     )
@@ -498,7 +498,7 @@ describe("nested values", () => {
         Effect.gen(function* () {
           const { readAll } = yield* way(byValue)
           const endedBy = (name: string, rows: Readonly<Record<string, string>>) =>
-            Effect.zipRight(
+            Effect.andThen(
               Effect.all([pages.delete("1"), page(Effect.as(around(readAll(rows)), "old"))]),
               pageAround(GhostDB.expireTags([`name:${name}`]))
             )
@@ -536,7 +536,7 @@ describe("nested values", () => {
       Effect.gen(function* () {
         const { read } = yield* way(byKey)
         const both = (row: string) => Effect.forEach(["1", "2"], (id) => pages.getOrElse(id, read(row)), all)
-        return [yield* both("old"), yield* Effect.zipRight(expireTag, both("new"))]
+        return [yield* both("old"), yield* Effect.andThen(expireTag, both("new"))]
       })
   )
 
@@ -555,14 +555,14 @@ describe("nested values", () => {
     Effect.gen(function* () {
       const { fill, read } = yield* way()
       yield* Effect.all([fill(part("old")), page(read(part("old")))])
-      return [yield* page(gone), yield* Effect.zipRight(parts.clear, page(read(part("new"))))]
+      return [yield* page(gone), yield* Effect.andThen(parts.clear, page(read(part("new"))))]
     })
   )
 
   rule("a page is not made of a value that keepStale has kept", { ways: serving, gives: ["new", "newer"] }, (way) =>
     Effect.gen(function* () {
       const { fill, key, read, store } = yield* way({ ...byKey, staleFor: "1 hour" })
-      const afterTag = yield* Effect.zipRight(Effect.all([fill("old"), keepStale]), page(read("new")))
+      const afterTag = yield* Effect.andThen(Effect.all([fill("old"), keepStale]), page(read("new")))
       yield* Effect.all([store.put(key, "old"), store.expire(key, { keepStale: true }), pages.delete("1")])
       return [afterTag, yield* page(read("newer"))]
     })
@@ -590,7 +590,7 @@ describe("nested values", () => {
     (way) =>
       Effect.gen(function* () {
         const { read } = yield* way({ failure, tags: (name) => [`name:${name}`] })
-        const missing = read(Effect.zipRight(GhostDB.dependsOn(["user:1"]), gone))
+        const missing = read(Effect.andThen(GhostDB.dependsOn(["user:1"]), gone))
         yield* Effect.all([missing, page(Effect.as(missing, "old"))])
         return yield* pageAround(expireTag)
       })
@@ -608,21 +608,21 @@ describe("nested values", () => {
   rule("a page is not stored if the tags of a missing row cannot be known", { gives: Option.none() }, (way) =>
     Effect.gen(function* () {
       const { read } = yield* way({ tags: (name) => [`name:${name}`] })
-      return yield* Effect.zipRight(page(read(gone)), pages.get("1"))
+      return yield* Effect.andThen(page(read(gone)), pages.get("1"))
     })
   )
 
   rule("nor if a refresh has gained other tags before it fails", { ways: refreshing, gives: Option.none() }, (way) =>
     Effect.gen(function* () {
       const { read } = yield* way({ tags: (name) => [`name:${name}`] })
-      return yield* Effect.zipRight(page(read(Effect.zipRight(part("other"), gone))), pages.get("1"))
+      return yield* Effect.andThen(page(read(Effect.andThen(part("other"), gone))), pages.get("1"))
     })
   )
 
   rule("nor if that row was asked for beside a hit", { gives: Option.none() }, (way) =>
     Effect.gen(function* () {
       const { fill, readAll } = yield* way({ tags: (name) => [`name:${name}`] })
-      return yield* Effect.zipRight(Effect.all([fill("Ann"), page(readAll({ 1: "Ann", 2: gone }))]), pages.get("1"))
+      return yield* Effect.andThen(Effect.all([fill("Ann"), page(readAll({ 1: "Ann", 2: gone }))]), pages.get("1"))
     })
   )
 
@@ -653,7 +653,7 @@ describe("stale values", () => {
       Effect.gen(function* () {
         const { cached, fill, read } = yield* way({ staleFor: "1 hour" })
         yield* Effect.all([inA(fill("old")), pass(hour + 1)])
-        return [yield* inA(read("new")), yield* Effect.zipRight(settle, inA(cached))]
+        return [yield* inA(read("new")), yield* Effect.andThen(settle, inA(cached))]
       })
   )
 
@@ -661,7 +661,7 @@ describe("stale values", () => {
     Effect.gen(function* () {
       const { key, read, store } = yield* way({ ...byKey, staleFor: "1 hour" })
       return yield* Effect.forEach([Effect.asVoid(pass(hour)), expireTag], (end) =>
-        Effect.zipRight(Effect.all([store.put(key, "old"), pass(hour + 1), end]), read("new"))
+        Effect.andThen(Effect.all([store.put(key, "old"), pass(hour + 1), end]), read("new"))
       )
     })
   )
@@ -687,7 +687,7 @@ describe("stale values", () => {
         const { finish } = yield* heldUp(read)
         yield* elsewhere(Effect.all([store.put(key, "written"), store.expire(key, { keepStale: true })]))
         const later = yield* start(read("written"))
-        return yield* Effect.zipRight(finish, Fiber.join(later))
+        return yield* Effect.andThen(finish, Fiber.join(later))
       })
   )
 })
@@ -700,7 +700,7 @@ describe("tenants", () => {
       Effect.gen(function* () {
         const { fill, read } = yield* way()
         yield* Effect.all([fill("of nobody"), inA(fill("of a")), inB(fill("of b"))])
-        return yield* Effect.all([read(gone), inA(read(gone)), inB(read(gone))], { ...all, batching: true })
+        return yield* Effect.all([read(gone), inA(read(gone)), inB(read(gone))], { ...all, concurrency: "unbounded" })
       })
   )
 
@@ -786,7 +786,7 @@ describe("tenants", () => {
       Effect.gen(function* () {
         const { cached, read } = yield* way()
         return yield* Effect.forEach([part("old"), Effect.as(GhostDB.dependsOn(["user:1"]), "old")], (load) =>
-          Effect.all([Effect.zipRight(read(inA(load)), cached), Effect.zipRight(inA(expireTag), cached)])
+          Effect.all([Effect.andThen(read(inA(load)), cached), Effect.andThen(inA(expireTag), cached)])
         )
       })
   )
@@ -809,9 +809,9 @@ describe("failures", () => {
         const { read } = yield* way({ ...byKey, failure })
         return yield* inA(
           Effect.all([
-            Effect.zipRight(read(gone), read(Effect.fail("other"))),
-            Effect.zipRight(pass(minute + 1), read(Effect.fail("other"))),
-            Effect.zipRight(Effect.all([read(gone), expireTag]), read("Ann"))
+            Effect.andThen(read(gone), read(Effect.fail("other"))),
+            Effect.andThen(pass(minute + 1), read(Effect.fail("other"))),
+            Effect.andThen(Effect.all([read(gone), expireTag]), read("Ann"))
           ])
         )
       })
@@ -887,12 +887,12 @@ describe("outages", () => {
     (way) =>
       Effect.gen(function* () {
         const { read } = yield* way({ onOutage: "fail" })
-        return yield* Effect.zipRight(inject("reset"), read("new"))
+        return yield* Effect.andThen(inject("reset"), read("new"))
       })
   )
 
   rule("a value that the server refuses is returned", { ways: loading, gives: "Ann" }, (way) =>
-    Effect.flatMap(way(byKey), ({ read }) => Effect.zipRight(refuse("put"), read("Ann")))
+    Effect.flatMap(way(byKey), ({ read }) => Effect.andThen(refuse("put"), read("Ann")))
   )
 
   rule(
@@ -934,10 +934,10 @@ describe("near caches", () => {
     Effect.gen(function* () {
       const { fill, key, read, store } = yield* way()
       yield* Effect.all([fill("old"), read("old"), elsewhere(store.put(key, "new"))])
-      const together = yield* Effect.makeLatch()
+      const together = yield* Latch.make()
       yield* start(together.whenOpen(read("loaded")))
       const made = yield* start(page(together.whenOpen(read("loaded"))))
-      return yield* Effect.zipRight(together.open, Fiber.join(made))
+      return yield* Effect.andThen(together.open, Fiber.join(made))
     }).pipe(behindNearCache)
   )
 
@@ -948,7 +948,7 @@ describe("near caches", () => {
       Effect.gen(function* () {
         const { fill, key, read, store } = yield* way()
         yield* Effect.all([fill("old"), refuse("delete"), Effect.exit(store.delete(key)), heal])
-        return [yield* read(gone), yield* read(gone), yield* Effect.zipRight(pass(300), read("new"))]
+        return [yield* read(gone), yield* read(gone), yield* Effect.andThen(pass(300), read("new"))]
       }).pipe(behindNearCache)
   )
 })
@@ -1044,7 +1044,7 @@ describe("audits", () => {
       Effect.gen(function* () {
         const { fill, key, read, store } = yield* way({ audit: false })
         let loads = 0
-        const load = Effect.zipRight(
+        const load = Effect.andThen(
           Effect.sync(() => loads++),
           read("new")
         )
@@ -1101,7 +1101,7 @@ describe("statistics", () => {
     rule(`a miss has the reason ${reason}`, { ways: serving, gives: { [reason]: 1 } }, (way) =>
       Effect.gen(function* () {
         const reader = yield* way({ ...listed, version: 1 })
-        return yield* Effect.zipRight(before(reader), added("missReasons", reader.read("Ann")))
+        return yield* Effect.andThen(before(reader), added("missReasons", reader.read("Ann")))
       })
     )
   }
@@ -1132,7 +1132,7 @@ describe("statistics", () => {
         const { fill, read } = yield* way(listed)
         yield* Effect.all([fill("old"), expireTag])
         const { finish } = yield* heldUp(read)
-        return yield* Effect.zipLeft(added("missReasons", within(10, read("Ann"))), finish)
+        return yield* Effect.tap(added("missReasons", within(10, read("Ann"))), () => finish)
       })
   )
 
@@ -1141,13 +1141,13 @@ describe("statistics", () => {
   for (const [reason, load] of Object.entries<Load>({
     failed: ({ read }) => read(gone),
     overtaken: ({ key, read, store }) =>
-      Effect.flatMap(heldUp(read), ({ finish }) => Effect.zipRight(elsewhere(store.delete(key)), finish)),
+      Effect.flatMap(heldUp(read), ({ finish }) => Effect.andThen(elsewhere(store.delete(key)), finish)),
     too_large: ({ read }) => read("x".repeat(4 << 20)),
     unfit: ({ read }) => read(Effect.succeed(7 as never))
   })) {
     rule(`a load stores nothing for the reason ${reason}`, { ways: storing, gives: { [reason]: 1 } }, (way) =>
       Effect.flatMap(way(), (reader) =>
-        Effect.zipRight(
+        Effect.andThen(
           load(reader),
           Effect.map(stats, (all) => all?.notStored)
         )

@@ -1,6 +1,6 @@
 /** What the retries of invalidations meet: an outage of one node, wrappers, and other writes. Each has a table. */
 import { describe } from "@effect/vitest"
-import { Context, Effect, Fiber, Option, Schema, type Scope } from "effect"
+import { Context, Effect, Fiber, Option, Schema, type Scope, Latch } from "effect"
 import { GhostDB, type GhostDBService, TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -68,8 +68,8 @@ describe("a call for many keys, of which one node refuses some", () => {
           )
           yield* names.putMany(all("old"))
           yield* inject("node-1", { reply: "", status: 429 }, { command: ["put", "delete"] })
-          const during = yield* Effect.zipRight(Effect.exit(around(call)), served)
-          return { during, afterwards: yield* Effect.zipRight(Effect.all([heal, retry]), served) }
+          const during = yield* Effect.andThen(Effect.exit(around(call)), served)
+          return { during, afterwards: yield* Effect.andThen(Effect.all([heal, retry]), served) }
         })
     )
   }
@@ -84,9 +84,9 @@ describe("every way to invalidate", () => {
     (way) =>
       Effect.gen(function* () {
         const { invalidate } = way()
-        const [card, page] = [yield* Effect.makeLatch(true), yield* Effect.makeLatch(true)]
+        const [card, page] = [yield* Latch.make(true), yield* Latch.make(true)]
         const gates: Record<string, Effect.Effect<void>> = { "page:card": card.await, "page:page": page.await }
-        const here = inProcess(yield* tapped((_, key, send) => Effect.zipRight(gates[key] ?? Effect.void, send)))
+        const here = inProcess(yield* tapped((_, key, send) => Effect.andThen(gates[key] ?? Effect.void, send)))
         const rebuilt = (key: string) => Effect.all([here(pages.delete(key)), elsewhere(pages.add(key, "cached"))])
         // Each repeat is held up while the next key is removed.
         yield* Effect.all([inOutage(here(invalidate)), rebuilt("card"), card.close, retry])
@@ -106,7 +106,7 @@ describe("every way to invalidate", () => {
     })
   )
 
-  class Tenant extends Context.Tag("test/Tenant")<Tenant, string>() {}
+  class Tenant extends Context.Service<Tenant, string>()("test/Tenant") {}
   const tenant = Effect.map(
     Effect.serviceOption(Tenant),
     Option.getOrElse(() => "nobody")
@@ -161,7 +161,7 @@ describe("the repeat of a page's removal, behind a retry", () => {
     "tenant b": (db: GhostDBService) => Effect.succeed(ofTenant(db, "b"))
   }
   type Name = keyof typeof services
-  type Pages = Effect.Effect.Success<typeof pages.bound>
+  type Pages = Effect.Success<typeof pages.bound>
   const pairs = (...all: ReadonlyArray<readonly [remover: Name, writer: Name]>) =>
     table(Object.fromEntries(all.map((pair) => [pair.join(", then "), pair])), oneNode)
 
@@ -200,7 +200,7 @@ describe("the repeat of a page's removal, behind a retry", () => {
         yield* Effect.all([refuse("put"), Effect.exit(first(names.expireTags(["user:1"])))])
         yield* Effect.all([start(first(Effect.exit(names.expireTags(["user:2"])))), pass(millis)])
         yield* Effect.all([second(pages.delete("1")), retry, elsewhere(pages.add("1", "old"))])
-        return [yield* page, yield* Effect.zipRight(Effect.all([heal, retry, retry]), page)]
+        return [yield* page, yield* Effect.andThen(Effect.all([heal, retry, retry]), page)]
       })
     )
   }
@@ -246,8 +246,8 @@ describe("a value that lives only in the cache", () => {
     Effect.gen(function* () {
       let hasFailed = false
       const db = yield* tapped((command, _, send) => {
-        if (command === "delete" && hasFailed) return Effect.zipRight(beforeDelete, send)
-        return command === "put" || command === "add" ? Effect.zipLeft(send, afterWrite) : send
+        if (command === "delete" && hasFailed) return Effect.andThen(beforeDelete, send)
+        return command === "put" || command === "add" ? Effect.tap(send, () => afterWrite) : send
       })
       const here = inProcess(db)
       yield* inOutage(here(sentOnce.deleteMany(["1", "3"])))
@@ -255,24 +255,24 @@ describe("a value that lives only in the cache", () => {
       return here
     })
 
-  const value = Effect.zipRight(retry, Effect.map(elsewhere(sentOnce.get("1")), Option.getOrNull))
+  const value = Effect.andThen(retry, Effect.map(elsewhere(sentOnce.get("1")), Option.getOrNull))
 
   rule("outlives a retry that was on its way, for which other keys do not wait", { gives: ["done", "new"] }, (write) =>
     Effect.gen(function* () {
-      const deletes = yield* Effect.makeLatch()
-      const here = yield* Effect.zipLeft(withRetry(deletes.await, Effect.void), pass(30))
+      const deletes = yield* Latch.make()
+      const here = yield* Effect.tap(withRetry(deletes.await, Effect.void), () => pass(30))
       const other = yield* within(1, Effect.as(here(sentOnce.put("other", "new")), "done"))
       const writing = yield* start(here(write))
-      return [other, yield* Effect.zipRight(Effect.all([deletes.open, Fiber.join(writing)]), value)]
+      return [other, yield* Effect.andThen(Effect.all([deletes.open, Fiber.join(writing)]), value)]
     })
   )
 
   rule("outlives a retry that is due while its write is on its way", { gives: "new" }, (write) =>
     Effect.gen(function* () {
-      const replies = yield* Effect.makeLatch()
+      const replies = yield* Latch.make()
       const here = yield* withRetry(Effect.void, replies.await)
       const writing = yield* start(here(write))
-      return yield* Effect.zipRight(Effect.all([pass(30), replies.open, Fiber.join(writing)]), value)
+      return yield* Effect.andThen(Effect.all([pass(30), replies.open, Fiber.join(writing)]), value)
     })
   )
 })
@@ -291,7 +291,7 @@ describe("the renewal of a tag's version", () => {
             : Effect.void
         const here = inProcess(
           yield* tapped((command, key, send) =>
-            command === "put" ? Effect.zipRight(Effect.orDie(rewrite(key)), send) : send
+            command === "put" ? Effect.andThen(Effect.orDie(rewrite(key)), send) : send
           )
         )
         yield* pages.put("1", "short", { tags: ["user:1"], ttl: "1 minute" })

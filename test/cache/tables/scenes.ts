@@ -1,5 +1,5 @@
 /** What the programs of the tables are made of. */
-import { Context, Effect, Fiber, Layer } from "effect"
+import { Context, Effect, Fiber, Layer, Latch } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -30,17 +30,17 @@ export const retry = pass(300)
 
 /** Runs an effect while the server refuses writes. */
 export const inOutage = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-  Effect.zipRight(refuse("put", "delete", "flush"), Effect.zipLeft(Effect.exit(effect), heal))
+  Effect.andThen(refuse("put", "delete", "flush"), Effect.tap(Effect.exit(effect), () => heal))
 
 /** Starts an effect, and lets it run until it waits. */
-export const start = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.zipLeft(Effect.fork(effect), settle)
+export const start = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.tap(Effect.forkChild(effect), () => settle)
 
 /** The result of an effect after so many milliseconds of the test clock, or else `"waits"`. */
 export const within = <A, E, R>(millis: number, effect: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
     const results: Array<A | E> = []
     const note = (result: A | E) => results.push(result)
-    yield* Effect.fork(Effect.match(effect, { onFailure: note, onSuccess: note }))
+    yield* Effect.forkChild(Effect.match(effect, { onFailure: note, onSuccess: note }))
     yield* pass(millis)
     return results[0] ?? "waits"
   })
@@ -48,8 +48,8 @@ export const within = <A, E, R>(millis: number, effect: Effect.Effect<A, E, R>) 
 /** Starts a call whose load has read the old row and is held up. `finish` lets it go on, and gives the call's result. */
 export const heldUp = <A, E, R>(call: (load: Effect.Effect<string>) => Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
-    const [begun, gate] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
-    const fiber = yield* Effect.fork(call(Effect.as(Effect.zipRight(begun.open, gate.await), "old")))
+    const [begun, gate] = [yield* Latch.make(), yield* Latch.make()]
+    const fiber = yield* Effect.forkChild(call(Effect.as(Effect.andThen(begun.open, gate.await), "old")))
     yield* begun.await
-    return { fiber, finish: Effect.zipRight(gate.open, Fiber.join(fiber)) }
+    return { fiber, finish: Effect.andThen(gate.open, Fiber.join(fiber)) }
   })

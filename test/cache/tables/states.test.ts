@@ -3,7 +3,8 @@
  * the keys that break its rule.
  */
 import { describe } from "@effect/vitest"
-import { Effect, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { valueOrError } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -51,7 +52,7 @@ for (const [source, options] of Object.entries(sources)) {
             yield* way(options),
             named([...states, ...statesWith("spared"), ...states.toReversed()])
           ]
-          return yield* Effect.zipRight(arrange(reader, keys), wrongIn(reader, keys, served))
+          return yield* Effect.andThen(arrange(reader, keys), wrongIn(reader, keys, served))
         })
       )
 
@@ -61,7 +62,7 @@ for (const [source, options] of Object.entries(sources)) {
             const [reader, keys] = [yield* way(options), named(statesWith("unreadable", "untouched"))]
             const through = inProcess(yield* withUnreadable)
             const read = wrongIn(reader, keys, served)
-            return yield* Effect.zipRight(
+            return yield* Effect.andThen(
               arrange(reader, keys),
               through(how === "by default" ? read : GhostDB.failOpen(read))
             )

@@ -1,5 +1,6 @@
 /** The states in which a read may find a key: every combination of what can have happened to its entry and its tags. */
-import { Effect, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { busy, tapped } from "../../support/tapped.js"
 import type { Options, Reader } from "./readers.js"

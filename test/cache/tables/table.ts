@@ -40,8 +40,8 @@ export const table =
       Effect.scoped(program(columns[name])).pipe(
         Effect.provide(layer),
         // The fibers that a cell forks end with it.
-        (cell) => Effect.flatMap(Effect.fork(cell), Fiber.join),
-        Effect.catchAllCause((cause) => Effect.succeed(Cause.pretty(cause)))
+        (cell) => Effect.flatMap(Effect.forkChild(cell), Fiber.join),
+        Effect.catchCause((cause) => Effect.succeed(Cause.pretty(cause)))
       )
 
     const cells = <A>(of: (name: Name) => A) => Object.fromEntries(ways.map((name) => [name, of(name)]))

@@ -1,6 +1,8 @@
 /** Values made of values: what a load takes from the entries that it reads. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Logger, Option, Request, RequestResolver, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import * as Requests from "../../support/Requests.js"
+import { Effect, Fiber, Layer, Logger, Option, Request, Schema } from "effect"
 import { GhostDB, NearCache, Resolver, TestCluster } from "effect-ghostdb"
 import { all, counter, settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -25,7 +27,7 @@ const isCached = (key = "home") => Effect.map(pages.get(key), Option.isSome)
 const warningsOf = <A, E, R>(effect: Effect.Effect<A, E, R>) => {
   const warnings: Array<string> = []
   const logger = Logger.make(({ message }) => void warnings.push(String(message)))
-  return Effect.as(Effect.provide(effect, Logger.replace(Logger.defaultLogger, logger)), warnings)
+  return Effect.as(Effect.provide(effect, Logger.layer([logger])), warnings)
 }
 
 describe("inheritTags", () => {
@@ -41,11 +43,11 @@ describe("inheritTags", () => {
     "a refresh that fails": Effect.flip(names.refresh("7", Effect.fail("gone"))),
     "a get that finds nothing": names.get("7"),
     "a getMany that finds nothing": names.getMany(["7"]),
-    "a get that is followed by a put": Effect.zipRight(names.get("7"), names.put("7", "Ann")),
-    get: Effect.zipRight(names.add("7", "Ann"), names.get("7")),
-    getMany: Effect.zipRight(names.add("7", "Ann"), names.getMany(["7"])),
-    requests: Effect.zipRight(names.add("7", "Ann"), Effect.forEach(["7", "8"], names.request, { batching: true })),
-    "a forked fiber": Effect.flatMap(Effect.fork(names.getOrElse("7", ann)), Fiber.join),
+    "a get that is followed by a put": Effect.andThen(names.get("7"), names.put("7", "Ann")),
+    get: Effect.andThen(names.add("7", "Ann"), names.get("7")),
+    getMany: Effect.andThen(names.add("7", "Ann"), names.getMany(["7"])),
+    requests: Effect.andThen(names.add("7", "Ann"), Effect.forEach(["7", "8"], names.request, { concurrency: "unbounded" })),
+    "a forked fiber": Effect.flatMap(Effect.forkChild(names.getOrElse("7", ann)), Fiber.join),
     "a wrapper": Effect.flatMap(GhostDB, (db) => inProcess(passingOn(db))(names.getOrElse("7", ann)))
   }
   for (const [name, read] of Object.entries(reads)) {
@@ -53,7 +55,7 @@ describe("inheritTags", () => {
       Effect.gen(function* () {
         const page = pages.getOrElse("home", cards.getOrElse("7", Effect.as(read, "card")))
         for (const end of [GhostDB.expireTags(["user:7"]), names.clear, cards.clear]) {
-          for (const before of [Effect.void, read, Effect.zipRight(page, pages.delete("home"))]) {
+          for (const before of [Effect.void, read, Effect.andThen(page, pages.delete("home"))]) {
             yield* before
             yield* page
             yield* GhostDB.expireTags(["user:8"])
@@ -75,7 +77,7 @@ describe("inheritTags", () => {
       expect(yield* isCached()).toBe(true)
       yield* GhostDB.expireTags(["user:7"])
       yield* close
-      const loading = yield* Effect.fork(pages.getOrElse("home", name))
+      const loading = yield* Effect.forkChild(pages.getOrElse("home", name))
       yield* settle
       yield* inProcess(yield* (yield* TestCluster).client())(GhostDB.expireTags(["user:7"]))
       yield* open
@@ -86,14 +88,14 @@ describe("inheritTags", () => {
 
   it.effect("gives each load the tags of its own requests to a cached resolver", () =>
     Effect.gen(function* () {
-      class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: string }> {}
+      class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: string }, string, never> {}
       const store = GhostDB.forSchema(Schema.String, { ...exact, prefix: "n:", tags: (_, id) => [`user:${id}`] })
-      const source = RequestResolver.fromFunction(({ id }: NameOf) => id)
+      const source = Requests.fromFunction(({ id }: NameOf) => id)
       const resolver = yield* Resolver.cached(source, { store, key: ({ id }) => id })
       const page = (id: string) => pages.getOrElse(id, Effect.request(new NameOf({ id }), resolver))
       for (const _ of ["loaded", "found"]) {
         yield* pages.deleteMany(["1", "2"])
-        yield* Effect.forEach(["1", "2"], page, { ...all, batching: true })
+        yield* Effect.forEach(["1", "2"], page, { ...all, concurrency: "unbounded" })
         yield* GhostDB.expireTags(["user:2"])
         expect([yield* isCached("1"), yield* isCached("2")]).toEqual([true, false])
         yield* page("2")
@@ -134,8 +136,8 @@ describe("dependsOn", () => {
     Effect.gen(function* () {
       const writer = inProcess(yield* (yield* TestCluster).client())
       yield* TestClock.setTime(60_000)
-      const slowClock = Effect.zipRight(TestClock.setTime(0), writer(GhostDB.expireTags(["user:7"])))
-      yield* pages.getOrElse("home", Effect.zipLeft(find("7"), slowClock))
+      const slowClock = Effect.andThen(TestClock.setTime(0), writer(GhostDB.expireTags(["user:7"])))
+      yield* pages.getOrElse("home", Effect.tap(find("7"), () => slowClock))
       expect(yield* isCached()).toBe(false)
       yield* pages.getOrElse("home", find("7"))
       expect(yield* isCached()).toBe(true)
@@ -187,7 +189,7 @@ describe("a load turns no invalidated value into a fresh one", () => {
   const keepStale = { keepStale: true }
   const ends = {
     "a tag": GhostDB.expireTags(["user:7"], keepStale),
-    "its key": Effect.zipRight(inner.expire("7", keepStale), outer.expire("7", keepStale))
+    "its key": Effect.andThen(inner.expire("7", keepStale), outer.expire("7", keepStale))
   }
 
   for (const [name, end] of Object.entries(ends)) {
@@ -242,7 +244,7 @@ describe("a load turns no invalidated value into a fresh one", () => {
         Effect.map(GhostDB.get("plain:7"), Option.getOrNull)
       ]
       for (const read of reads) {
-        yield* Effect.provide(Effect.zipRight(plain.put("7", "Ann"), read), near)
+        yield* Effect.provide(Effect.andThen(plain.put("7", "Ann"), read), near)
         yield* plain.put("7", "Bea")
         yield* pages.delete("home")
         const both = Effect.all([read, pages.getOrElse("home", Effect.map(read, String))], all)

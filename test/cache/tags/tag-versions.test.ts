@@ -1,6 +1,7 @@
 /** An entry is valid only while the tag versions that it has recorded are there, and those have a TTL. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema, type Scope, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, Option, Schema, type Scope } from "effect"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
 import { all, counter, settle, valueOrError } from "../../support/cache.js"
@@ -18,7 +19,7 @@ const size = Effect.gen(function* () {
   return sizes.reduce((sum, size) => sum + Option.getOrThrow(size), 0)
 })
 
-const pass = (seconds: number) => Effect.zipRight(settle, TestClock.adjust(seconds * 1000))
+const pass = (seconds: number) => Effect.andThen(settle, TestClock.adjust(seconds * 1000))
 
 for (const [name, wrap] of [
   ["a client", (db: GhostDBService) => db],
@@ -99,7 +100,7 @@ for (const [name, wrap] of [
       "a load that takes many TTLs still gives a hit",
       Effect.gen(function* () {
         const brief = storeOf(10)
-        const loading = yield* Effect.fork(brief.getOrElse("a", Effect.delay(Effect.succeed(1), "9 minutes")))
+        const loading = yield* Effect.forkChild(brief.getOrElse("a", Effect.delay(Effect.succeed(1), "9 minutes")))
         yield* pass(9 * 60)
         yield* Fiber.join(loading)
         expect(yield* brief.get("a")).toEqual(Option.some(1))
@@ -163,7 +164,7 @@ it.scoped("a renewal does not undo an expireTags that comes between its read and
     let renewals = 0
     const expire = Effect.orDie(inProcess(yield* GhostDB)(GhostDB.expireTags(["products"])))
     const slow = yield* tapped((command, key, send) =>
-      command === "put" && key === version && renewals++ === 0 ? Effect.zipRight(expire, send) : send
+      command === "put" && key === version && renewals++ === 0 ? Effect.andThen(expire, send) : send
     )
     yield* inProcess(slow)(pages.put("a", 1))
     yield* settle
@@ -181,7 +182,7 @@ it.effect("one tenant's invalidations leave another's entries and loads alone", 
     yield* close
     const readers = []
     for (const end of [GhostDB.expireTags(["products"]), pages.delete("home"), pages.put("home", 0)]) {
-      readers.push(yield* Effect.fork(b(pages.getOrElse("home", effect))))
+      readers.push(yield* Effect.forkChild(b(pages.getOrElse("home", effect))))
       yield* settle
       yield* a(Effect.asVoid(end))
     }
@@ -206,7 +207,7 @@ it.effect("one tenant's write leaves another's load alone behind a second wrappe
       )
     )
     const { close, effect, open, state } = yield* counter
-    const read = Effect.zipLeft(Effect.fork(shared(pages.getOrElse("home", effect))), settle)
+    const read = Effect.tap(Effect.forkChild(shared(pages.getOrElse("home", effect))), () => settle)
     yield* close
     const first = yield* read
     tenant = "b"

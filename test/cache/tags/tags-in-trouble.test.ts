@@ -1,6 +1,7 @@
 /** Tags between processes whose clocks differ, and when servers lose tag versions or do not answer. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Option, Schema } from "effect"
 import { GhostDB, NearCache, Ring, TestCluster } from "effect-ghostdb"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
 import { inProcess } from "../../support/clusters.js"
@@ -18,7 +19,7 @@ const oneNode = (emulateQuirks = false) => Effect.provide(TestCluster.layer({ no
 
 /** Runs an effect in a process that knows nothing yet, and whose clock says this time. */
 const at = <A, E>(time: number, effect: Effect.Effect<A, E, GhostDB>) =>
-  Effect.scoped(Effect.flatMap(Effect.zipRight(TestClock.setTime(time), client), (db) => inProcess(db)(effect)))
+  Effect.scoped(Effect.flatMap(Effect.andThen(TestClock.setTime(time), client), (db) => inProcess(db)(effect)))
 
 for (const emulateQuirks of [false, true]) {
   describe(emulateQuirks ? "on published servers" : "on nodes of this package", () => {

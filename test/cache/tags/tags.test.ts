@@ -1,6 +1,7 @@
 /** Tags and clearable stores: entries that a stamp invalidates. */
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, Option, Schema, Stream, Latch } from "effect"
 import { type CacheEvent, GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import { observedOnRedis } from "../../redis/observed.js"
@@ -64,7 +65,7 @@ describe("stamps while a node is away", () => {
       yield* scenario(users.clear, countUsers)
     }).pipe(
       Effect.provide(cluster),
-      Effect.zipRight(
+      Effect.andThen(
         Effect.gen(function* () {
           yield* Effect.forEach(values, (key) => users.put(key, { id: 1, team: "away" }))
           yield* scenario(GhostDB.expireTags(["team:away"]), countUsers)
@@ -110,9 +111,9 @@ for (const [name, layer, isSkipped] of [
           const { close, effect, open } = yield* counter
           yield* close
           const elsewhere = inProcess(anotherProcess(yield* GhostDB))
-          const begun = yield* Effect.makeLatch()
-          const old = Effect.as(Effect.zipRight(begun.open, effect), { id: 5, team: "old" })
-          const before = yield* Effect.fork(users.getOrElse("5", old))
+          const begun = yield* Latch.make()
+          const old = Effect.as(Effect.andThen(begun.open, effect), { id: 5, team: "old" })
+          const before = yield* Effect.forkChild(users.getOrElse("5", old))
           yield* begun.await
           yield* elsewhere(GhostDB.expireTags(["user:5"]))
           yield* open
@@ -206,11 +207,11 @@ it.effect("a lookup after tags expired, or a store was cleared, neither joins an
         yield* numbers.delete("a")
         const { close, effect, open, state } = yield* counter
         yield* close
-        const before = yield* Effect.fork(ask(effect))
+        const before = yield* Effect.forkChild(ask(effect))
         yield* settle
         yield* end
         const lone = yield* numbers.get("a")
-        const after = yield* Effect.fork(ask(effect))
+        const after = yield* Effect.forkChild(ask(effect))
         yield* settle
         yield* open
         expect(lone).toEqual(Option.none())
@@ -219,7 +220,7 @@ it.effect("a lookup after tags expired, or a store was cleared, neither joins an
 
         yield* numbers.delete("a")
         yield* close
-        const alone = yield* Effect.fork(ask(effect))
+        const alone = yield* Effect.forkChild(ask(effect))
         yield* settle
         yield* end
         yield* open
@@ -236,7 +237,7 @@ it.effect("a clear and a tag end what was stored before, at the same instant and
     for (const time of [0, 0, 86_400_000, 5000, 5000]) {
       yield* TestClock.setTime(time)
       for (const end of [users.clear, GhostDB.expireTags(["team:a"]), GhostDB.expireTags(["user:1"])]) {
-        yield* Effect.repeatN(GhostDB.expireTags(["user:1"]), 3)
+        yield* Effect.repeat(GhostDB.expireTags(["user:1"]), { times: 3 })
         yield* stored
         expect(Option.isSome(yield* users.get("1"))).toBe(true)
         yield* end
@@ -255,7 +256,7 @@ it.effect("expireTags ends at the deadline if nodes do not answer", () =>
     const { inject, nodes } = yield* TestCluster
     yield* GhostDB.ping
     yield* Effect.forEach(nodes, (node) => inject(node, "hang"))
-    const fiber = yield* Effect.fork(Effect.uninterruptible(Effect.flip(GhostDB.expireTags(["tag"]))))
+    const fiber = yield* Effect.forkChild(Effect.uninterruptible(Effect.flip(GhostDB.expireTags(["tag"]))))
     yield* TestClock.adjust("5 seconds")
     // The time stands still: a command with a later end would never fail.
     expect(yield* Fiber.join(fiber)).toMatchObject({ _tag: "NoMoreServers" })
@@ -268,7 +269,7 @@ it.effect("expireTags has one deadline for its reads and writes together", () =>
     yield* GhostDB.ping
     yield* Effect.forEach(nodes, (node) => inject(node, { latency: "4 seconds" }, { command: "get" }))
     yield* Effect.forEach(nodes, (node) => inject(node, "hang", { command: "put" }))
-    const fiber = yield* Effect.fork(Effect.uninterruptible(Effect.flip(GhostDB.expireTags(["tag"]))))
+    const fiber = yield* Effect.forkChild(Effect.uninterruptible(Effect.flip(GhostDB.expireTags(["tag"]))))
     yield* TestClock.adjust("5 seconds")
     // The time stands still: a command with a later end would never fail.
     expect(yield* Fiber.join(fiber)).toMatchObject({ _tag: "NoMoreServers" })
@@ -279,7 +280,7 @@ it.effect("events report the outcomes of lookups, and of the work behind them", 
   Effect.gen(function* () {
     const numbers = GhostDB.forSchema(Schema.Number, { prefix: "e:", ttl: 10, expiry: "exact", staleFor: "1 minute" })
     const events: Array<CacheEvent> = []
-    const listening = yield* Effect.fork(
+    const listening = yield* Effect.forkChild(
       Stream.runForEach(GhostDB.cacheEvents, (event) => Effect.sync(() => events.push(event)))
     )
     yield* settle
@@ -303,7 +304,7 @@ it.effect("events report the outcomes of lookups, and of the work behind them", 
       ].map(([type, key]) => ({ type, key }))
     )
     yield* Fiber.interrupt(listening)
-    const taken = yield* Effect.fork(Stream.runCollect(Stream.take(GhostDB.cacheEvents, 1)))
+    const taken = yield* Effect.forkChild(Stream.runCollect(Stream.take(GhostDB.cacheEvents, 1)))
     yield* settle
     yield* numbers.getOrElse("a", Effect.succeed(1))
     expect([...(yield* Fiber.join(taken))]).toEqual([{ type: "Hit", key: "e:a", store: "e", at: 10_000, saved: 0 }])
@@ -324,7 +325,7 @@ it.effect("an invalidation leaves the loads alone that it does not concern", () 
       yield* close
       const readers = []
       for (const end of [GhostDB.expireTags(["other"]), users.clear, users.expireAll({ keepStale: true })]) {
-        readers.push(yield* Effect.fork(store.getOrElse("a", effect)))
+        readers.push(yield* Effect.forkChild(store.getOrElse("a", effect)))
         yield* settle
         yield* end
       }

@@ -1,6 +1,8 @@
 /** A load depends on what it has asked for, whether or not a value came back. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Request, RequestResolver, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import * as Requests from "../../support/Requests.js"
+import { Effect, Fiber, Option, Request, Schema, Latch } from "effect"
 import { GhostDB, Resolver, TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { inProcess } from "../../support/clusters.js"
@@ -33,10 +35,10 @@ const endsBy = Effect.fnUntraced(function* (tag: string) {
 })
 
 /** Lets a read run for as long as it can, and goes on without it. */
-const leaving = (read: Effect.Effect<unknown, unknown, GhostDB>) => Effect.zipLeft(Effect.fork(read), settle)
+const leaving = (read: Effect.Effect<unknown, unknown, GhostDB>) => Effect.tap(Effect.forkChild(read), () => settle)
 
-class UserOf extends Request.TaggedClass("UserOf")<User, string, { readonly id: string }> {}
-const failing = RequestResolver.fromEffect((_: UserOf) => Effect.fail("gone"))
+class UserOf extends Request.TaggedClass("UserOf")<{ readonly id: string }, User, string> {}
+const failing = Requests.fromEffect((_: UserOf) => Effect.fail("gone"))
 
 for (const [form, users] of Object.entries({
   "the key": usersWith((_, id) => [`user:${id}`]),
@@ -57,12 +59,12 @@ for (const [form, users] of Object.entries({
         Resolver.cached(failing, { store: users, key: ({ id }) => id })
       ),
       "a read that was interrupted": Effect.flatMap(leaving(users.getOrElse("7", Effect.never)), (fiber) =>
-        Fiber.interrupt(fiber)
+        Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
       ),
       "a read that is still running": leaving(users.getOrElse("7", Effect.never))
     }
     for (const [name, read] of Object.entries(reads)) {
-      it.effect(name, () => Effect.provide(Effect.zipRight(render(read), endsBy("user:7")), cluster))
+      it.effect(name, () => Effect.provide(Effect.andThen(render(read), endsBy("user:7")), cluster))
     }
 
     it.effect("a cached absence, which is itself invalidated by the key's tag", () =>
@@ -106,10 +108,10 @@ describe("with tags made of the value alone", () => {
 it.effect("a page that stops waiting for an inner load still gets the tags that this load has declared so far", () =>
   Effect.gen(function* () {
     const cards = GhostDB.forSchema(Schema.String, { ...exact, prefix: "card:" })
-    const card = cards.getOrElse("7", Effect.zipRight(GhostDB.dependsOn(["user:7"]), Effect.never))
+    const card = cards.getOrElse("7", Effect.andThen(GhostDB.dependsOn(["user:7"]), Effect.never))
     for (const before of [Effect.void, leaving(card)]) {
       yield* before
-      yield* render(Effect.flatMap(leaving(card), (fiber) => Fiber.interrupt(fiber)))
+      yield* render(Effect.flatMap(leaving(card), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))
       yield* endsBy("user:7")
     }
   }).pipe(Effect.provide(cluster))
@@ -118,11 +120,11 @@ it.effect("a page that stops waiting for an inner load still gets the tags that 
 it.scoped("a caller who comes after the key's tag was expired does not share a load that finds nothing", () =>
   Effect.gen(function* () {
     const users = GhostDB.forSchema(Schema.String, { ...exact, prefix: "user:", tags: (_, id) => [`user:${id}`] })
-    const gate = yield* Effect.makeLatch(false)
+    const gate = yield* Latch.make(false)
     yield* leaving(users.getOrElseMany(["7"], () => gate.whenOpen(nobody())))
     yield* inProcess(yield* (yield* TestCluster).client())(GhostDB.expireTags(["user:7"]))
-    const late = yield* Effect.fork(users.getOrElseMany(["7"], () => Effect.succeed({ 7: "Ann" })))
-    yield* Effect.zipRight(settle, gate.open)
+    const late = yield* Effect.forkChild(users.getOrElseMany(["7"], () => Effect.succeed({ 7: "Ann" })))
+    yield* Effect.andThen(settle, gate.open)
     expect([...(yield* Fiber.join(late)).values()]).toEqual(["Ann"])
   }).pipe(Effect.provide(cluster))
 )
@@ -142,7 +144,7 @@ describe("a load that looks at the previous value", () => {
     "reads nothing else": (previous: string) => Effect.succeed(previous.toUpperCase())
   })) {
     it.effect(`keeps its tags if it ${name}`, () =>
-      Effect.provide(Effect.zipRight(reload(load), endsBy("old")), cluster)
+      Effect.provide(Effect.andThen(reload(load), endsBy("old")), cluster)
     )
   }
 
@@ -166,8 +168,8 @@ describe("a load that looks at the previous value", () => {
 
   it.effect("does not keep the previous value's tags if it builds a new value from other rows", () =>
     reload(() => Effect.as(fresh, "second")).pipe(
-      Effect.zipRight(GhostDB.expireTags(["old"])),
-      Effect.zipRight(endsBy("new")),
+      Effect.andThen(GhostDB.expireTags(["old"])),
+      Effect.andThen(endsBy("new")),
       Effect.provide(cluster)
     )
   )
@@ -191,13 +193,13 @@ it.scoped("dependsOn notices an expireTags since the load began, when a snapshot
 
 it.effect("a load with dependsOn is warned once of a cached resolver whose store has no tags", () =>
   Effect.gen(function* () {
-    const source = RequestResolver.fromEffect(({ id }: UserOf) => Effect.succeed({ id, teams: [] }))
+    const source = Requests.fromEffect(({ id }: UserOf) => Effect.succeed({ id, teams: [] }))
     const warningsWith = Effect.fnUntraced(function* (tags: ReadonlyArray<string>) {
       const store = GhostDB.forSchema(User, { ...exact, prefix: `${tags.length}:`, tags })
       const user = Effect.request(new UserOf({ id: "7" }), Resolver.cached(source, { store, key: ({ id }) => id }))
-      const page = Effect.zipRight(pages.delete("home"), render(Effect.zipRight(GhostDB.dependsOn(["user:7"]), user)))
+      const page = Effect.andThen(pages.delete("home"), render(Effect.andThen(GhostDB.dependsOn(["user:7"]), user)))
       const log = recorder()
-      yield* Effect.provide(Effect.zipRight(page, page), log.layer)
+      yield* Effect.provide(Effect.andThen(page, page), log.layer)
       return log.lines.map(({ text }) => text)
     })
     expect(yield* warningsWith([])).toEqual([expect.stringContaining("whose entries have no tags")])
@@ -207,13 +209,13 @@ it.effect("a load with dependsOn is warned once of a cached resolver whose store
 
 it.effect("dependsOn tags the current load, even if it runs with a context captured in another load", () =>
   Effect.gen(function* () {
-    const gate = yield* Effect.makeLatch(false)
+    const gate = yield* Latch.make(false)
     let find: Effect.Effect<void> = Effect.void
     const keep = Effect.map(Effect.context<never>(), (context) => {
       find = Effect.provide(GhostDB.dependsOn(["user:7"]), context)
     })
-    const first = yield* leaving(pages.getOrElse("first", Effect.as(Effect.zipRight(keep, gate.await), "")))
-    for (const before of [Effect.void, Effect.zipRight(gate.open, Fiber.join(first))]) {
+    const first = yield* leaving(pages.getOrElse("first", Effect.as(Effect.andThen(keep, gate.await), "")))
+    for (const before of [Effect.void, Effect.andThen(gate.open, Fiber.join(first))]) {
       yield* before
       yield* render(find)
       yield* endsBy("user:7")

@@ -1,6 +1,8 @@
 /** The warning of a store that caches nothing, because nearly all its reads are in transactions. */
 import { expect } from "@effect/vitest"
-import { Effect, Request, RequestResolver, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import * as Requests from "../../support/Requests.js"
+import { Effect, Request, Schema } from "effect"
 import { GhostDB, Resolver, Transactions } from "effect-ghostdb"
 import { test } from "../../support/logged.js"
 
@@ -21,7 +23,7 @@ interface Get extends Request.Request<number> {
 const request = (id: number) =>
   Effect.flatMap(
     Resolver.cached(
-      RequestResolver.fromFunction((get: Get) => get.id),
+      Requests.fromFunction((get: Get) => get.id),
       { store: numbers, key: ({ id }) => id }
     ),
     (resolver) => Effect.request(Request.tagged<Get>("Get")({ id }), resolver)
@@ -34,7 +36,7 @@ const times = (count: number, step: (at: number) => Program): Program =>
 
 /** Takes 120 steps, of which the last 60 come after a minute. */
 const slowly = (step: (at: number) => Program): Program =>
-  times(120, (at) => Effect.zipRight(at === 60 ? TestClock.adjust("1 minute") : Effect.void, step(at)))
+  times(120, (at) => Effect.andThen(at === 60 ? TestClock.adjust("1 minute") : Effect.void, step(at)))
 
 const warning: Record<string, Program> = {
   "a transaction around each request": slowly((at) => around(read(at % 10))),
@@ -51,13 +53,13 @@ const silent: Record<string, Program> = {
     Effect.all([around(read(1)), at % 10 === 0 ? read(1) : Effect.void])
   ),
   "reads by get outside transactions": slowly(() => Effect.all([around(read(1)), numbers.get(1)])),
-  "a batch of transactions at the start": Effect.zipRight(
+  "a batch of transactions at the start": Effect.andThen(
     times(500, () => around(read(1))),
     slowly((at) => (at % 2 === 0 ? read(1) : around(read(1))))
   ),
   "transactions that each have their own key": slowly((at) => around(times(3, () => read(at)))),
   "two long transactions": times(2, () => around(slowly((at) => read(at % 10)))),
-  "a rare transaction": times(90, () => Effect.zipRight(TestClock.adjust("1 minute"), around(read(1)))),
+  "a rare transaction": times(90, () => Effect.andThen(TestClock.adjust("1 minute"), around(read(1)))),
   "a transaction inside a load": slowly((at) => pages.getOrElse(at, around(read(1)))),
   "a store that ignores transactions": slowly(() => around(sessions.getOrElse(1, Effect.succeed(1))))
 }

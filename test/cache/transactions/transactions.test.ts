@@ -1,21 +1,8 @@
 /** The rule for transactions, without a database. `test/cache/database` has it with PostgreSQL. */
 import { describe, expect, it } from "@effect/vitest"
-import {
-  Context,
-  Effect,
-  Either,
-  Exit,
-  Fiber,
-  Layer,
-  Metric,
-  Option,
-  Request,
-  RequestResolver,
-  Schema,
-  type Scope,
-  TestClock
-} from "effect"
-import { identity } from "effect/Function"
+import * as TestClock from "../../support/TestClock.js"
+import * as Requests from "../../support/Requests.js"
+import { Context, Effect, Result, Exit, Fiber, Layer, Metric, Option, Request, Schema, type Scope, Latch, Function } from "effect"
 import { ClientMetrics, GhostDB, NearCache, Resolver, TestCluster, Transactions } from "effect-ghostdb"
 import * as BeforeCommit from "../../../src/cache/transactions/BeforeCommit.js"
 import { all, counter, settle } from "../../support/cache.js"
@@ -57,7 +44,7 @@ describe("in a transaction a store is empty", () => {
       for (const store of [numbers, bound]) {
         expect(yield* around(store.get("a"))).toEqual(Option.none())
         expect(yield* around(store.request("a"))).toEqual(Option.none())
-        expect([...(yield* around(store.getMany(["a"])))]).toEqual([["a", Either.right(Option.none())]])
+        expect([...(yield* around(store.getMany(["a"])))]).toEqual([["a", Result.succeed(Option.none())]])
         expect((yield* around(store.getSomes(["a"]))).size).toBe(0)
         expect(yield* around(store.getOrElse("a", (old) => Effect.succeed(Option.isNone(old) ? 2 : 0)))).toBe(2)
         const loaded = yield* around(store.getOrElseMany(["b", "c", "a"], () => Effect.succeed({ a: 2, b: 3 })))
@@ -73,7 +60,7 @@ describe("in a transaction a store is empty", () => {
     Effect.gen(function* () {
       yield* numbers.put("a", 1)
       const read = numbers.request("a")
-      const found = yield* Effect.all([around(read), read, around(read)], { batching: true })
+      const found = yield* Effect.all([around(read), read, around(read)], { concurrency: "unbounded" })
       expect(found).toEqual([Option.none(), Option.some(1), Option.none()])
     }))
 
@@ -84,7 +71,7 @@ describe("in a transaction a store is empty", () => {
       const read = numbers.getOrElse("a", load.effect, { lock: true })
       const fibers = []
       for (const caller of [around(read), read, around(read)]) {
-        fibers.push(yield* Effect.fork(caller))
+        fibers.push(yield* Effect.forkChild(caller))
         yield* settle
       }
       yield* load.open
@@ -96,7 +83,7 @@ describe("in a transaction a store is empty", () => {
     Effect.gen(function* () {
       const load = yield* counter
       yield* load.close
-      const reading = yield* Effect.fork(
+      const reading = yield* Effect.forkChild(
         Effect.flip(around(numbers.getOrElse("a", load.effect, { timeout: { hard: "1 second" } })))
       )
       yield* settle
@@ -128,7 +115,7 @@ describe("in a transaction a store is empty", () => {
         ]
         for (const command of commands) expect(yield* Effect.flip(around(command))).toMatchObject({ _tag: "KeyError" })
       }
-      expect(yield* Effect.flip(around(numbers.put("a", Number.NaN)))).toMatchObject({ _tag: "ParseError" })
+      expect(yield* Effect.flip(around(numbers.put("a", Number.NaN)))).toMatchObject({ _tag: "SchemaError" })
       expect(defectOf(yield* Effect.exit(around<never, never, never>(Promise.resolve() as never)))).toContain(
         "takes an effect"
       )
@@ -171,7 +158,7 @@ describe("a write becomes a removal after the transaction", () => {
             during = yield* seen("a")
             yield* ending
           })
-          yield* Fiber.await(yield* Effect.fork(around(body)))
+          yield* Fiber.await(yield* Effect.forkChild(around(body)))
           expect(during).toBe(1)
           expect(yield* numbers.getOrElse("a", Effect.succeed(3))).toBe(3)
         }
@@ -193,7 +180,7 @@ describe("a write becomes a removal after the transaction", () => {
       yield* Effect.gen(function* () {
         yield* numbers.put("a", 1)
         yield* around(numbers.deleteMany(["a", "b"]))
-        yield* Effect.ignore(around(Effect.zipRight(numbers.delete("c"), Effect.fail("undo"))))
+        yield* Effect.ignore(around(Effect.andThen(numbers.delete("c"), Effect.fail("undo"))))
         expect(deleted).toEqual([])
       }).pipe(around, provide)
       expect(deleted.sort()).toEqual(["n:a", "n:b", "n:c"])
@@ -207,13 +194,13 @@ describe("a write becomes a removal after the transaction", () => {
         ...db,
         delete: (key) => Effect.raceFirst(Effect.delay(db.delete(key), 100), Effect.never)
       }
-      const transaction = yield* Effect.fork(
+      const transaction = yield* Effect.forkChild(
         Effect.provideService(around(numbers.deleteMany(["a", "b"])), GhostDB, slow)
       )
       yield* settle
-      const interrupting = yield* Effect.fork(Fiber.interrupt(transaction))
+      const interrupting = yield* Effect.forkChild(Effect.andThen(Fiber.interrupt(transaction), Fiber.await(transaction)))
       yield* settle
-      expect(Option.isNone(yield* Fiber.poll(interrupting))).toBe(true)
+      expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(interrupting.pollUnsafe())))).toBe(true)
       yield* TestClock.adjust(100)
       yield* Fiber.join(interrupting)
       expect(yield* seen("a")).toBeUndefined()
@@ -225,7 +212,7 @@ describe("a write becomes a removal after the transaction", () => {
       yield* load.close
       const reader = yield* around(
         Effect.tap(
-          Effect.zipRight(numbers.delete("a"), Effect.fork(outside(numbers.getOrElse("a", load.effect)))),
+          Effect.andThen(numbers.delete("a"), Effect.forkChild(outside(numbers.getOrElse("a", load.effect)))),
           () => settle
         )
       )
@@ -236,9 +223,9 @@ describe("a write becomes a removal after the transaction", () => {
 
   test("or at once, in a fiber that has outlived it, whose loads are still not stored", () =>
     Effect.gen(function* () {
-      const later = yield* Effect.makeLatch()
+      const later = yield* Latch.make()
       const work = Effect.all([numbers.delete("a"), numbers.getOrElse("b", Effect.succeed(2))])
-      const fiber = yield* around(Effect.fork(later.whenOpen(work)))
+      const fiber = yield* around(Effect.forkChild(later.whenOpen(work)))
       yield* numbers.put("a", 1)
       yield* later.open
       yield* Fiber.join(fiber)
@@ -247,9 +234,9 @@ describe("a write becomes a removal after the transaction", () => {
 
   test("also after a nested one that outlives the outer", () =>
     Effect.gen(function* () {
-      const later = yield* Effect.makeLatch()
-      const nested = around(Effect.zipRight(numbers.delete("a"), later.await))
-      const fiber = yield* around(Effect.tap(Effect.fork(nested), () => settle))
+      const later = yield* Latch.make()
+      const nested = around(Effect.andThen(numbers.delete("a"), later.await))
+      const fiber = yield* around(Effect.tap(Effect.forkChild(nested), () => settle))
       yield* numbers.put("a", 1)
       yield* later.open
       yield* Fiber.join(fiber)
@@ -267,9 +254,9 @@ describe("a write becomes a removal after the transaction", () => {
 })
 
 describe("Transactions.track", () => {
-  const [First, Second] = ["First", "Second"].map((id) => Context.GenericTag<Transactions.Transactional>(id))
+  const [First, Second] = ["First", "Second"].map((id) => Context.Service<Transactions.Transactional>(id))
   const open = (tag: NonNullable<typeof First>) =>
-    Effect.provide(tag, Layer.succeed(tag, { withTransaction: identity }).pipe(Transactions.track(tag)))
+    Effect.provide(tag, Layer.succeed(tag, { withTransaction: Function.identity }).pipe(Transactions.track(tag)))
 
   test("removes after a second database's transaction, and again after the enclosing one", () =>
     Effect.gen(function* () {
@@ -285,7 +272,7 @@ describe("Transactions.track", () => {
 
   test("reaches a service of the layer that has copied the method, and tracks once", () =>
     Effect.gen(function* () {
-      const client: Transactions.Transactional = { withTransaction: identity }
+      const client: Transactions.Transactional = { withTransaction: Function.identity }
       const layer = Layer.merge(Layer.succeed(First!, client), Layer.succeed(Second!, { ...client }))
       const copy = yield* Effect.provide(Second!, layer.pipe(Transactions.track(First!), Transactions.track(First!)))
       let steps = 0
@@ -294,7 +281,7 @@ describe("Transactions.track", () => {
         Effect.sync(() => void steps++)
       )
       yield* numbers.put("a", 1)
-      expect(yield* copy.withTransaction(Effect.zipRight(numbers.delete("a"), seen("a")))).toBe(1)
+      expect(yield* copy.withTransaction(Effect.andThen(numbers.delete("a"), seen("a")))).toBe(1)
       expect([steps, yield* seen("a")]).toEqual([1, undefined])
     }))
 
@@ -371,7 +358,7 @@ describe("a transaction in a callback", () => {
     Effect.gen(function* () {
       const [db, load, cause] = [new Prisma(), yield* counter, new Error("timeout")]
       yield* load.close
-      const fiber = yield* Effect.fork(Effect.flip(Transactions.prisma(db)(() => load.effect)))
+      const fiber = yield* Effect.forkChild(Effect.flip(Transactions.prisma(db)(() => load.effect)))
       yield* settle
       db.giveUp(cause)
       expect((yield* Fiber.join(fiber)).cause).toBe(cause)
@@ -384,9 +371,9 @@ describe("a transaction in a callback", () => {
       let commit = () => {}
       db.commit = () => new Promise((resolve) => (commit = resolve))
       yield* numbers.put("a", 1)
-      const writer = yield* Effect.fork(Transactions.prisma(db)(() => numbers.delete("a")))
+      const writer = yield* Effect.forkChild(Transactions.prisma(db)(() => numbers.delete("a")))
       yield* settle
-      const interrupting = yield* Effect.fork(Fiber.interrupt(writer))
+      const interrupting = yield* Effect.forkChild(Effect.andThen(Fiber.interrupt(writer), Fiber.await(writer)))
       yield* settle
       expect(yield* seen("a")).toBe(1)
       commit()
@@ -410,7 +397,7 @@ describe("the rule covers", () => {
       const { effect } = yield* counter
       const f = GhostDB.cachedFunction((_: number) => effect, {
         prefix: "f:",
-        args: Schema.Tuple(Schema.Number),
+        args: Schema.Tuple([Schema.Number]),
         schema: Schema.Number
       })
       expect(yield* Effect.all([f(0), around(Effect.all([f(0), f.delete(0), outside(f(0))])), f(0)])).toEqual([
@@ -435,13 +422,13 @@ describe("the rule covers", () => {
       }))
   }
 
-  class NumberOf extends Request.TaggedClass("NumberOf")<number, never, { readonly key: string }> {}
+  class NumberOf extends Request.TaggedClass("NumberOf")<{ readonly key: string }, number, never> {}
 
   test("resolvers, whether they are made before the transaction or in it", (lines) =>
     Effect.gen(function* () {
       const { effect } = yield* counter
       const store = GhostDB.forSchema(Schema.Number, { prefix: "r:" })
-      const inCaller = RequestResolver.fromEffect((_: NumberOf) => effect).pipe(
+      const inCaller = Requests.fromEffect((_: NumberOf) => effect).pipe(
         Resolver.cached({ store, key: ({ key }) => key })
       )
       const before = yield* inCaller

@@ -1,5 +1,6 @@
 import { assert, describe, expect, it } from "@effect/vitest"
-import { Array as Arr, Effect, Fiber, Option, Schedule, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Array as Arr, Effect, Fiber, Option, Schedule } from "effect"
 import { Client, GhostDB, TestCluster } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import * as FakeTransport from "../../support/FakeTransport.js"
@@ -70,7 +71,7 @@ describe.concurrent("suspect failures", () => {
         topologyWhere((topology) => !isLive(hostile)(topology)),
         context
       )
-      assert.isTrue(Option.isNone(yield* Fiber.poll(batch)))
+      assert.isTrue(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(batch.pollUnsafe()))))
     })
   )
 
@@ -147,8 +148,8 @@ it.effect(
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const deadAfterGet = Effect.gen(function* () {
-        const get = yield* Effect.fork(Effect.flip(GhostDB.get("key")))
-        yield* Effect.zipRight(TestClock.adjust("5 seconds"), Fiber.join(get))
+        const get = yield* Effect.forkChild(Effect.flip(GhostDB.get("key")))
+        yield* Effect.andThen(TestClock.adjust("5 seconds"), Fiber.join(get))
         return (yield* topologyNow).dead.length
       })
       yield* GhostDB.put("key", 1)
@@ -162,9 +163,9 @@ it.effect(
 it.scoped("a node that never answers is found dead even if the transport ends no request", () =>
   Effect.gen(function* () {
     const transport = FakeTransport.layer(() => Effect.never)
-    const db = yield* Effect.provide(Client.make({ nodes: ["a"], revive: Schedule.stop }), transport)
-    const get = yield* Effect.fork(Effect.flip(db.get("key")))
-    yield* Effect.zipRight(TestClock.adjust("1 minute"), Fiber.join(get))
+    const db = yield* Effect.provide(Client.make({ nodes: ["a"], revive: Schedule.recurs(0) }), transport)
+    const get = yield* Effect.forkChild(Effect.flip(db.get("key")))
+    yield* Effect.andThen(TestClock.adjust("1 minute"), Fiber.join(get))
     const { dead } = yield* Effect.provideService(topologyNow, GhostDB, db)
     expect(dead).toMatchObject([{ node: "a", failure: { reason: "AttemptTimeout" } }])
   })

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Layer, Option, Schedule, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Result, Layer, Option, Schedule, Latch } from "effect"
 import {
   CacheNode,
   Client,
@@ -27,9 +28,9 @@ describe.concurrent("a fallback node's keys are deleted when the owner is back",
       const cluster = yield* TestCluster
       const fallback = yield* cluster.node("node-1")
       const deletesAfter = Effect.fnUntraced(function* (use: Effect.Effect<unknown, unknown, GhostDB>) {
-        yield* Effect.zipRight(cluster.stop("node-2"), use)
+        yield* Effect.andThen(cluster.stop("node-2"), use)
         const before = (yield* fallback.commandCounts).delete
-        yield* Effect.zipRight(cluster.start("node-2"), TestClock.adjust("1 second"))
+        yield* Effect.andThen(cluster.start("node-2"), TestClock.adjust("1 second"))
         return (yield* fallback.commandCounts).delete - before
       })
       expect(yield* deletesAfter(putAll("during"))).toBeGreaterThan(0)
@@ -117,20 +118,20 @@ const chain = Effect.gen(function* () {
   }
   const layer = (post: typeof send, options: Partial<Client.ClientOptions> = {}) =>
     Layer.provide(
-      Client.layer({ ...client, retry: Schedule.stop, nodes: names, ...options }),
+      Client.layer({ ...client, retry: Schedule.recurs(0), nodes: names, ...options }),
       FakeTransport.layer(post)
     )
   return { owner, standIn, stopped, send, layer }
 })
 
 /** Lets the client find out which nodes are dead, and which are back. */
-const settle = Effect.zipRight(GhostDB.ping, TestClock.adjust("1 second"))
+const settle = Effect.andThen(GhostDB.ping, TestClock.adjust("1 second"))
 
 describe("a write on a fallback node without fences", () => {
   it.effect("is deleted even if it was sent while an earlier one was being deleted", () =>
     Effect.gen(function* () {
       const { layer, owner, send, standIn, stopped } = yield* chain
-      const answered = yield* Effect.makeLatch(false)
+      const answered = yield* Latch.make(false)
       const held = layer((name, command, body) =>
         Effect.tap(send(name, command, body), () => (command === "delete" ? answered.await : Effect.void))
       )
@@ -190,7 +191,7 @@ describe("a write whose key v1 refuses", () => {
         sent.push(command)
         return node.handle(command, body)
       })
-      const layer = Layer.provide(Client.layer({ ...client, retry: Schedule.stop, nodes: names }), transport)
+      const layer = Layer.provide(Client.layer({ ...client, retry: Schedule.recurs(0), nodes: names }), transport)
       yield* Effect.gen(function* () {
         yield* Effect.forEach(keys, GhostDB.get)
         stopped.add(String(owner))
@@ -198,7 +199,7 @@ describe("a write whose key v1 refuses", () => {
         expect((yield* topologyNow).dead.map(({ node }) => node)).toEqual([owner])
         expect(yield* Effect.flip(GhostDB.put("", 1))).toMatchObject({ _tag: "KeyError", reason: "Empty" })
         const [result] = (yield* GhostDB.putMany([["", 1]])).values()
-        expect(result !== undefined && Either.isLeft(result) && result.left._tag).toBe("KeyError")
+        expect(result !== undefined && Result.isFailure(result) && result.failure._tag).toBe("KeyError")
         stopped.clear()
         yield* TestClock.adjust("1 second")
         expect((yield* topologyNow).dead).toEqual([])
@@ -223,7 +224,7 @@ describe("an upgrade from v2 to raft while an owner is away", () => {
           (node, command, body) =>
             up.get(node)?.handle(command, body) ?? Effect.fail({ reason: "Refused", detail: "the node is stopped" })
         )
-        const layer = Layer.provide(Client.layer({ ...client, retry: Schedule.stop, nodes: names }), transport)
+        const layer = Layer.provide(Client.layer({ ...client, retry: Schedule.recurs(0), nodes: names }), transport)
         yield* Effect.gen(function* () {
           yield* putAll("first")
           up.delete(names[2])

@@ -1,6 +1,7 @@
 /** The delay before a retry ends early if the node is found dead, or leaves the cluster. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Layer, Option, Queue, Schedule, Scope, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Exit, Fiber, Layer, Option, Queue, Schedule, Scope, Stream } from "effect"
 import { Client, type FailureReason, GhostDB, Ring } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import * as FakeTransport from "../../support/FakeTransport.js"
@@ -21,7 +22,7 @@ const scene = Effect.fnUntraced(function* (reason: FailureReason, options: Parti
     if (node === "a" && body.includes(waits)) return Effect.fail({ reason, detail: "" })
     return Effect.succeed(FakeTransport.reply({ ping: "Pong!", delete: "REMOVED" }[command] ?? "OK"))
   })
-  const retry = Schedule.intersect(Schedule.spaced("2 seconds"), Schedule.recurs(1))
+  const retry = Schedule.max([Schedule.spaced("2 seconds"), Schedule.recurs(1)])
   const client = Client.layer({ nodes: ["a", "b"], retry, deadline: "1 minute", ...options })
   const context = yield* Layer.build(Layer.provide(client, transport))
   yield* Effect.provide(GhostDB.get(other), context)
@@ -40,11 +41,11 @@ describe("a command that waits for its next attempt", () => {
       it.scoped(`fails over as soon as its node is found dead (${name}, ${reason})`, () =>
         Effect.gen(function* () {
           const { context, sent } = yield* scene(reason)
-          const waiting = yield* Effect.fork(Effect.provide(command, context))
+          const waiting = yield* Effect.forkChild(Effect.provide(command, context))
           yield* TestClock.adjust("1 second")
-          assert.isTrue(Option.isNone(yield* Fiber.poll(waiting)))
+          assert.isTrue(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(waiting.pollUnsafe()))))
           const before = sent.length
-          yield* Effect.fork(Effect.provide(GhostDB.get(silent), context))
+          yield* Effect.forkChild(Effect.provide(GhostDB.get(silent), context))
           yield* TestClock.adjust(0)
           assert.deepStrictEqual(
             (yield* Effect.provide(topologyNow, context)).dead.map(({ node }) => node),
@@ -68,9 +69,9 @@ describe("a command that waits for its next attempt", () => {
     Effect.gen(function* () {
       const changes = yield* Queue.unbounded<ReadonlyArray<string>>()
       const { context } = yield* scene("Reset", { changes: Stream.fromQueue(changes) })
-      const waiting = yield* Effect.fork(Effect.provide(GhostDB.get(waits), context))
+      const waiting = yield* Effect.forkChild(Effect.provide(GhostDB.get(waits), context))
       yield* TestClock.adjust("1 second")
-      assert.isTrue(Option.isNone(yield* Fiber.poll(waiting)))
+      assert.isTrue(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(waiting.pollUnsafe()))))
       yield* Queue.offer(changes, ["b"])
       yield* TestClock.adjust(0)
       assert.deepStrictEqual(yield* Fiber.join(waiting), Option.some(1))
@@ -80,9 +81,9 @@ describe("a command that waits for its next attempt", () => {
   it.scoped("reports why its node died, if no other takes its keys", () =>
     Effect.gen(function* () {
       const { context } = yield* scene("Reset", { failover: "none" })
-      const waiting = yield* Effect.fork(Effect.provide(Effect.flip(GhostDB.get(waits)), context))
+      const waiting = yield* Effect.forkChild(Effect.provide(Effect.flip(GhostDB.get(waits)), context))
       yield* TestClock.adjust("1 second")
-      yield* Effect.fork(Effect.provide(GhostDB.get(silent), context))
+      yield* Effect.forkChild(Effect.provide(GhostDB.get(silent), context))
       yield* TestClock.adjust(0)
       const error = yield* Fiber.join(waiting)
       assert.deepStrictEqual(
@@ -95,8 +96,8 @@ describe("a command that waits for its next attempt", () => {
   it.scoped("waits for all of the delay if the node stays, and can be interrupted", () =>
     Effect.gen(function* () {
       const { context, sent } = yield* scene("Reset")
-      const waiting = yield* Effect.fork(Effect.provide(Effect.flip(GhostDB.get(waits)), context))
-      const interrupted = yield* Effect.fork(Effect.provide(GhostDB.get(waits), context))
+      const waiting = yield* Effect.forkChild(Effect.provide(Effect.flip(GhostDB.get(waits)), context))
+      const interrupted = yield* Effect.forkChild(Effect.provide(GhostDB.get(waits), context))
       yield* TestClock.adjust("1999 millis")
       assert.strictEqual(sent.filter((request) => request === "a get").length, 3)
       yield* Fiber.interrupt(interrupted)
@@ -109,8 +110,8 @@ describe("a command that waits for its next attempt", () => {
   it.effect("ends when the client's scope closes, as does a command issued later", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.make()
-      const { context } = yield* Scope.extend(scene("Reset", { retry: Schedule.spaced("1 second") }), scope)
-      const waiting = yield* Effect.fork(Effect.provide(Effect.flip(GhostDB.get(waits)), context))
+      const { context } = yield* Scope.provide(scene("Reset", { retry: Schedule.spaced("1 second") }), scope)
+      const waiting = yield* Effect.forkChild(Effect.provide(Effect.flip(GhostDB.get(waits)), context))
       yield* TestClock.adjust("500 millis")
       yield* Scope.close(scope, Exit.void)
       assert.strictEqual((yield* Fiber.join(waiting))._tag, "NoMoreServers")

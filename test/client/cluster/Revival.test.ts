@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Layer, Option, Schedule, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Layer, Option, Schedule } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import * as HostileServer from "../../support/HostileServer.js"
@@ -81,15 +82,15 @@ describe.concurrent("revival", () => {
       const [first, second] = nodes
       let ended = false
       const revive = Schedule.spaced("20 millis").pipe(
-        Schedule.whileOutput((times) => {
+        Schedule.while(({ output }) => ((times) => {
           ended = times >= 2
           return !ended
-        })
+        })(output))
       )
       const context = yield* Layer.build(client(nodes, { revive }))
       yield* Effect.gen(function* () {
         const die = (node: Node) =>
-          Effect.zipRight(
+          Effect.andThen(
             node.behave("answers HTTP 500", "badly"),
             GhostDB.get(HostileServer.keysOf(nodes, node, 1)[0])
           )

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Queue, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Queue, Stream } from "effect"
 import { CacheNode, Client, GhostDB, type GhostDBService, NodeServer, TestCluster, Transport } from "effect-ghostdb"
 import { stringOf } from "../../../src/core/model/JsonCodec.js"
 import { textOf } from "../../../src/core/model/Wire.js"
@@ -50,7 +51,7 @@ const scene = Effect.fnUntraced(function* (options?: CacheNode.CacheNodeOptions)
       Effect.provideService(Transport.Transport, { connect: () => Effect.succeed(connections) }),
       Effect.provide(layer)
     )
-    return { db, told, list: (nodes: ReadonlyArray<string>) => Effect.zipRight(Queue.offer(lists, nodes), busy(0)) }
+    return { db, told, list: (nodes: ReadonlyArray<string>) => Effect.andThen(Queue.offer(lists, nodes), busy(0)) }
   })
   return { join, sent }
 })

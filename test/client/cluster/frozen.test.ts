@@ -3,8 +3,8 @@
  * is a step of the test's clock.
  */
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
+import { Array as Arr, Clock, Effect, Result, Fiber, Layer, Option, Stream } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Clock, Effect, Either, Fiber, Layer, Option, Stream } from "effect"
 import {
   Client,
   type ClientOptions,
@@ -73,11 +73,11 @@ describe.concurrent("a node that is frozen", () => {
           yield* Effect.forEach(keys, (key) => GhostDB.put(key, key))
           yield* owner.freeze
           const start = yield* Clock.currentTimeMillis
-          const commands = yield* Effect.forEach(keys, (key) => Effect.fork(GhostDB.put(key, "new")))
+          const commands = yield* Effect.forEach(keys, (key) => Effect.forkChild(GhostDB.put(key, "new")))
           yield* owner.holding("put", name === "SocketTransport" ? 24 : 1)
           yield* inTime(owner.holding("ping", 1))
           // A command issued late waits no longer than the others.
-          const late = yield* Effect.fork(GhostDB.get(keys[0]!))
+          const late = yield* Effect.forkChild(GhostDB.get(keys[0]!))
           yield* inTime(died(owner.address))
           const found = (yield* Clock.currentTimeMillis) - start
           assert.isAtLeast(found, 2000)
@@ -108,7 +108,7 @@ describe.concurrent("a node that is frozen", () => {
             [owner.address]
           )
           assert.deepStrictEqual(
-            Arr.filter([...results.values()], (result) => !Either.isRight(result)),
+            Arr.filter([...results.values()], (result) => !Result.isSuccess(result)),
             []
           )
         }).pipe(Effect.provide(context))

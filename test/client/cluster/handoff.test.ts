@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Schedule, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Option, Schedule, Schema } from "effect"
 import { CacheNode, Client, type Dialect, GhostDB, type GhostDBService, Ring, TestCluster } from "effect-ghostdb"
 import { HintStore } from "../../../src/server/handoff/HintStore.js"
 import * as FakeTransport from "../../support/FakeTransport.js"
@@ -7,7 +8,7 @@ import * as FakeTransport from "../../support/FakeTransport.js"
 const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`)
 const replicas = 10
 /** Finds out only by itself what others have noticed. */
-const options = { replicas, revive: Schedule.stop, metrics: false } as const
+const options = { replicas, revive: Schedule.recurs(0), metrics: false } as const
 
 const putAll = (db: GhostDBService, value: string) =>
   Effect.forEach(keys, (key) => db.put(key, value), { discard: true })
@@ -163,7 +164,7 @@ for (const [dialect, configured] of [
           yield* cluster.start(owner, { keep: true })
           yield* putAll(other, "old")
           yield* TestClock.adjust("1 second")
-          for (const node of others) yield* Effect.zipRight(cluster.stop(node), cluster.start(node))
+          for (const node of others) yield* Effect.andThen(cluster.stop(node), cluster.start(node))
           expect(yield* unaware.flush).toBe("FLUSHED")
           expect(yield* other.get(keys[0]!)).toEqual(Option.none())
         })
@@ -180,7 +181,7 @@ for (const [dialect, configured] of [
           yield* cluster.stop(owner)
           yield* putAll(db, "new")
           yield* TestClock.adjust("1 second")
-          for (const other of others) yield* Effect.zipRight(cluster.stop(other), cluster.start(other))
+          for (const other of others) yield* Effect.andThen(cluster.stop(other), cluster.start(other))
           yield* cluster.start(owner, { keep: true })
           expect(values(yield* getAll(yield* client))).toEqual(new Set())
         })
@@ -194,7 +195,7 @@ it.scoped("other clients pass on to a node the hints of a client that could not 
     const nodes: Record<string, CacheNode.CacheNode> = { a: yield* CacheNode.make(), b: yield* CacheNode.make() }
     const clientWithout = (hidden: string) =>
       Effect.provide(
-        Client.make({ ...options, retry: Schedule.stop, nodes: Object.keys(nodes) }),
+        Client.make({ ...options, retry: Schedule.recurs(0), nodes: Object.keys(nodes) }),
         FakeTransport.layer((node, command, body) =>
           node === hidden ? Effect.fail({ reason: "Unreachable", detail: "cut" }) : nodes[node]!.handle(command, body)
         )
@@ -322,7 +323,7 @@ it.effect("nodes that stop at the instant of their start keep their entries, whe
         "v2",
         Effect.gen(function* () {
           const cluster = yield* TestCluster
-          const db = yield* cluster.client({ ...options, retry: Schedule.stop })
+          const db = yield* cluster.client({ ...options, retry: Schedule.recurs(0) })
           yield* db.put("a", step)
           yield* Effect.forEach(cluster.nodes, (node) => cluster.stop(node))
           yield* Effect.flip(db.get("a"))

@@ -1,6 +1,6 @@
 /** Plays stories in which two clients lose and regain nodes, and judges what they read. */
 import { expect, it } from "@effect/vitest"
-import { Deferred, Duration, Effect, Either, Fiber, Logger, LogLevel, Option, Schedule, Schema } from "effect"
+import { Deferred, Duration, Effect, Result, Fiber, Option, Schedule, Schema, Clock, References } from "effect"
 import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
 import * as Clocks from "../../support/Clocks.js"
 import { settle } from "../../support/cache.js"
@@ -108,8 +108,8 @@ const tagged =
 
 const done = (call: Call<unknown>) => Effect.as(call, true)
 const gives = (answer: string, call: Call<string>) => Effect.map(call, (given) => given === answer)
-const allDone = (call: Call<ReadonlyMap<string, Either.Either<unknown, unknown>>>) =>
-  Effect.map(call, (results) => [...results.values()].every((result) => Either.isRight(result)))
+const allDone = (call: Call<ReadonlyMap<string, Result.Result<unknown, unknown>>>) =>
+  Effect.map(call, (results) => [...results.values()].every((result) => Result.isSuccess(result)))
 
 /** A batch also has a key of another node, which nobody reads. */
 const withOther = (key: string) => [keyOn.b(999), key]
@@ -152,7 +152,7 @@ const revive = 20
 const steppedClock = Effect.map(Deferred.make<void>(), (first) => {
   let [now, step] = [0, first]
   const sleepUntil = (end: number): Effect.Effect<void> =>
-    Effect.suspend(() => (now >= end ? Effect.void : Effect.zipRight(Deferred.await(step), sleepUntil(end))))
+    Effect.suspend(() => (now >= end ? Effect.void : Effect.andThen(Deferred.await(step), sleepUntil(end))))
   return {
     clock: Clocks.make({
       wall: () => now,
@@ -162,11 +162,11 @@ const steppedClock = Effect.map(Deferred.make<void>(), (first) => {
     /** Makes what follows happen later than what has happened. It wakes nobody. */
     tick: () => void now++,
     pass: (millis: number) =>
-      Effect.flatMap(Effect.zipRight(settle, Deferred.make<void>()), (next) => {
+      Effect.flatMap(Effect.andThen(settle, Deferred.make<void>()), (next) => {
         const last = step
         now += millis
         step = next
-        return Effect.zipRight(Deferred.succeed(last, undefined), settle)
+        return Effect.andThen(Deferred.succeed(last, undefined), settle)
       })
   }
 })
@@ -182,7 +182,7 @@ const world = Effect.fnUntraced(function* ({ failover = "standIn", nodes: count 
         nodes: names.slice(0, count),
         replicas,
         failover,
-        retry: Schedule.stop,
+        retry: Schedule.recurs(0),
         revive: Schedule.spaced(revive),
         metrics: false
       }),
@@ -280,7 +280,7 @@ const playRows = Effect.fnUntraced(function* (
   story: Story,
   options: Options,
   plans: ReadonlyArray<Plan & { readonly way: Way }>,
-  time: Effect.Effect.Success<typeof steppedClock>
+  time: Effect.Success<typeof steppedClock>
 ) {
   const { as, happen, isSplit, isWhole } = yield* world(options)
   const isStrict = options.failover === "whenDown"
@@ -309,7 +309,7 @@ const playRows = Effect.fnUntraced(function* (
       // With `"whenDown"`, a command for a node that is out of reach fails by design.
       const failed = (row: Row, error: unknown) => (isStrict && !isWhole()) || report(row, `${who} fails: ${error}`)
       return as[who](
-        Effect.forEach(rows, (row) => Effect.catchAll(call(row), (e) => Effect.succeed(failed(row, e))), {
+        Effect.forEach(rows, (row) => Effect.catch(call(row), (e) => Effect.succeed(failed(row, e))), {
           discard: true
         })
       )
@@ -341,10 +341,10 @@ const playRows = Effect.fnUntraced(function* (
 
   const beginLoad = Effect.fnUntraced(function* (who: Who, row: Row) {
     const [begun, gate] = [yield* Deferred.make<void>(), yield* Deferred.make<void>()]
-    const load = Effect.as(Effect.zipRight(Deferred.succeed(begun, undefined), Deferred.await(gate)), row.value)
-    const fiber = yield* Effect.fork(as[who](row.read(load)))
+    const load = Effect.as(Effect.andThen(Deferred.succeed(begun, undefined), Deferred.await(gate)), row.value)
+    const fiber = yield* Effect.forkChild(as[who](row.read(load)))
     yield* Deferred.await(begun)
-    row.release = Effect.zipRight(Deferred.succeed(gate, undefined), Fiber.join(fiber))
+    row.release = Effect.andThen(Deferred.succeed(gate, undefined), Fiber.join(fiber))
   })
 
   const playGap = Effect.gen(function* () {
@@ -389,7 +389,7 @@ const playRows = Effect.fnUntraced(function* (
   // All rules hold again five seconds after a disruption (R13).
   gap++
   yield* time.pass(5000)
-  yield* Effect.zipRight(readUntouched("A"), time.pass(revive))
+  yield* Effect.andThen(readUntouched("A"), time.pass(revive))
   yield* read(rows)
   const loading = rows.filter(({ fill }) => fill === undefined)
   yield* each("A", loading, (row) => row.read(Effect.sync(() => report(row, "A loads again"))))
@@ -415,11 +415,11 @@ const play = (story: Story, options: Options, turn: number) => {
   const worlds = options.ways.some(({ endsAll }) => endsAll) ? plans.map((plan) => [plan]) : [plans]
   return Effect.forEach(worlds, (plans) =>
     Effect.flatMap(steppedClock, (time) =>
-      Effect.withClock(Effect.scoped(playRows(story, options, plans, time)), time.clock)
+      Effect.provideService(Effect.scoped(playRows(story, options, plans, time)), Clock.Clock, time.clock)
     )
   ).pipe(
     Effect.map((broken) => broken.flat()),
-    Logger.withMinimumLogLevel(LogLevel.None)
+    Effect.provideService(References.MinimumLogLevel, "None")
   )
 }
 
@@ -459,5 +459,5 @@ export const readsOfLateClient = (steps: ReadonlyArray<Step>, later: ReadonlyArr
           Option.getOrElse(() => "miss")
         )
       return { written: yield* read(written), untouched: yield* read(untouched) }
-    }).pipe(Effect.scoped, Effect.withClock(time.clock), Logger.withMinimumLogLevel(LogLevel.None))
+    }).pipe(Effect.scoped, Effect.provideService(Clock.Clock, time.clock), Effect.provideService(References.MinimumLogLevel, "None"))
   )

@@ -1,7 +1,7 @@
-import * as FileSystem from "@effect/platform/FileSystem"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
+import * as TestClock from "../../support/TestClock.js"
+import { FileSystem, Array as Arr, Deferred, Effect, Fiber, Layer, Logger, Option, Schedule, Stream } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Deferred, Effect, Fiber, Layer, Logger, Option, Schedule, Stream, TestClock } from "effect"
 import { GhostDB, GhostDBLive, type GhostDBOptions, type Topology } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import * as HostileServer from "../../support/HostileServer.js"
@@ -17,7 +17,7 @@ const nodesFile = Effect.gen(function* () {
   const write = (text: string) => fs.writeFileString(path, text)
   /** Writes it as editors and deployments do, so that it is never read half-written. */
   const replace = (text: string) =>
-    Effect.zipRight(fs.writeFileString(`${path}.new`, text), fs.rename(`${path}.new`, path))
+    Effect.andThen(fs.writeFileString(`${path}.new`, text), fs.rename(`${path}.new`, path))
   return { path, write, replace, remove: fs.remove(path) }
 }).pipe(Effect.provide(NodeFileSystem.layer))
 
@@ -30,7 +30,7 @@ const client = (path: string, options: GhostDBOptions = {}) =>
     retry: Schedule.recurs(1),
     revive: Schedule.spaced("1 hour"),
     ...options
-  }).pipe(Layer.provide(Logger.remove(Logger.defaultLogger)))
+  }).pipe(Layer.provide(Logger.layer([])))
 
 const addressesOf = ({ dead, live }: Topology) => [...live, ...dead].map(({ node }) => node).sort()
 
@@ -78,13 +78,13 @@ describe.concurrent("a nodes file that is rewritten", () => {
         yield* GhostDB.get(HostileServer.keysOf(first, refuses, 1)[0])
         const death = deathOf(refuses, yield* topologyNow)
         assert.strictEqual(death?.failure.reason, "Refused")
-        const seen = yield* Effect.fork(
+        const seen = yield* Effect.forkChild(
           Stream.runCollect(Stream.takeUntil(GhostDB.topology, (topology) => isMadeOf(last)(topology)))
         )
-        const traffic = yield* Effect.fork(
+        const traffic = yield* Effect.forkChild(
           Effect.forever(
             Effect.forEach(Arr.range(1, 20), (i) =>
-              Effect.zipRight(GhostDB.put(`key-${i}`, i), GhostDB.get(`key-${i}`))
+              Effect.andThen(GhostDB.put(`key-${i}`, i), GhostDB.get(`key-${i}`))
             )
           )
         )
@@ -99,7 +99,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
           assert.includeMembers(known, addressesOf(topology))
           assert.deepStrictEqual(deathOf(refuses, topology), death)
         }
-        assert.isTrue(Option.isNone(yield* Fiber.poll(traffic)), "no command has failed")
+        assert.isTrue(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(traffic.pollUnsafe()))), "no command has failed")
         assert.deepStrictEqual(addressesOf(yield* topologyNow), sorted(last))
       }).pipe(Effect.provide(client(file.path)))
     })
@@ -148,7 +148,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
         yield* leaves.behave(() => Deferred.await(gate), "badly")
         const keys = HostileServer.keysOf([leaves, stays], leaves, 50)
         const from = leaves.requests.length
-        const commands = yield* Effect.forEach(keys, (key) => Effect.fork(GhostDB.put(key, key)))
+        const commands = yield* Effect.forEach(keys, (key) => Effect.forkChild(GhostDB.put(key, key)))
         yield* until("all are in flight", () => leaves.requests.length === from + keys.length)
         yield* file.replace(textOf([stays]))
         yield* clusterOf([stays])
@@ -194,7 +194,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
         yield* Effect.forEach(keys, (key) => GhostDB.put(key, key))
         for (let lines = 0; lines <= nodes.length; lines++) {
           yield* file.write(textOf(nodes.slice(0, lines)))
-          yield* Effect.repeatN(TestClock.adjust("100 millis"), 5)
+          yield* Effect.repeat(TestClock.adjust("100 millis"), { times: 5 })
           assert.deepStrictEqual(
             yield* Effect.forEach(keys, GhostDB.get),
             keys.map((key) => Option.some(key))
@@ -213,7 +213,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
       const [one, two] = yield* Effect.all([server, server])
       yield* file.write(textOf([one]))
       yield* Effect.gen(function* () {
-        const changes = yield* Effect.fork(Stream.runCollect(Stream.takeUntil(GhostDB.topology, isMadeOf([one, two]))))
+        const changes = yield* Effect.forkChild(Stream.runCollect(Stream.takeUntil(GhostDB.topology, isMadeOf([one, two]))))
         yield* GhostDB.put("key", 1)
         yield* file.remove
         assert.deepStrictEqual(yield* GhostDB.get("key"), Option.some(1))

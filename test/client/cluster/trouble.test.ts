@@ -1,6 +1,7 @@
 /** Nodes under ordinary trouble serve no replaced value, and lose nothing that nobody has replaced. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Logger, LogLevel, Option, Queue, Schedule, Schema, type Scope, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, Option, Queue, Schedule, Schema, type Scope, Stream, Clock, References } from "effect"
 import { CacheNode, Client, GhostDB, type GhostDBService, Ring } from "effect-ghostdb"
 import * as FakeTransport from "../../support/FakeTransport.js"
 import { overflow } from "../../support/overflow.js"
@@ -32,7 +33,7 @@ const world = Effect.gen(function* () {
   const down = new Set<Name>()
   const client = (way: Way = () => undefined, options: Options = {}) =>
     Effect.provide(
-      Client.make({ nodes: names, replicas, retry: Schedule.stop, revive: Schedule.stop, metrics: false, ...options }),
+      Client.make({ nodes: names, replicas, retry: Schedule.recurs(0), revive: Schedule.recurs(0), metrics: false, ...options }),
       FakeTransport.layer((node, command, body) => {
         const name = node as Name
         const obstacle = down.has(name) ? "Refused" : way(name, command, body)
@@ -44,14 +45,14 @@ const world = Effect.gen(function* () {
     )
   const stop = (name: Name) =>
     passing(
-      Effect.zipRight(
+      Effect.andThen(
         Effect.sync(() => down.add(name)),
         nodes[name].stop
       )
     )
   const start = (name: Name, keep = true) =>
     passing(
-      Effect.zipRight(
+      Effect.andThen(
         Effect.sync(() => down.delete(name)),
         nodes[name].start({ keep })
       )
@@ -60,7 +61,7 @@ const world = Effect.gen(function* () {
   const restart = (name: Name) =>
     Effect.gen(function* () {
       const before = nodes[name]
-      nodes[name] = yield* CacheNode.make({ onDrop, past: before.unsafePast(yield* TestClock.currentTimeMillis) })
+      nodes[name] = yield* CacheNode.make({ onDrop, past: before.unsafePast(yield* Clock.currentTimeMillis) })
       for (const { key, value } of yield* before.entries) {
         yield* nodes[name].handle("put", JSON.stringify({ Gobj: { Key: key, Value: JSON.parse(value), TTL: -1 } }))
       }
@@ -74,15 +75,15 @@ const world = Effect.gen(function* () {
 /** Lets the test's time pass until the effect has ended, and a little beyond. */
 const passing = <A, E, R>(self: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
-    const fiber = yield* Effect.fork(self)
-    yield* Effect.repeat(Effect.zipRight(TestClock.adjust(250), Fiber.poll(fiber)), { until: Option.isSome })
+    const fiber = yield* Effect.forkChild(self)
+    yield* Effect.repeat(Effect.andThen(TestClock.adjust(250), Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))), { until: Option.isSome })
     return yield* Fiber.join(fiber)
   })
 
 const test = (
   name: string,
-  body: (of: Effect.Effect.Success<typeof world>) => Effect.Effect<void, unknown, Scope.Scope>
-) => it.scoped(name, () => Logger.withMinimumLogLevel(Effect.flatMap(world, body), LogLevel.None))
+  body: (of: Effect.Success<typeof world>) => Effect.Effect<void, unknown, Scope.Scope>
+) => it.scoped(name, () => Effect.provideService(Effect.flatMap(world, body), References.MinimumLogLevel, "None"))
 
 const get = (key: string) => (db: GhostDBService) => Effect.map(db.get(key), Option.getOrNull)
 const put = (key: string, value: string) => (db: GhostDBService) => db.put(key, value)
@@ -168,9 +169,9 @@ describe("nodes that are stopped together and started in turn", () => {
       const key = keyOf(["a", "b"])
       const cutOff = yield* client(without("b"))
       yield* job(putAll)
-      yield* Effect.zipRight(passing(cutOff.get(keyOf(["b"]))), TestClock.adjust("10 seconds"))
+      yield* Effect.andThen(passing(cutOff.get(keyOf(["b"]))), TestClock.adjust("10 seconds"))
       yield* Effect.all([stop("a"), job(put(key, "new")), stop("b"), start("a"), job(get(key)), start("b")])
-      const read = Effect.zipRight(TestClock.adjust("2 seconds"), passing(get(key)(cutOff)))
+      const read = Effect.andThen(TestClock.adjust("2 seconds"), passing(get(key)(cutOff)))
       expect(yield* Effect.all([read, read])).toEqual([null, null])
     }))
 
@@ -187,9 +188,9 @@ describe("nodes that are stopped together and started in turn", () => {
       )
       yield* job(putAll)
       for (const name of ["a", "b"] as const) yield* stop(name)
-      yield* Effect.zipRight(start("a"), job(get(Key)))
+      yield* Effect.andThen(start("a"), job(get(Key)))
       expect(yield* isServed).toBe(false)
-      yield* Effect.zipRight(start("b"), job(get(keyOf(["b"]))))
+      yield* Effect.andThen(start("b"), job(get(keyOf(["b"]))))
       expect(yield* isServed).toBe(true)
     }))
 
@@ -277,8 +278,8 @@ describe("a node that returns while a peer is dead", () => {
         yield* putAll(db)
         isDead = true
         yield* passing(db.get(ofPeer))
-        yield* Effect.zipRight(stop("a"), start("a"))
-        const timed = Effect.all([TestClock.currentTimeMillis, get(own)(db), TestClock.currentTimeMillis])
+        yield* Effect.andThen(stop("a"), start("a"))
+        const timed = Effect.all([Clock.currentTimeMillis, get(own)(db), Clock.currentTimeMillis])
         const [before, found, after] = yield* passing(timed)
         expect([found, after - before]).toEqual(["old", 0])
       }))
@@ -319,7 +320,7 @@ describe("a node that is removed for good", () => {
         const lists = yield* Queue.unbounded<ReadonlyArray<string>>()
         const db = yield* client(undefined, { changes: Stream.fromQueue(lists), revive: Schedule.spaced("1 second") })
         yield* putAll(db)
-        if (!hasStoodIn) yield* Effect.zipRight(stop("b"), passing(db.get(keyOf(["b"]))))
+        if (!hasStoodIn) yield* Effect.andThen(stop("b"), passing(db.get(keyOf(["b"]))))
         yield* stop("a")
         yield* passing(db.delete(deleted))
         yield* Queue.offer(lists, remaining)
@@ -340,7 +341,7 @@ describe("a node that was paused", () => {
         const key = keyOf(["a"])
         yield* job(putAll)
         yield* job((db) => db.delete(key), without("a"))
-        const now = (yield* TestClock.currentTimeMillis) + millis
+        const now = (yield* Clock.currentTimeMillis) + millis
         yield* TestClock.setTime(now)
         nodes.a.unsafePaused(now - millis, now)
         expect(yield* job(get(key))).toBeNull()
@@ -402,9 +403,9 @@ describe("what a job has loaded into a fallback node while the owner ran", () =>
       yield* Effect.scoped(
         Effect.gen(function* () {
           const db = yield* client((node) => (isCut && node === "a" ? "Unreachable" : undefined))
-          yield* Effect.zipRight(stop("a"), passing(db.get(key)))
+          yield* Effect.andThen(stop("a"), passing(db.get(key)))
           isCut = true
-          yield* Effect.zipRight(start("a"), job(get(key)))
+          yield* Effect.andThen(start("a"), job(get(key)))
           yield* passing(load(key, "old")(db))
         })
       )
@@ -438,7 +439,7 @@ describe("more writes during an outage than a fallback node can list", () => {
   const [expired, valid] = [keyOf(["c"], "expired:"), keyOf(["c"], "valid:")]
   const otherTag = keyOf(["a"], "\u0001tag:other:")
 
-  const outage = ({ job, nodes, start, stop }: Effect.Effect.Success<typeof world>) =>
+  const outage = ({ job, nodes, start, stop }: Effect.Success<typeof world>) =>
     Effect.gen(function* () {
       yield* job(putAll)
       yield* job((db) => Effect.all([put(first, "old")(db), put(last, "old")(db)]))
@@ -509,9 +510,9 @@ test("a fallback node lists an owner's entries among its own until the owner is 
   Effect.gen(function* () {
     const key = keyOf(["a", "b"])
     const listed = Effect.map(nodes.b.entries, (entries) => entries.map(({ key }) => key))
-    yield* Effect.zipRight(stop("a"), job(put(key, "new")))
+    yield* Effect.andThen(stop("a"), job(put(key, "new")))
     expect(yield* listed).toEqual([key])
-    yield* Effect.zipRight(start("a"), job(get(key)))
+    yield* Effect.andThen(start("a"), job(get(key)))
     expect(yield* listed).toEqual([])
   }))
 
@@ -579,13 +580,13 @@ describe("a handoff that began before a node's last absence does not end that ab
           const { drops, job, nodes, restart, start, stop } = world
           const returns = (leftAt: number) => {
             if (absence === "restart") return restart("a")
-            if (absence === "restart in place") return Effect.zipRight(stop("a"), start("a"))
-            return Effect.map(TestClock.currentTimeMillis, (now) => nodes.a.unsafePaused(leftAt, now))
+            if (absence === "restart in place") return Effect.andThen(stop("a"), start("a"))
+            return Effect.map(Clock.currentTimeMillis, (now) => nodes.a.unsafePaused(leftAt, now))
           }
           yield* job(putAll)
           yield* TestClock.adjust(uptime)
-          yield* returns((yield* TestClock.currentTimeMillis) - 1000)
-          const frozenAt = yield* TestClock.currentTimeMillis
+          yield* returns((yield* Clock.currentTimeMillis) - 1000)
+          const frozenAt = yield* Clock.currentTimeMillis
           let held = ""
           yield* job(put(key, "new"), (node, command, body) => {
             if (isSettle(command, body)) held ||= body
@@ -607,13 +608,13 @@ describe("a handoff that began before a node's last absence does not end that ab
       yield* TestClock.adjust("1 second")
       expect(yield* job(get(key), without("b"))).toBeNull()
       yield* TestClock.adjust("10 seconds")
-      const frozenAt = yield* TestClock.currentTimeMillis
+      const frozenAt = yield* Clock.currentTimeMillis
       let held = ""
       yield* job(get(key), (node, _, body) => {
         if (body.includes('"Kept"')) held ||= body
         return node === "a" && held !== "" ? "silence" : undefined
       })
-      nodes.a.unsafePaused(frozenAt, yield* TestClock.currentTimeMillis)
+      nodes.a.unsafePaused(frozenAt, yield* Clock.currentTimeMillis)
       expect(yield* nodes.a.handle("handover", held)).toMatchObject({ status: 200 })
 
       expect(drops).toEqual([])
@@ -624,10 +625,10 @@ describe("a handoff that began before a node's last absence does not end that ab
     test(`a client that ${hasLostIt ? "had" : "had not"} lost the node begins again`, (world) =>
       Effect.gen(function* () {
         const { client, drops, nodes, start, stop } = world
-        const clock = yield* Effect.clock
+        const clock = yield* Clock.Clock
         let settles = 0
         const pausing: Way = (_, command, body) => {
-          const now = clock.unsafeCurrentTimeMillis()
+          const now = clock.currentTimeMillisUnsafe()
           if (isSettle(command, body) && ++settles === 1) nodes.a.unsafePaused(now - 600, now)
           return undefined
         }

@@ -2,10 +2,9 @@
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import * as FileSystem from "@effect/platform/FileSystem"
-import * as NodeContext from "@effect/platform-node/NodeContext"
+import * as NodeServices from "@effect/platform-node/NodeServices"
+import { FileSystem, Effect, Layer, Option, Stream } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Layer, Option, Stream } from "effect"
 import { GhostDBLive, NodeServer, NodesFile } from "effect-ghostdb"
 import { watchLocal } from "../../../src/client/discovery/LocalFile.js"
 import { topologyNow } from "../../support/clients.js"
@@ -26,7 +25,7 @@ const options = { ...unconfirmed, poll: never }
 
 describe.each([
   ["node:fs", (file: string) => watchLocal(file, options)],
-  ["FileSystem", (file: string) => Effect.provide(NodesFile.watchFile(file, options), NodeContext.layer)]
+  ["FileSystem", (file: string) => Effect.provide(NodesFile.watchFile(file, options), NodeServices.layer)]
 ])("a relative path, read with %s,", (_, watch) => {
   it.scopedLive.each([
     ["gdb.conf", "gdb.conf"],
@@ -62,10 +61,10 @@ it.scopedLive("a change of the working directory during a reading does not give 
     const moving = Effect.sync(() => process.chdir(join(folder, "job")))
     const { nodes } = yield* Effect.provideService(NodesFile.watchFile("gdb.conf"), FileSystem.FileSystem, {
       ...fs,
-      readFileString: (file) => Effect.zipRight(moving, fs.readFileString(file))
+      readFileString: (file) => Effect.andThen(moving, fs.readFileString(file))
     })
     expect([...nodes]).toEqual(["a"])
-  }).pipe(Effect.provide(NodeContext.layer))
+  }).pipe(Effect.provide(NodeServices.layer))
 )
 
 it.scopedLive("a client that has started without its nodes file waits for it where it has started", () =>

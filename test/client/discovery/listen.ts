@@ -5,13 +5,13 @@ import { Effect } from "effect"
 export const listen = (onRequest: RequestListener, port = 0) =>
   Effect.map(
     Effect.acquireRelease(
-      Effect.async<Server>((resume) => {
+      Effect.callback<Server>((resume) => {
         // One that closes idle connections meets the next request on a slow machine: a reset.
         const http = createServer({ keepAliveTimeout: 0 }, onRequest)
         http.listen(port, "127.0.0.1", () => resume(Effect.succeed(http)))
       }),
       (http) =>
-        Effect.async<void>((resume) => {
+        Effect.callback<void>((resume) => {
           http.close(() => resume(Effect.void))
           http.closeAllConnections()
         })

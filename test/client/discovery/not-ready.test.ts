@@ -2,7 +2,8 @@ import { existsSync, mkdtempSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
-import { Deferred, Effect, Exit, Fiber, Layer, Option, Queue, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Deferred, Effect, Exit, Fiber, Layer, Option, Queue, Stream, Clock } from "effect"
 import { GhostDB, GhostDBLive, type GhostDBOptions, NodeServer } from "effect-ghostdb"
 import { awaited } from "../../../src/client/discovery/awaitSource.js"
 import { nodesFileError } from "../../../src/client/discovery/Parse.js"
@@ -37,11 +38,11 @@ describe("nodes that are not there when the program starts", () => {
         const node = yield* NodeServer.make({ host })
         const { appear, source } = yield* late[kind]
         const logs = yield* makeLogs
-        const program = Effect.zipRight(GhostDB.put("k", 1), GhostDB.get("k"))
+        const program = Effect.andThen(GhostDB.put("k", 1), GhostDB.get("k"))
         const running = yield* program.pipe(
           Effect.provide(GhostDBLive(source, { deadline: "1000 days", attemptTimeout: "1000 days" })),
           Effect.provide(logs.layer),
-          Effect.fork
+          Effect.forkChild
         )
         assert.match(yield* Queue.take(logs.lines), /cannot be (read|fetched): .*; trying again for 15 s$/)
         yield* TestClock.adjust("10 seconds")
@@ -81,13 +82,13 @@ describe("nodes that are not there when the program starts", () => {
         const building = yield* Layer.build(GhostDBLive(fileName(), options)).pipe(
           Effect.flip,
           Effect.provide(logs.layer),
-          Effect.fork
+          Effect.forkChild
         )
         if (wait > 0) {
           yield* logged(logs.lines, /cannot be read: ENOENT/)
-          const start = yield* TestClock.currentTimeMillis
+          const start = yield* Clock.currentTimeMillis
           assert.match((yield* passing(Fiber.join(building))).message, /cannot be read: ENOENT/)
-          assert.isAtLeast((yield* TestClock.currentTimeMillis) - start, wait)
+          assert.isAtLeast((yield* Clock.currentTimeMillis) - start, wait)
         } else assert.match((yield* Fiber.join(building)).message, /cannot be read: ENOENT/)
         assert.strictEqual(yield* Queue.size(logs.lines), 0)
       }
@@ -108,9 +109,9 @@ describe("nodes that are not there when the program starts", () => {
   it.scoped("an interruption ends the wait", () =>
     Effect.gen(function* () {
       const logs = yield* makeLogs
-      const building = yield* Effect.fork(Effect.provide(Layer.build(GhostDBLive(fileName())), logs.layer))
+      const building = yield* Effect.forkChild(Effect.provide(Layer.build(GhostDBLive(fileName())), logs.layer))
       yield* Queue.take(logs.lines)
-      assert.isTrue(Exit.isInterrupted(yield* Fiber.interrupt(building)))
+      assert.isTrue(Exit.hasInterrupts(yield* Effect.andThen(Fiber.interrupt(building), Fiber.await(building))))
     })
   )
 
@@ -118,12 +119,12 @@ describe("nodes that are not there when the program starts", () => {
     Effect.gen(function* () {
       const answer = yield* Deferred.make<Watched>()
       const patience = { waitFor: 15_000, withoutNodes: { startAfter: 1000, every: 30_000 } }
-      const started = yield* Effect.fork(awaited("f", Deferred.await(answer), patience))
+      const started = yield* Effect.forkChild(awaited("f", Deferred.await(answer), patience))
       yield* TestClock.adjust("1 second")
       const { changes, nodes } = yield* Fiber.join(started)
       assert.deepStrictEqual(nodes, [])
       yield* Deferred.succeed(answer, { nodes: ["a"], changes: Stream.make(["a", "b"]) })
-      const seen = yield* Effect.fork(Stream.runCollect(changes))
+      const seen = yield* Effect.forkChild(Stream.runCollect(changes))
       yield* TestClock.adjust("1 second")
       assert.deepStrictEqual([...(yield* Fiber.join(seen))], [["a"], ["a", "b"]])
     })
@@ -139,9 +140,9 @@ describe("nodes that are not there when the program starts", () => {
           ? Effect.succeed({ nodes: ["a"], changes: Stream.empty })
           : Effect.fail(nodesFileError("f", { reason }))
       })
-      const waiting = yield* Effect.fork(Effect.provide(awaited("f", source, { waitFor: 15_000 }), logs.layer))
+      const waiting = yield* Effect.forkChild(Effect.provide(awaited("f", source, { waitFor: 15_000 }), logs.layer))
       yield* passing(Fiber.join(waiting))
-      const lines = [...(yield* Queue.takeAll(logs.lines))]
+      const lines = [...(yield* Queue.clear(logs.lines))]
       assert.deepStrictEqual(
         lines.map((line) => line.replace(/\d+ s$/, "")),
         ["WARN f: one; trying again for ", "WARN f: two; trying again for "]

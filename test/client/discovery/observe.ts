@@ -4,14 +4,11 @@ import type { NodesFileError } from "../../../src/core/model/GhostDBError.js"
 /** A queue of what is logged, and the layer that fills it. */
 export const makeLogs = Effect.map(Queue.unbounded<string>(), (lines) => ({
   lines,
-  layer: Logger.replace(
-    Logger.defaultLogger,
-    Logger.make(({ logLevel, message }) => {
+  layer: Logger.layer([Logger.make(({ logLevel, message }) => {
       const text = Arr.ensure(message).join(" ")
       // On a slow machine, the test clock suspects that nobody moves it.
-      if (!text.startsWith("Warning: A test is using time")) lines.unsafeOffer(`${logLevel.label} ${text}`)
-    })
-  )
+      if (!text.startsWith("Warning: A test is using time")) Queue.offerUnsafe(lines, `${logLevel.toUpperCase()} ${text}`)
+    })])
 }))
 
 /** Waits for a line like this one. */
@@ -36,7 +33,7 @@ export const observe = <R>(source: Effect.Effect<Watched.Watched, NodesFileError
     return { nodes, seen, lines: logs.lines }
   })
 
-export const never: Schedule.Schedule<unknown> = Schedule.stop
+export const never: Schedule.Schedule<unknown> = Schedule.recurs(0)
 
 /** For tests of other things than removals: a node goes at once. */
 export const unconfirmed = { confirmRemovals: "0 millis" } as const

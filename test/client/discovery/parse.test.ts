@@ -1,12 +1,13 @@
 import { isIPv4, isIPv6 } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
-import { Either, FastCheck } from "effect"
+import * as FastCheck from "fast-check"
+import { Result } from "effect"
 import * as Lines from "../../../src/client/discovery/Lines.js"
 import * as Parse from "../../../src/client/discovery/Parse.js"
 import { NodesFileError } from "../../../src/core/model/GhostDBError.js"
 import { parseAddress } from "../../../src/core/model/NodeAddress.js"
 
-const failure = <A>(result: Either.Either<A, NodesFileError>): NodesFileError => Either.getOrThrow(Either.flip(result))
+const failure = <A>(result: Result.Result<A, NodesFileError>): NodesFileError => Result.getOrThrow(Result.flip(result))
 
 const good = [
   ["IPv4", "10.0.0.1"],
@@ -116,7 +117,7 @@ const blanks = FastCheck.stringOf(FastCheck.constantFrom(" ", "\t"), { maxLength
 describe("parse", () => {
   for (const [what, address] of good) {
     it(`accepts ${what}: ${address.slice(0, 40)}`, () => {
-      const expected = Either.right({ nodes: [address], warnings: [] })
+      const expected = Result.succeed({ nodes: [address], warnings: [] })
       assert.deepStrictEqual(Parse.parse("gdb.conf", address), expected)
       assert.deepStrictEqual(Parse.validate([address]), expected)
     })
@@ -143,9 +144,9 @@ describe("parse", () => {
         "f",
         "\ufeff# the cluster\r\n\r\n  10.0.0.1 \t\r10.0.0.2:80#old\n\t\n[::1] # new # newer\n \u00a0cache"
       ),
-      Either.right({ nodes: ["10.0.0.1", "10.0.0.2:80", "[::1]", "cache"], warnings: [] })
+      Result.succeed({ nodes: ["10.0.0.1", "10.0.0.2:80", "[::1]", "cache"], warnings: [] })
     )
-    assert.deepStrictEqual(Parse.parse("f", "\ufeff10.0.0.1"), Either.right({ nodes: ["10.0.0.1"], warnings: [] }))
+    assert.deepStrictEqual(Parse.parse("f", "\ufeff10.0.0.1"), Result.succeed({ nodes: ["10.0.0.1"], warnings: [] }))
   })
 
   it("counts lines of every kind", () => {
@@ -163,13 +164,13 @@ describe("parse", () => {
     for (const content of ["", "\ufeff", "\n\n", "# 10.0.0.1", " \r\n\t"]) {
       assert.deepStrictEqual(
         Parse.parse("gdb.conf", content),
-        Either.left(new NodesFileError({ file: "gdb.conf", reason: "no node in it" }))
+        Result.fail(new NodesFileError({ file: "gdb.conf", reason: "no node in it" }))
       )
     }
   })
 
   it("drops duplicates with a warning", () => {
-    const { nodes, warnings } = Either.getOrThrow(
+    const { nodes, warnings } = Result.getOrThrow(
       Parse.parse("f", "10.0.0.1\n10.0.0.2\n 10.0.0.1 # again\n10.0.0.1:7991\nCACHE\ncache\n10.0.0.1")
     )
     assert.deepStrictEqual(nodes, ["10.0.0.1", "10.0.0.2", "10.0.0.1:7991", "CACHE", "cache"])
@@ -197,7 +198,7 @@ describe("parse", () => {
       const content = lines.map(([{ text }, before, after, comment]) => before + text + after + (comment ? "# it" : ""))
       assert.deepStrictEqual(
         Parse.parse("f", start + content.join(end)),
-        Either.right({ nodes: lines.map(([{ text }]) => text), warnings: [] })
+        Result.succeed({ nodes: lines.map(([{ text }]) => text), warnings: [] })
       )
       for (const [{ host, port, text }] of lines) {
         assert.deepStrictEqual(parseAddress(text, 7991), { host, port: port ?? 7991 })
@@ -209,7 +210,7 @@ describe("parse", () => {
     FastCheck.stringOf(FastCheck.constantFrom(...characters), { minLength: 1, maxLength: 20 })
 
   it.prop("agrees with node:net on IPv4", { text: FastCheck.oneof(ipLike("0129."), FastCheck.ipV4()) }, ({ text }) => {
-    assert.strictEqual(Either.isRight(Parse.parse("f", text)), isIPv4(text))
+    assert.strictEqual(Result.isSuccess(Parse.parse("f", text)), isIPv4(text))
   })
 
   it.prop(
@@ -229,16 +230,16 @@ describe("parse", () => {
       )
     },
     ({ text }) => {
-      assert.strictEqual(Either.isRight(Parse.parse("f", `[${text}]`)), isIPv6(text), text)
+      assert.strictEqual(Result.isSuccess(Parse.parse("f", `[${text}]`)), isIPv6(text), text)
     },
     { fastCheck: { numRuns: 1000 } }
   )
 
   it.prop("never throws, and names the line at fault", { content: FastCheck.fullUnicodeString() }, ({ content }) => {
-    Either.match(Parse.parse("f", content), {
-      onLeft: ({ line, text }) =>
+    Result.match(Parse.parse("f", content), {
+      onFailure: ({ line, text }) =>
         assert.strictEqual(text, line === undefined ? undefined : content.split(/\r\n|\n|\r/)[line - 1]),
-      onRight: ({ nodes }) => assert.isAbove(nodes.length, 0)
+      onSuccess: ({ nodes }) => assert.isAbove(nodes.length, 0)
     })
   })
 })
@@ -255,7 +256,7 @@ describe("validate", () => {
   it("refuses comments and empty entries, trims and drops duplicates", () => {
     assert.strictEqual(failure(Parse.validate(["10.0.0.1", " "])).line, 2)
     assert.strictEqual(failure(Parse.validate(["10.0.0.1#"])).line, 1)
-    const { nodes, warnings } = Either.getOrThrow(Parse.validate([" 10.0.0.1", "10.0.0.1 "]))
+    const { nodes, warnings } = Result.getOrThrow(Parse.validate([" 10.0.0.1", "10.0.0.1 "]))
     assert.deepStrictEqual(nodes, ["10.0.0.1"])
     assert.strictEqual(warnings[0]?.line, 2)
   })
@@ -273,7 +274,7 @@ describe("sameServer", () => {
     it(`${first} and ${second}`, () => {
       assert.match(Lines.sameServer(["10.9.9.9", first, second], 7991) ?? "", /are one server, but 2 nodes of the ring/)
       // both stay, since the ring hashes the text
-      assert.deepStrictEqual(Either.getOrThrow(Parse.parse("f", `${first}\n${second}`)).nodes, [first, second])
+      assert.deepStrictEqual(Result.getOrThrow(Parse.parse("f", `${first}\n${second}`)).nodes, [first, second])
     })
   }
 

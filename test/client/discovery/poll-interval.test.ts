@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Cause, Effect, Exit, Option, Queue, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Cause, Effect, Exit, Option, Queue, Stream, Result } from "effect"
 import { GhostDB, GhostDBLive, type GhostDBOptions } from "effect-ghostdb"
 import { listen } from "./listen.js"
 
@@ -9,7 +10,7 @@ const nodesUrl = Effect.gen(function* () {
   const state = { content: "10.0.0.1" }
   const host = yield* listen((_, response) => {
     response.end(state.content)
-    asked.unsafeOffer(undefined)
+    Queue.offerUnsafe(asked, undefined)
   })
   return { url: `http://${host}/nodes`, asked, state }
 })
@@ -49,7 +50,7 @@ describe("pollInterval", () => {
         Effect.exit
       )
       assert.match(
-        String(Option.getOrUndefined(Option.flatMap(Exit.causeOption(exit), (cause) => Cause.dieOption(cause)))),
+        String(Option.getOrUndefined(Option.flatMap(Exit.getCause(exit), (cause) => Result.getSuccess(Cause.findDefect(cause))))),
         /pollInterval must be a Duration or its text, .* longer than 0/
       )
     })

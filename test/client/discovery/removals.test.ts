@@ -1,8 +1,7 @@
-import * as PlatformError from "@effect/platform/Error"
-import * as FileSystem from "@effect/platform/FileSystem"
 import * as NodePath from "@effect/platform-node/NodePath"
+import * as TestClock from "../../support/TestClock.js"
+import { PlatformError, FileSystem, Array as Arr, Effect, Layer, Option, Queue, Stream } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Layer, Option, Queue, Stream, TestClock } from "effect"
 import * as PlatformFile from "../../../src/client/discovery/PlatformFile.js"
 import { observe } from "./observe.js"
 
@@ -12,7 +11,7 @@ const all = Arr.makeBy(5, (i) => `10.0.0.${i}`)
 const scripted = Effect.gen(function* () {
   const events = yield* Queue.unbounded<FileSystem.WatchEvent>()
   let content: string | undefined = all.join("\n")
-  const missing = new PlatformError.SystemError({ reason: "NotFound", module: "FileSystem", method: "readFile" })
+  const missing = PlatformError.systemError({ _tag: "NotFound", module: "FileSystem", method: "readFile" })
   const platform = Layer.merge(
     NodePath.layer,
     FileSystem.layerNoop({
@@ -30,7 +29,7 @@ const scripted = Effect.gen(function* () {
   const { seen } = yield* Effect.provide(observe(PlatformFile.watchFile("/gdb.conf")), platform)
   yield* TestClock.adjust("1 second")
   /** The lists since the last call, each sorted. */
-  const lists = Effect.map(Queue.takeAll(seen), (lists) => Arr.map(Arr.fromIterable(lists), (list) => [...list].sort()))
+  const lists = Effect.map(Queue.clear(seen), (lists) => Arr.map(Arr.fromIterable(lists), (list) => [...list].sort()))
   return { write, lists }
 })
 
@@ -38,7 +37,7 @@ const scripted = Effect.gen(function* () {
 const byLines = (write: (text: string) => Effect.Effect<unknown>, lines: ReadonlyArray<string>, pause: number) =>
   Effect.forEach(
     lines,
-    (_, i) => Effect.zipRight(write(lines.slice(0, i + 1).join("\n")), TestClock.adjust(`${pause} millis`)),
+    (_, i) => Effect.andThen(write(lines.slice(0, i + 1).join("\n")), TestClock.adjust(`${pause} millis`)),
     { discard: true }
   )
 
@@ -84,7 +83,7 @@ describe.concurrent("removals from a nodes file", () => {
       Effect.gen(function* () {
         const { lists, write } = yield* scripted
         for (let round = 0; round < 3; round++) {
-          for (const content of between) yield* Effect.zipRight(write(content), TestClock.adjust("1500 millis"))
+          for (const content of between) yield* Effect.andThen(write(content), TestClock.adjust("1500 millis"))
           yield* write(all.join("\n"))
           yield* TestClock.adjust("1500 millis")
         }
@@ -169,12 +168,12 @@ describe.concurrent("removals from a nodes file", () => {
     Effect.gen(function* () {
       const { lists, write } = yield* scripted
       const short = all.slice(1).join("\n")
-      for (let i = 0; i < 20; i++) yield* Effect.zipRight(write(short), TestClock.adjust("100 millis"))
+      for (let i = 0; i < 20; i++) yield* Effect.andThen(write(short), TestClock.adjust("100 millis"))
       assert.deepStrictEqual(
         Arr.filter(yield* lists, (list) => list.length < all.length),
         []
       )
-      for (let i = 0; i < 5; i++) yield* Effect.zipRight(write(short), TestClock.adjust("100 millis"))
+      for (let i = 0; i < 5; i++) yield* Effect.andThen(write(short), TestClock.adjust("100 millis"))
       assert.deepStrictEqual(yield* lists, [all.slice(1)])
     })
   )
@@ -183,7 +182,7 @@ describe.concurrent("removals from a nodes file", () => {
     Effect.gen(function* () {
       const { lists, write } = yield* scripted
       const change = (i: number) =>
-        Effect.zipRight(write([...all.slice(1), `10.0.1.${i}`].join("\n")), TestClock.adjust("1 second"))
+        Effect.andThen(write([...all.slice(1), `10.0.1.${i}`].join("\n")), TestClock.adjust("1 second"))
       for (let i = 0; i < 29; i++) yield* change(i)
       assert.isTrue((yield* lists).every((list) => list.includes("10.0.0.0")))
       for (let i = 29; i < 32; i++) yield* change(i)

@@ -149,7 +149,7 @@ describe("a program", () => {
       const { layer, lines } = recorder()
       write()
       const run = Effect.provide(placesBy(7), GhostDBLive(file, { ...patient, replicas: 7 }))
-      yield* Effect.provide(Effect.zipRight(run, run), layer)
+      yield* Effect.provide(Effect.andThen(run, run), layer)
       expect(lines.map(({ text }) => text)).toEqual([expect.stringMatching(/replicas: 7.*nodes file has 40/)])
     })
   )

@@ -1,10 +1,9 @@
 import { existsSync, mkdtempSync, renameSync, rmSync, truncateSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import * as FileSystem from "@effect/platform/FileSystem"
-import * as NodeContext from "@effect/platform-node/NodeContext"
+import * as NodeServices from "@effect/platform-node/NodeServices"
+import { FileSystem, Effect, Layer, Schedule, Stream } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Layer, Schedule, Stream } from "effect"
 import { GhostDBLive, NodesFile } from "effect-ghostdb"
 import { watchLocal } from "../../../src/client/discovery/LocalFile.js"
 import { maxFileBytes } from "../../../src/client/discovery/SizeLimit.js"
@@ -43,7 +42,7 @@ describe("a nodes file that is too large", () => {
       expect(lines).toEqual([])
       yield* expectRefusal(NodesFile.readFile(file))
       yield* expectRefusal(NodesFile.watchFile(file))
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive.skipIf(!existsSync("/dev/zero"))("is refused if it has no size and no end", () =>

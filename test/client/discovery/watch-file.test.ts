@@ -1,10 +1,8 @@
 import { execFileSync } from "node:child_process"
-import * as PlatformError from "@effect/platform/Error"
-import * as FileSystem from "@effect/platform/FileSystem"
-import * as Path from "@effect/platform/Path"
-import * as NodeContext from "@effect/platform-node/NodeContext"
+import * as NodeServices from "@effect/platform-node/NodeServices"
+import * as TestClock from "../../support/TestClock.js"
+import { PlatformError, FileSystem, Path, Array as Arr, Cause, Deferred, Effect, Fiber, Option, Queue, Schedule, Stream } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Cause, Deferred, Effect, Fiber, Option, Queue, Schedule, Stream, TestClock } from "effect"
 import * as LocalFile from "../../../src/client/discovery/LocalFile.js"
 import * as PlatformFile from "../../../src/client/discovery/PlatformFile.js"
 import { hasMkfifo } from "../../support/tools.js"
@@ -18,7 +16,7 @@ describe.concurrent("watchFile", () => {
     const file = path.join(directory, "gdb.conf")
     const write = (content: string) => fs.writeFileString(file, content)
     const replace = (content: string) =>
-      Effect.zipRight(fs.writeFileString(`${file}.new`, content), fs.rename(`${file}.new`, file))
+      Effect.andThen(fs.writeFileString(`${file}.new`, content), fs.rename(`${file}.new`, file))
     return { fs, path, directory, file, write, replace }
   })
 
@@ -61,7 +59,7 @@ describe.concurrent("watchFile", () => {
       assert.deepStrictEqual(yield* Queue.take(seen), ["10.0.0.1", "10.0.0.2"])
       yield* write("10.0.0.2")
       assert.deepStrictEqual(yield* Queue.take(seen), ["10.0.0.2"])
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("sees the file replaced by rename, repeatedly", () =>
@@ -71,7 +69,7 @@ describe.concurrent("watchFile", () => {
         yield* replace(node)
         assert.deepStrictEqual(yield* Queue.take(seen), [node])
       }
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("ignores changes that affect no address", () =>
@@ -82,7 +80,7 @@ describe.concurrent("watchFile", () => {
       yield* replace("start\n\n")
       yield* replace("start\nb")
       assert.deepStrictEqual(yield* Queue.take(seen), ["start", "b"])
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("keeps the nodes of a file that vanishes, until it comes back", () =>
@@ -92,7 +90,7 @@ describe.concurrent("watchFile", () => {
       assert.match(yield* logged(lines, /cannot be read/), /^WARN .*gdb\.conf: .*; the nodes stay as they are$/)
       yield* replace("back")
       assert.deepStrictEqual(yield* Queue.take(seen), ["back"])
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("keeps the nodes when the file does not parse, and says so once", () =>
@@ -108,12 +106,12 @@ describe.concurrent("watchFile", () => {
       yield* replace("10.0.0.1")
       assert.deepStrictEqual(yield* Queue.take(seen), ["10.0.0.1"])
       assert.deepStrictEqual(
-        Arr.filter(yield* Queue.takeAll(lines), (line) => line.includes("256")),
+        Arr.filter(yield* Queue.clear(lines), (line) => line.includes("256")),
         []
       )
       yield* replace("10.0.0.256")
       assert.match(yield* logged(lines, /256/), /gdb\.conf:1/)
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("logs duplicates", () =>
@@ -125,7 +123,7 @@ describe.concurrent("watchFile", () => {
         yield* logged(lines, /dropped/),
         /^WARN .*gdb\.conf:2: line 1 has this address: dropped: "10\.0\.0\.1"$/
       )
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("ends a storm of rewrites with the last one", () =>
@@ -141,7 +139,7 @@ describe.concurrent("watchFile", () => {
       for (const nodes of reported) {
         assert.match(nodes.join(), /^node-\d+x$/)
       }
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("sees a ConfigMap swapped", () =>
@@ -166,7 +164,7 @@ describe.concurrent("watchFile", () => {
         yield* swap(node)
         assert.deepStrictEqual(yield* Queue.take(seen), [node])
       }
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   for (const [what, linked] of [
@@ -201,11 +199,11 @@ describe.concurrent("watchFile", () => {
         // is seen. The start of the stream can account for only one of them.
         for (const node of ["a", "b", "c", "d"]) {
           const repeated = Effect.forever(Effect.delay(Effect.uninterruptible(publish(node)), "100 millis"))
-          const publishing = yield* Effect.fork(repeated)
+          const publishing = yield* Effect.forkChild(repeated)
           assert.deepStrictEqual(yield* Queue.take(seen), [node])
           yield* Fiber.interrupt(publishing)
         }
-      }).pipe(Effect.provide(NodeContext.layer))
+      }).pipe(Effect.provide(NodeServices.layer))
     )
   }
 
@@ -219,7 +217,7 @@ describe.concurrent("watchFile", () => {
       }
       yield* fs.writeFile(file, little.subarray(2))
       assert.match((yield* Effect.flip(PlatformFile.readFile(file))).message, /gdb\.conf:1: not UTF-8 text/)
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("one line of the log tells of any number of duplicates", () =>
@@ -228,13 +226,13 @@ describe.concurrent("watchFile", () => {
       const logs = yield* makeLogs
       yield* write("10.0.0.1\n10.0.0.2\n".repeat(1000))
       yield* Effect.provide(PlatformFile.readFile(file), logs.layer)
-      const [line = "", ...others] = Arr.fromIterable(yield* Queue.takeAll(logs.lines))
+      const [line = "", ...others] = Arr.fromIterable(yield* Queue.clear(logs.lines))
       assert.match(
         line,
         /gdb\.conf:3: line 1 has this address: dropped: "10\.0\.0\.1"; 1997 more lines repeat an address$/
       )
       assert.deepStrictEqual(others, [])
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive.skipIf(!hasMkfifo)(
@@ -248,11 +246,11 @@ describe.concurrent("watchFile", () => {
           const { message } = yield* Effect.flip(PlatformFile.watchFile(file, { timeout: "50 millis" }))
           assert.match(message, /gdb\.conf: cannot be read within 50ms$/)
         }
-        const reading = yield* Effect.fork(PlatformFile.readFile(file))
+        const reading = yield* Effect.forkChild(PlatformFile.readFile(file))
         yield* Effect.sleep("20 millis")
         yield* Fiber.interrupt(reading)
         assert.isTrue(yield* (yield* FileSystem.FileSystem).exists(file))
-      }).pipe(Effect.provide(NodeContext.layer))
+      }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("says in one line what to do about a path without a file, and shows no secret of a misspelt URL", () =>
@@ -282,7 +280,7 @@ describe.concurrent("watchFile", () => {
         assert.match(text, /^NodesFileError: nodes URL: /)
         assert.notInclude(text, "s3cret")
       }
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("sees the file behind a symbolic link replaced", () =>
@@ -297,7 +295,7 @@ describe.concurrent("watchFile", () => {
         yield* target.replace(node)
         assert.deepStrictEqual(yield* Queue.take(seen), [node])
       }
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("loses nothing between the call and the start of the stream", () =>
@@ -314,7 +312,7 @@ describe.concurrent("watchFile", () => {
       for (const _ of [1, 2]) {
         assert.deepStrictEqual(yield* Stream.runHead(changes), Option.some(["between"]))
       }
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("an event during a read causes another read", () =>
@@ -328,12 +326,12 @@ describe.concurrent("watchFile", () => {
         watch: () => Stream.fromQueue(events),
         readFileString: () =>
           Effect.flatMap(Deferred.make<string>(), (read) =>
-            Effect.zipRight(Queue.offer(reads, read), Deferred.await(read))
+            Effect.andThen(Queue.offer(reads, read), Deferred.await(read))
           )
       }
       const observing = yield* observe(
         PlatformFile.watchFile(file, { ...unconfirmed, debounce: "0 millis", poll: never })
-      ).pipe(Effect.provideService(FileSystem.FileSystem, slow), Effect.fork)
+      ).pipe(Effect.provideService(FileSystem.FileSystem, slow), Effect.forkChild)
       yield* Deferred.succeed(yield* Queue.take(reads), "old")
       const started = yield* Queue.take(reads)
       for (const _ of Arr.range(1, 100)) {
@@ -343,13 +341,13 @@ describe.concurrent("watchFile", () => {
       yield* Deferred.succeed(yield* Queue.take(reads), "new")
       const { seen } = yield* Fiber.join(observing)
       assert.deepStrictEqual(yield* Queue.take(seen), ["new"])
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scoped("reads for events on the way to the file, and not for those of other files", () =>
     Effect.gen(function* () {
       const real = yield* FileSystem.FileSystem
-      const missing = new PlatformError.SystemError({ reason: "NotFound", module: "FileSystem", method: "readLink" })
+      const missing = PlatformError.systemError({ _tag: "NotFound", module: "FileSystem", method: "readLink" })
       const links = new Map([
         ["/app/gdb.conf", "/mount/..data/nodes"],
         ["/mount/..data", "..1"]
@@ -395,7 +393,7 @@ describe.concurrent("watchFile", () => {
       links.set("/mount/..1/nodes", "other")
       yield* readsFor("/mount/..1", ["nodes"])
       assert.isAbove(yield* readsFor("/mount/..1", ["other"]), 0)
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("drops the events of other files without a FileSystem too", () =>
@@ -409,7 +407,7 @@ describe.concurrent("watchFile", () => {
       for (const log of ["a.log", "b.log", "c.log"]) yield* Effect.repeat(write(log), { until: () => names.has(log) })
       assert.strictEqual(events, 0)
       yield* Effect.repeat(write("gdb.conf"), { until: () => events > 0 })
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scoped("logs a failed watch, restarts it, and reads without events meanwhile", () =>
@@ -417,7 +415,7 @@ describe.concurrent("watchFile", () => {
       const { directory, file, fs, write } = yield* files
       yield* write("a")
       const watches = yield* Queue.unbounded<string>()
-      const error = new PlatformError.SystemError({ reason: "Unknown", module: "FileSystem", method: "watch" })
+      const error = PlatformError.systemError({ _tag: "Unknown", module: "FileSystem", method: "watch" })
       const outcomes = [Stream.fail(error), Stream.fail(error), Stream.die(new Error("no watch left")), Stream.empty]
       const failing: FileSystem.FileSystem = {
         ...fs,
@@ -433,7 +431,7 @@ describe.concurrent("watchFile", () => {
         yield* TestClock.adjust("1 second")
       }
       yield* Queue.take(watches)
-      const messages = Arr.fromIterable(yield* Queue.takeAll(lines))
+      const messages = Arr.fromIterable(yield* Queue.clear(lines))
       assert.lengthOf(messages, 2)
       assert.match(messages[0]!, /^WARN .*gdb\.conf: watching failed, trying again: Unknown: FileSystem\.watch/)
       assert.match(messages[1]!, /no watch left/)
@@ -443,7 +441,7 @@ describe.concurrent("watchFile", () => {
       // the debounce, which starts some time after the watch
       const reported = yield* Effect.race(Queue.take(seen), Effect.forever(TestClock.adjust("100 millis")))
       assert.deepStrictEqual(reported, ["a", "b"])
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("survives the removal of its directory", () =>
@@ -462,7 +460,7 @@ describe.concurrent("watchFile", () => {
       yield* write("b")
       assert.deepStrictEqual(yield* Queue.take(seen), ["b"])
       assert.isTrue(yield* fs.exists(file))
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("fails if the file initially is missing, is not a file, or does not parse", () =>
@@ -479,7 +477,7 @@ describe.concurrent("watchFile", () => {
         const { line, text } = yield* Effect.flip(read)
         assert.deepStrictEqual([line, text], [2, "1.2.3"])
       }
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 
   it.scopedLive("reads once", () =>
@@ -490,6 +488,6 @@ describe.concurrent("watchFile", () => {
       const { nodes } = yield* Effect.provide(PlatformFile.readFile(file), logs.layer)
       assert.deepStrictEqual(nodes, ["10.0.0.1", "10.0.0.2"])
       assert.match(yield* Queue.take(logs.lines), /gdb\.conf:3/)
-    }).pipe(Effect.provide(NodeContext.layer))
+    }).pipe(Effect.provide(NodeServices.layer))
   )
 })

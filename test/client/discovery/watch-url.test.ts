@@ -1,11 +1,10 @@
 import type { IncomingMessage, ServerResponse } from "node:http"
 import { inspect } from "node:util"
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
-import * as HttpClient from "@effect/platform/HttpClient"
-import * as HttpClientResponse from "@effect/platform/HttpClientResponse"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
+import * as TestClock from "../../support/TestClock.js"
+import { FetchHttpClient, HttpClient, HttpClientResponse } from "effect/http"
+import { Array as Arr, Effect, Fiber, Option, Queue } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Fiber, Option, Queue, TestClock } from "effect"
 import { isUrl, redact } from "../../../src/client/discovery/PathOrUrl.js"
 import * as UrlWatch from "../../../src/client/discovery/UrlWatch.js"
 import { listen } from "./listen.js"
@@ -40,8 +39,8 @@ describe.concurrent("watchUrl", () => {
     const closed = yield* Queue.unbounded<void>()
     const state: { reply: Reply } = { reply: text("10.0.0.1") }
     const host = yield* listen((request, response) => {
-      requests.unsafeOffer(request)
-      response.on("close", () => closed.unsafeOffer(undefined))
+      Queue.offerUnsafe(requests, request)
+      response.on("close", () => Queue.offerUnsafe(closed, undefined))
       state.reply(response, request)
     })
     return { host, url: `http://${host}/nodes`, requests, closed, state }
@@ -75,12 +74,12 @@ describe.concurrent("watchUrl", () => {
           state.reply = text("10.0.0.3")
           assert.deepStrictEqual(yield* polling(Queue.take(seen)), ["10.0.0.3"])
           const tags = Arr.map(
-            Arr.fromIterable(yield* Queue.takeAll(requests)),
+            Arr.fromIterable(yield* Queue.clear(requests)),
             ({ headers }) => headers["if-none-match"]
           )
           assert.deepStrictEqual(Arr.dedupe(tags), ['"1"', 'W/"2"'])
           assert.isUndefined(yield* polling(tag))
-          assert.deepStrictEqual(Arr.fromIterable(yield* Queue.takeAll(lines)), [])
+          assert.deepStrictEqual(Arr.fromIterable(yield* Queue.clear(lines)), [])
         }).pipe(Effect.provide(layer))
       )
 
@@ -112,10 +111,10 @@ describe.concurrent("watchUrl", () => {
           yield* Effect.raceFirst(Queue.take(closed), Effect.forever(TestClock.adjust("1 second")))
           assert.strictEqual(yield* Queue.size(seen), 0)
           state.reply = text("10.0.0.1", '"2"')
-          yield* Queue.takeAll(requests)
+          yield* Queue.clear(requests)
           assert.deepStrictEqual(yield* polling(Queue.take(seen)), ["10.0.0.1"])
           const tags = Arr.map(
-            Arr.fromIterable(yield* Queue.takeAll(requests)),
+            Arr.fromIterable(yield* Queue.clear(requests)),
             ({ headers }) => headers["if-none-match"]
           )
           assert.includeMembers(tags, ['"1"', '"2"'])
@@ -144,7 +143,7 @@ describe.concurrent("watchUrl", () => {
               const all = yield* server
               return { ...all, ...(yield* observe(UrlWatch.watchUrl(all.url, patient))) }
             })
-            yield* Queue.takeAll(requests)
+            yield* Queue.clear(requests)
             yield* Queue.take(closed)
             state.reply = reply
             assert.match(
@@ -155,7 +154,7 @@ describe.concurrent("watchUrl", () => {
             yield* polling(Queue.takeN(closed, 3))
             state.reply = text("10.0.0.2")
             assert.deepStrictEqual(yield* polling(Queue.take(seen)), ["10.0.0.2"])
-            assert.deepStrictEqual(Arr.fromIterable(yield* Queue.takeAll(lines)), [])
+            assert.deepStrictEqual(Arr.fromIterable(yield* Queue.clear(lines)), [])
             state.reply = reply
             const error = yield* Effect.flip(UrlWatch.watchUrl(url))
             assert.match(error.message, reason)
@@ -169,10 +168,10 @@ describe.concurrent("watchUrl", () => {
           const { closed, requests, state, url } = yield* server
           for (const reply of [() => {}, (response: ServerResponse) => response.write("10.0.0.1")]) {
             state.reply = reply
-            const watching = yield* Effect.fork(Effect.flip(UrlWatch.watchUrl(url)))
+            const watching = yield* Effect.forkChild(Effect.flip(UrlWatch.watchUrl(url)))
             yield* Queue.take(requests)
             yield* TestClock.adjust("9999 millis")
-            assert.isTrue(Option.isNone(yield* Fiber.poll(watching)))
+            assert.isTrue(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(watching.pollUnsafe()))))
             yield* TestClock.adjust("1 millis")
             assert.strictEqual((yield* Fiber.join(watching)).message, `${url}: no reply within 10s`)
             yield* Queue.take(closed)

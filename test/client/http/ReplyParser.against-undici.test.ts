@@ -1,8 +1,8 @@
 import type { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import * as Undici from "@effect/platform-node/Undici"
-import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { describe, expect, it } from "@effect/vitest"
 import { invalidCases, maxBodyBytes, recorded, validCases } from "./reply-cases.js"
 
 describe("against undici", () => {
@@ -12,14 +12,14 @@ describe("against undici", () => {
   const ask = (bytes: Buffer): Effect.Effect<Answer> =>
     Effect.gen(function* () {
       const server = yield* Effect.acquireRelease(
-        Effect.async<Net.Server>((resume) => {
+        Effect.callback<Net.Server>((resume) => {
           const server = Net.createServer((socket) => {
             socket.on("error", () => {})
             socket.once("data", () => socket.end(bytes))
           })
           server.listen(0, "127.0.0.1", () => resume(Effect.succeed(server)))
         }),
-        (server) => Effect.async<void>((resume) => void server.close(() => resume(Effect.void)))
+        (server) => Effect.callback<void>((resume) => void server.close(() => resume(Effect.void)))
       )
       const client = yield* Effect.acquireRelease(
         Effect.sync(() => {

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { FastCheck } from "effect"
+import * as FastCheck from "fast-check"
 import { Ring, RingPlan } from "effect-ghostdb"
 
 const nodes = FastCheck.uniqueArray(FastCheck.ipV4(), { minLength: 2, maxLength: 8 })

@@ -1,6 +1,7 @@
 import { describe, it } from "@effect/vitest"
 import { assertMatch, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import { FastCheck, Option, Predicate } from "effect"
+import * as FastCheck from "fast-check"
+import { Option, Predicate } from "effect"
 import * as Dialects from "../../../src/client/protocol/Dialects.js"
 import { Hit } from "../../../src/core/model/Answer.js"
 import type { Dialect } from "../../../src/core/model/Dialect.js"
@@ -29,7 +30,7 @@ const naive = (dialect: Dialect, command: Command, { body, status }: Reply): unk
   if (status !== 200) return "BadReply"
   if (command === "ping" && body === "") return { answer: "v1" }
   const document = parsed(body)
-  if (!Predicate.isRecord(document)) return "BadReply"
+  if (!Predicate.isObject(document)) return "BadReply"
   const { Error: error, Gobj: gobj, Message: message, Status: code } = document
   if (dialect === "v1" && command !== "ping") {
     const { Key: key, TTL: ttl, Value: value } = document
@@ -42,7 +43,7 @@ const naive = (dialect: Dialect, command: Command, { body, status }: Reply): unk
     if (value === "CACHE_MISS") return { answer: Option.none() }
     return { answer: Option.some(parsed(value) === undefined ? value : parsed(value)) }
   }
-  if (!Predicate.isRecord(gobj) || !("Value" in gobj)) return "BadReply"
+  if (!Predicate.isObject(gobj) || !("Value" in gobj)) return "BadReply"
   if (typeof message !== "string" || typeof error !== "string" || typeof code !== "number") return "BadReply"
   const speaks = typeof gobj.TTL === "number" ? "v2" : typeof gobj.TTL === "string" ? "raft" : undefined
   if (command === "ping") return speaks === undefined ? "BadReply" : { answer: speaks }
@@ -87,7 +88,7 @@ const naiveRows = (command: Command, rows: unknown): unknown => {
   const fields = command === "getSnitchMetrics" ? SnitchMetrics.fields : WatchdogMetrics.fields
   const answer: Array<unknown> = []
   for (const row of rows) {
-    if (!Predicate.isRecord(row)) return "BadReply"
+    if (!Predicate.isObject(row)) return "BadReply"
     const read: Record<string, unknown> = {}
     for (const name of Object.keys(fields)) {
       const blank = name === "Timestamp" ? "" : 0

@@ -1,6 +1,6 @@
 import { describe, it } from "@effect/vitest"
 import { deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import { FastCheck } from "effect"
+import * as FastCheck from "fast-check"
 import * as Dialects from "../../../src/client/protocol/Dialects.js"
 import { miss } from "../../../src/core/model/Answer.js"
 import { stringOf } from "../../../src/core/model/JsonCodec.js"

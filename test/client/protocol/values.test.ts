@@ -1,6 +1,7 @@
 import { describe, it } from "@effect/vitest"
 import { assertTrue, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import { FastCheck, Option, Predicate } from "effect"
+import * as FastCheck from "fast-check"
+import { Option, Predicate } from "effect"
 import * as Dialects from "../../../src/client/protocol/Dialects.js"
 import type * as Protocol from "../../../src/client/protocol/Protocol.js"
 import { Hit, toOption } from "../../../src/core/model/Answer.js"
@@ -14,7 +15,7 @@ import { dialects, every, read, reply } from "./wire.js"
 const goJson = (value: unknown): string =>
   `${JSON.stringify(value).replace(/[<>&\u2028\u2029]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`)}\n`
 
-const member = (value: unknown, name: string): unknown => (Predicate.isRecord(value) ? value[name] : undefined)
+const member = (value: unknown, name: string): unknown => (Predicate.isObject(value) ? value[name] : undefined)
 
 /** The reply to a get after a put. */
 const stored = (dialect: Dialect, { encode }: Protocol.Request<unknown>): string => {

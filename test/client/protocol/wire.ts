@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs"
-import { FastCheck, Schema } from "effect"
+import * as FastCheck from "fast-check"
+import { Schema } from "effect"
 import * as Dialects from "../../../src/client/protocol/Dialects.js"
 import type * as Protocol from "../../../src/client/protocol/Protocol.js"
 import { Hit, Miss, toOption } from "../../../src/core/model/Answer.js"
@@ -16,7 +17,7 @@ const Exchange = Schema.Struct({
 type Exchange = typeof Exchange.Type
 
 const recorded = (dialect: Dialect): ReadonlyArray<Exchange> =>
-  Schema.decodeSync(Schema.parseJson(Schema.Array(Exchange)))(
+  Schema.decodeSync(Schema.fromJsonString(Schema.Array(Exchange)))(
     readFileSync(new URL(`../../fixtures/wire-${dialect}.json`, import.meta.url), "utf8")
   )
 export const wire = { v1: recorded("v1"), v2: recorded("v2"), raft: recorded("raft") }
@@ -50,7 +51,7 @@ export type Command = keyof ReturnType<typeof every>
 
 /** The rows of a recorded reply, unread. */
 export const rowsIn = (dialect: "v2" | "raft", command: string): ReadonlyArray<object> => {
-  const Rows = Schema.parseJson(Schema.Struct({ Gobj: Schema.Struct({ Value: Schema.Array(Schema.Object) }) }))
+  const Rows = Schema.fromJsonString(Schema.Struct({ Gobj: Schema.Struct({ Value: Schema.Array(Schema.ObjectKeyword) }) }))
   return Schema.decodeSync(Rows)(wire[dialect].find((exchange) => exchange.command === command)?.body ?? "").Gobj.Value
 }
 

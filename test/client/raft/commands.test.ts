@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, Option } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import { counted, inMemory, keys, stopLeader, sum } from "../../support/raft.js"
@@ -29,7 +30,7 @@ describe.concurrent("a raft cluster", () => {
 
       yield* GhostDB.put("key", 1)
       yield* stopLeader
-      const flush = yield* Effect.fork(GhostDB.flush)
+      const flush = yield* Effect.forkChild(GhostDB.flush)
       yield* TestClock.adjust("1100 millis")
       expect(yield* Fiber.join(flush)).toBe("FLUSHED")
       expect(sum(yield* counted("flush"))).toBe(2)

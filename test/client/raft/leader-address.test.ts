@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, Option, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, Layer, Option } from "effect"
 import { Client, GhostDB, NodeServer, Ring, SocketTransport, TestCluster } from "effect-ghostdb"
 import * as RaftGroup from "../../../src/server/RaftGroup.js"
 import * as HostileServer from "../../support/HostileServer.js"
@@ -53,11 +54,11 @@ describe.concurrent("the leader's address", () => {
       const key = keys.find((key) => Ring.owner(ring, key) === "node-2")!
       // A v1 server answers a ping with an empty body.
       yield* cluster.inject("node-1", { reply: "" }, { command: "ping" })
-      const early = yield* Effect.fork(GhostDB.put(key, "early"))
+      const early = yield* Effect.forkChild(GhostDB.put(key, "early"))
       yield* TestClock.adjust("10 seconds")
       yield* Fiber.await(early)
       yield* cluster.heal()
-      const put = yield* Effect.fork(GhostDB.put(key, "value"))
+      const put = yield* Effect.forkChild(GhostDB.put(key, "value"))
       yield* TestClock.adjust("10 seconds")
       expect(yield* Fiber.join(put)).toBe("STORED")
       expect(yield* GhostDB.leader).toEqual(Option.some("node-1"))

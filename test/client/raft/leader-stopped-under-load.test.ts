@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Fiber, Option, Schedule } from "effect"
+import { Effect, Result, Fiber, Option, Schedule } from "effect"
 import { type CacheNode, GhostDB, NodeServer, NoMoreServers, TestCluster } from "effect-ghostdb"
 import { clientOf } from "../../support/clients.js"
 import { host } from "../../support/host.js"
@@ -19,10 +19,10 @@ describe("the leader stopped under 1,000 concurrent mixed commands", () => {
     const possible = new Map<string, Possible>()
     const ended = { values: 0, failures: 0 }
     const run = <A, E, R>(command: Effect.Effect<A, E, R>) =>
-      Effect.map(Effect.either(command), (result) => {
-        if (Either.isRight(result)) ended.values++
+      Effect.map(Effect.result(command), (result) => {
+        if (Result.isSuccess(result)) ended.values++
         else {
-          expect(result.left).toBeInstanceOf(NoMoreServers)
+          expect(result.failure).toBeInstanceOf(NoMoreServers)
           ended.failures++
         }
         return result
@@ -33,22 +33,22 @@ describe("the leader stopped under 1,000 concurrent mixed commands", () => {
           const known = () => possible.get(key) ?? new Set([undefined])
           const value = `${key} ${round}`
           const put = yield* run(GhostDB.put(key, value))
-          possible.set(key, new Set(Either.isRight(put) ? [value] : [...known(), value]))
+          possible.set(key, new Set(Result.isSuccess(put) ? [value] : [...known(), value]))
           const found = yield* run(GhostDB.get(key))
-          if (Either.isRight(found) && Option.isSome(found.right)) expect(found.right.value).toMatch(`${key} `)
+          if (Result.isSuccess(found) && Option.isSome(found.success)) expect(found.success.value).toMatch(`${key} `)
           if (round % 2 === 0) {
             const removed = yield* run(GhostDB.delete(key))
-            possible.set(key, new Set(Either.isRight(removed) ? [undefined] : [...known(), undefined]))
+            possible.set(key, new Set(Result.isSuccess(removed) ? [undefined] : [...known(), undefined]))
             const added = yield* run(GhostDB.add(key, `${value} added`))
             // After a lost reply, the retried add may find its own value.
-            const stored = Either.isRight(added) && added.right === "STORED"
+            const stored = Result.isSuccess(added) && added.success === "STORED"
             possible.set(key, new Set(stored ? [`${value} added`] : [...known(), `${value} added`]))
           }
           yield* Effect.sleep("1 millis")
         }
       })
     const users = Array.from({ length: 1000 }, (_, i) => `user:${i}`)
-    const running = yield* Effect.fork(Effect.forEach(users, use, { concurrency: "unbounded", discard: true }))
+    const running = yield* Effect.forkChild(Effect.forEach(users, use, { concurrency: "unbounded", discard: true }))
     yield* Effect.repeat(leader.commandCounts, {
       until: (counts) => counts.put > 700,
       schedule: Schedule.spaced("1 millis")

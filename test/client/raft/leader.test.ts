@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { type Context, Effect, Either, Fiber, Option, Schedule, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { type Context, Effect, Result, Fiber, Option, Schedule } from "effect"
 import { Client, GhostDB, type Json, NoMoreServers, TestCluster, Transport } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import { counted, inMemory, keys, ruling, stopLeader, sum } from "../../support/raft.js"
@@ -28,7 +29,7 @@ describe.concurrent("a client of a raft cluster", () => {
     Effect.gen(function* () {
       for (const key of keys) yield* GhostDB.put(key, "before")
       const gone = yield* stopLeader
-      const writes = yield* Effect.fork(
+      const writes = yield* Effect.forkChild(
         Effect.forEach(keys, (key) => GhostDB.put(key, "after"), { concurrency: "unbounded" })
       )
       for (let i = 0; i < 9; i++) {
@@ -37,7 +38,7 @@ describe.concurrent("a client of a raft cluster", () => {
         expect((yield* topologyNow).leader).toEqual(Option.none())
         expect(yield* GhostDB.leader).toEqual(Option.none())
       }
-      expect(yield* Fiber.poll(writes)).toEqual(Option.none())
+      expect(yield* Effect.sync(() => Option.fromNullishOr(writes.pollUnsafe()))).toEqual(Option.none())
       yield* TestClock.adjust("200 millis")
       expect(yield* Fiber.join(writes)).toEqual(keys.map(() => "STORED"))
       expect(yield* Effect.forEach(keys, GhostDB.get)).toEqual(keys.map(() => Option.some("after")))
@@ -57,9 +58,9 @@ describe.concurrent("a client of a raft cluster", () => {
       yield* cluster.stop("node-1")
       yield* cluster.stop("node-3")
       for (const write of [GhostDB.put("key", 2), GhostDB.add("other", 2), GhostDB.delete("key"), GhostDB.flush]) {
-        const fiber = yield* Effect.fork(Effect.flip(write))
+        const fiber = yield* Effect.forkChild(Effect.flip(write))
         yield* TestClock.adjust("4900 millis")
-        expect(yield* Fiber.poll(fiber)).toEqual(Option.none())
+        expect(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))).toEqual(Option.none())
         yield* TestClock.adjust("100 millis")
         const error = yield* Fiber.join(fiber)
         expect(error).toBeInstanceOf(NoMoreServers)
@@ -75,11 +76,11 @@ describe.concurrent("a client of a raft cluster", () => {
     Effect.gen(function* () {
       yield* GhostDB.put("key", 1)
       yield* Effect.flatMap(TestCluster, ({ stepDown }) => stepDown)
-      const write = yield* Effect.fork(Effect.either(GhostDB.put("key", 2)))
+      const write = yield* Effect.forkChild(Effect.result(GhostDB.put("key", 2)))
       yield* TestClock.adjust("299 millis")
-      expect(yield* Fiber.poll(write)).toEqual(Option.none())
+      expect(yield* Effect.sync(() => Option.fromNullishOr(write.pollUnsafe()))).toEqual(Option.none())
       yield* TestClock.adjust("1 millis")
-      const error = Option.getOrThrow(Either.getLeft(yield* Fiber.join(write)))
+      const error = Option.getOrThrow(Result.getFailure(yield* Fiber.join(write)))
       expect(error.message).toBe(
         "no GhostDB node served the command: node-1 NotLeader (the node does not lead its raft cluster); " +
           "node-2 NotLeader (the raft cluster has no leader); node-3 NotLeader (the raft cluster has no leader); " +
@@ -89,7 +90,7 @@ describe.concurrent("a client of a raft cluster", () => {
       expect(failures.map(Object.keys)).toEqual(Array(3).fill(["node", "reason", "detail"]))
     }).pipe(
       Effect.provide(
-        inMemory({ client: { election: Schedule.spaced("100 millis").pipe(Schedule.intersect(Schedule.recurs(3))) } })
+        inMemory({ client: { election: Schedule.spaced("100 millis").pipe((self) => Schedule.max([self, Schedule.recurs(3)])) } })
       )
     )
   )
@@ -99,7 +100,7 @@ describe.concurrent("a client of a raft cluster", () => {
       const cluster = yield* TestCluster
       yield* GhostDB.put("key", 1)
       yield* cluster.stop("node-1")
-      const second = yield* Effect.fork(GhostDB.put("key", 2))
+      const second = yield* Effect.forkChild(GhostDB.put("key", 2))
       yield* TestClock.adjust("1100 millis")
       expect(yield* Fiber.join(second)).toBe("STORED")
       yield* cluster.start("node-1")
@@ -109,7 +110,7 @@ describe.concurrent("a client of a raft cluster", () => {
       }
       expect(yield* ruling).toBe("node-1")
       expect((yield* topologyNow).dead).toHaveLength(1)
-      const third = yield* Effect.fork(GhostDB.put("key", 3))
+      const third = yield* Effect.forkChild(GhostDB.put("key", 3))
       yield* TestClock.adjust("200 millis")
       expect(yield* Fiber.join(third)).toBe("STORED")
       expect(yield* topologyNow).toMatchObject({ leader: Option.some("node-1"), dead: [] })
@@ -125,7 +126,7 @@ describe.concurrent("a leader that cannot lead", () => {
   it.effect("is asked again by the `election` schedule, not forever", () =>
     Effect.gen(function* () {
       const posts: Array<string> = []
-      const transport: Context.Tag.Service<Transport.Transport> = {
+      const transport: Context.Service.Shape<typeof Transport.Transport> = {
         connect: () =>
           Effect.succeed({
             post: (_, command) =>
@@ -144,7 +145,7 @@ describe.concurrent("a leader that cannot lead", () => {
         Transport.Transport,
         transport
       )
-      const write = yield* Effect.fork(Effect.flip(db.put("key", 1)))
+      const write = yield* Effect.forkChild(Effect.flip(db.put("key", 1)))
       yield* TestClock.adjust("5 seconds")
       expect(yield* Fiber.join(write)).toMatchObject({
         failures: [

@@ -3,7 +3,8 @@
  * the client is a step of the test's clock. Each member has its own host, as in production.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Clock, Effect, Fiber, Option, Schedule, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Array as Arr, Clock, Effect, Fiber, Option, Schedule, Stream } from "effect"
 import { Client, type ClientOptions, type GhostDBService, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as RaftGroup from "../../../src/server/RaftGroup.js"
 import { inTime } from "../../support/inTime.js"
@@ -22,7 +23,7 @@ const clientOf = (nodes: ReadonlyArray<string>, options: Partial<ClientOptions> 
  * For clients in tests where nothing is frozen: no request is late, however slow the machine, and none waits for the clock
  * before it fails over to another member.
  */
-const patient = { attemptTimeout: "1 hour", deadline: "1 hour", retry: Schedule.stop } as const
+const patient = { attemptTimeout: "1 hour", deadline: "1 hour", retry: Schedule.recurs(0) } as const
 
 const group = Effect.fnUntraced(function* (options: RaftGroup.RaftGroupOptions) {
   const raftGroup = yield* RaftGroup.make(options)
@@ -54,7 +55,7 @@ describe.concurrent("over HTTP, a leader that is killed and restarted at once, e
         for (let tenths = 0; tenths < 40; tenths++) {
           if (tenths === 11) yield* raftGroup.bootstrap(leader.raft, "1400 millis")
           if (tenths === 25) yield* raftGroup.heal()
-          for (const key of Arr.take(Arr.drop(keys, tenths % 38), 2)) reads.push(yield* Effect.fork(db.get(key)))
+          for (const key of Arr.take(Arr.drop(keys, tenths % 38), 2)) reads.push(yield* Effect.forkChild(db.get(key)))
           yield* TestClock.adjust("100 millis")
         }
         for (const read of reads) assert.deepStrictEqual(yield* inTime(Fiber.join(read)), Option.some("value"))
@@ -97,7 +98,7 @@ describe.concurrent("over HTTP, while there is no leader", () => {
       const db = yield* clientOf(nodes, { readFrom, ...patient })
       yield* putAll(db, "value")
       yield* leader.stop
-      const reads = yield* Effect.fork(getAll(db))
+      const reads = yield* Effect.forkChild(getAll(db))
       return { db, raftGroup, reads }
     })
 
@@ -117,7 +118,7 @@ describe.concurrent("over HTTP, while there is no leader", () => {
       yield* leaderIs(db, Option.none())
       yield* TestClock.adjust("900 millis")
       assert.deepStrictEqual(yield* raftGroup.leader, Option.none())
-      assert.deepStrictEqual(yield* Fiber.poll(reads), Option.none())
+      assert.deepStrictEqual(yield* Effect.sync(() => Option.fromNullishOr(reads.pollUnsafe())), Option.none())
       assert.deepStrictEqual(yield* inTime(Fiber.join(reads)), all("value"))
       assert.isTrue(Option.isSome(yield* raftGroup.leader))
     })
@@ -139,12 +140,12 @@ describe.concurrent("over HTTP, a leader that is frozen", () => {
       yield* leader!.link.freeze
       yield* raftGroup.partition([leader!.raft])
       const frozenAt = yield* Clock.currentTimeMillis
-      const writes = yield* Effect.fork(putAll(db, "after"))
+      const writes = yield* Effect.forkChild(putAll(db, "after"))
       yield* inTime(leader!.link.holding("put", keys.length))
       yield* inTime(leader!.link.holding("ping", 1))
       yield* TestClock.setTime(frozenAt + 2900)
       assert.deepStrictEqual(yield* raftGroup.leader, Option.none())
-      assert.deepStrictEqual(yield* Fiber.poll(writes), Option.none())
+      assert.deepStrictEqual(yield* Effect.sync(() => Option.fromNullishOr(writes.pollUnsafe())), Option.none())
       yield* TestClock.setTime(frozenAt + 3000)
       assert.isTrue(Option.isSome(yield* raftGroup.leader))
       // From here on, only the `election` schedule and a few requests take time.

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Schedule, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, Option, Schedule } from "effect"
 import { GhostDB, NodeServer, TestCluster } from "effect-ghostdb"
 import { clientOf, topologyNow } from "../../support/clients.js"
 import { host } from "../../support/host.js"
@@ -22,7 +23,7 @@ describe.concurrent("leadership is a lease", () => {
       // It has not caught up: every read from it is a miss.
       expect((yield* topologyNow).leader).toEqual(Option.none())
       for (let i = 0; i < 30; i++) {
-        const reads = yield* Effect.fork(getAll)
+        const reads = yield* Effect.forkChild(getAll)
         yield* TestClock.adjust("100 millis")
         expect(yield* Fiber.join(reads)).toEqual(all("value"))
       }
@@ -45,7 +46,7 @@ describe.concurrent("leadership is a lease", () => {
           yield* TestClock.adjust("1 second")
           yield* cluster.bootstrap("node-1", "1500 millis")
           const asked = (yield* counted("nodeSize"))[0] ?? 0
-          const reads = yield* Effect.fork(Effect.forEach(keys, (key) => Effect.delay(GhostDB.get(key), "40 millis")))
+          const reads = yield* Effect.forkChild(Effect.forEach(keys, (key) => Effect.delay(GhostDB.get(key), "40 millis")))
           yield* TestClock.adjust("1500 millis")
           // It was asked, and answered.
           expect((yield* counted("nodeSize"))[0]).toBeGreaterThan(asked)
@@ -81,7 +82,7 @@ describe.concurrent("leadership is a lease", () => {
         yield* cluster.stepDown
         yield* TestClock.adjust("1 second")
       }
-      const put = yield* Effect.fork(GhostDB.put("key", 2))
+      const put = yield* Effect.forkChild(GhostDB.put("key", 2))
       yield* TestClock.adjust("1 second")
       expect(yield* Fiber.join(put)).toBe("STORED")
       expect((yield* topologyNow).leader).toEqual(Option.some("node-1"))
@@ -149,7 +150,7 @@ describe.concurrent("readFrom while a raft cluster has no leader", () => {
     const cluster = yield* TestCluster
     yield* GhostDB.put("key", 1)
     yield* cluster.stop("node-1")
-    const read = yield* Effect.fork(GhostDB.get("key"))
+    const read = yield* Effect.forkChild(GhostDB.get("key"))
     yield* TestClock.adjust("500 millis")
     return read
   })
@@ -166,7 +167,7 @@ describe.concurrent("readFrom while a raft cluster has no leader", () => {
   it.effect(`"leader" waits for one`, () =>
     Effect.gen(function* () {
       const read = yield* withoutLeader
-      expect(yield* Fiber.poll(read)).toEqual(Option.none())
+      expect(yield* Effect.sync(() => Option.fromNullishOr(read.pollUnsafe()))).toEqual(Option.none())
       yield* TestClock.adjust("600 millis")
       expect(yield* Fiber.join(read)).toEqual(Option.some(1))
     }).pipe(Effect.provide(inMemory({ client: { readFrom: "leader" } })))
@@ -178,7 +179,7 @@ describe.concurrent("readFrom while a raft cluster has no leader", () => {
       yield* GhostDB.put("key", 1)
       yield* cluster.stop("node-1")
       yield* cluster.stop("node-2")
-      const read = yield* Effect.fork(Effect.flip(GhostDB.get("key")))
+      const read = yield* Effect.forkChild(Effect.flip(GhostDB.get("key")))
       yield* TestClock.adjust("5 seconds")
       expect((yield* Fiber.join(read)).message).toMatch(/node-3 NotLeader/)
     }).pipe(Effect.provide(inMemory({ client: { readFrom: "leader" } })))
@@ -192,20 +193,20 @@ describe.concurrent("a frozen leader", () => {
       yield* GhostDB.put("key", 1)
       yield* cluster.inject("node-1", "hang")
       yield* cluster.partition(["node-1"])
-      const write = yield* Effect.fork(GhostDB.put("key", 2))
+      const write = yield* Effect.forkChild(GhostDB.put("key", 2))
       yield* TestClock.adjust("1500 millis")
-      expect(yield* Fiber.poll(write)).toEqual(Option.none())
+      expect(yield* Effect.sync(() => Option.fromNullishOr(write.pollUnsafe()))).toEqual(Option.none())
       // The election ends now.
       yield* TestClock.adjust("500 millis")
       expect(yield* ruling).not.toBe("node-1")
       yield* TestClock.adjust("500 millis")
-      expect(yield* Fiber.poll(write)).not.toEqual(Option.none())
+      expect(yield* Effect.sync(() => Option.fromNullishOr(write.pollUnsafe()))).not.toEqual(Option.none())
       expect(yield* Fiber.join(write)).toBe("STORED")
     }).pipe(
       Effect.provide(
         inMemory({
           electionTime: "2 seconds",
-          client: { retry: Schedule.spaced("20 millis").pipe(Schedule.intersect(Schedule.recurs(2))) }
+          client: { retry: Schedule.spaced("20 millis").pipe((self) => Schedule.max([self, Schedule.recurs(2)])) }
         })
       )
     )

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { inMemory, keys, ruling } from "../../support/raft.js"
 

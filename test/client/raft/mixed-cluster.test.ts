@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Exit, Fiber, Option, Schedule, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Result, Exit, Fiber, Option, Schedule, Stream } from "effect"
 import { type Dialect, GhostDB, type KeyError, NodeServer, NoMoreServers, Ring, TestCluster } from "effect-ghostdb"
 import * as RaftGroup from "../../../src/server/RaftGroup.js"
 import { clientOf, topologyNow } from "../../support/clients.js"
@@ -90,14 +91,14 @@ describe.concurrent("a mixed cluster", () => {
     Effect.gen(function* () {
       yield* replace("node-2", "raft")
       yield* Effect.flatMap(TestCluster, ({ stepDown }) => stepDown)
-      const writes = yield* Effect.fork(
-        Effect.forEach(keys, (key) => Effect.either(Effect.as(GhostDB.put(key, 1), key)), { concurrency: "unbounded" })
+      const writes = yield* Effect.forkChild(
+        Effect.forEach(keys, (key) => Effect.result(Effect.as(GhostDB.put(key, 1), key)), { concurrency: "unbounded" })
       )
       yield* TestClock.adjust("900 millis")
       const held = yield* Effect.filter(keys, (key) => Effect.map(holders(key), (nodes) => nodes.length > 0))
       expect(held).toEqual(keys.filter((key) => ownerOf(key) !== "node-2"))
       yield* TestClock.adjust("200 millis")
-      expect(yield* Fiber.join(writes)).toEqual(keys.map((key) => Either.right(key)))
+      expect(yield* Fiber.join(writes)).toEqual(keys.map((key) => Result.succeed(key)))
     }).pipe(Effect.provide(inMemory({ nodes: addresses, dialect: "v2" })))
   )
 
@@ -134,9 +135,9 @@ describe.concurrent("a mixed cluster", () => {
       yield* Effect.flip(GhostDB.get(key))
       yield* cluster.start("node-1", { dialect: "raft" })
       yield* TestClock.adjust("40 seconds")
-      const put = yield* Effect.fork(GhostDB.put(key, 1))
+      const put = yield* Effect.forkChild(GhostDB.put(key, 1))
       yield* TestClock.adjust("1 millis")
-      expect(yield* Fiber.poll(put)).toEqual(Option.some(Exit.succeed("STORED")))
+      expect(yield* Effect.sync(() => Option.fromNullishOr(put.pollUnsafe()))).toEqual(Option.some(Exit.succeed("STORED")))
     }).pipe(Effect.provide(inMemory({ dialect: "v2", nodes: addresses, client: { failover: "none" } })))
   )
 
@@ -179,13 +180,13 @@ describe.concurrent("a mixed cluster", () => {
               GhostDB.add(key, key)
             ]
             for (const command of commands) {
-              const result = yield* Effect.either(command)
-              if (Either.isLeft(result)) expect(result.left).toBeInstanceOf(NoMoreServers)
+              const result = yield* Effect.result(command)
+              if (Result.isFailure(result)) expect(result.failure).toBeInstanceOf(NoMoreServers)
               ended++
             }
             yield* Effect.sleep("1 millis")
           })
-        const load = yield* Effect.fork(
+        const load = yield* Effect.forkChild(
           Effect.forEach(keys, (key) => Effect.forever(use(key)), { concurrency: "unbounded", discard: true })
         )
         for (const [i, server] of servers.entries()) {
@@ -195,7 +196,7 @@ describe.concurrent("a mixed cluster", () => {
           yield* NodeServer.make({ host, port: server.port, dialect: "raft", raftGroup })
           expect((yield* topologyWith(i < 2 ? "mixed" : "replicated")).live).toHaveLength(3)
         }
-        expect(Exit.isInterrupted(yield* Fiber.interrupt(load))).toBe(true)
+        expect(Exit.hasInterrupts(yield* Effect.andThen(Fiber.interrupt(load), Fiber.await(load)))).toBe(true)
         expect(yield* GhostDB.flush).toBe("FLUSHED")
         expect(yield* Effect.forEach(keys, (key) => GhostDB.put(key, key))).toEqual(keys.map(() => "STORED"))
         for (const { address } of servers) expect(yield* GhostDB.nodeSize(address)).toEqual(Option.some(keys.length))

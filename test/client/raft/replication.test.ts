@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Layer, Option, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Layer, Option } from "effect"
 import { GhostDB, type GhostDBService, NodeServer, Ring, TestCluster } from "effect-ghostdb"
 import { clientOf } from "../../support/clients.js"
 import { host } from "../../support/host.js"
@@ -85,7 +86,7 @@ describe.concurrent("a group of servers", () => {
 
       yield* follower!.stop
       const taken = yield* Effect.scoped(
-        Effect.zipRight(NodeServer.make({ host, port: follower!.port }), Effect.flip(follower!.start()))
+        Effect.andThen(NodeServer.make({ host, port: follower!.port }), Effect.flip(follower!.start()))
       )
       expect(taken.message).toContain("EADDRINUSE")
       const leading = Effect.forEach(servers, ({ node }) => node.isLeader)

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Cause, Clock, Effect, Exit, Fiber, Layer, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Cause, Clock, Effect, Exit, Fiber, Layer } from "effect"
 import { Client, type Fault, FetchTransport, GhostDB, GhostDBConfig, NodeServer, Transport } from "effect-ghostdb"
 import { block } from "../../support/blocked.js"
 import * as Clocks from "../../support/Clocks.js"
@@ -16,7 +17,7 @@ const connect = (
     connect({ ...GhostDBConfig.defaults, attemptTimeout, ...settings })
   ).pipe(Effect.provide(FetchTransport.layerWith(options)))
 
-const inMillis = (millis: number) => Effect.map(Clock.currentTimeNanos, (now) => Number(now) / 1e6 + millis)
+const inMillis = (millis: number) => Effect.map(Clock.monotonicTimeNanos, (now) => Number(now) / 1e6 + millis)
 
 describe("FetchTransport", () => {
   it.scoped("sends `concurrency` requests at once; the others wait in order, and are not encoded yet", () =>
@@ -25,7 +26,7 @@ describe("FetchTransport", () => {
       const server = yield* listen((request, socket) => void held.push(() => socket.write(http(request.body))))
       const { post } = yield* connect({ concurrency: 2 })
       const encoded: Array<string> = []
-      const all = yield* Effect.fork(
+      const all = yield* Effect.forkChild(
         Effect.forEach(
           ["1", "2", "3", "4", "5"],
           (body) =>
@@ -55,9 +56,9 @@ describe("FetchTransport", () => {
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const { post } = yield* connect({ concurrency: 1 })
-      for (const body of ["1", "2"]) yield* Effect.fork(post(server.address, "get", body))
+      for (const body of ["1", "2"]) yield* Effect.forkChild(post(server.address, "get", body))
       yield* until(() => server.requests.length === 1)
-      yield* Effect.fork(post(server.address, "ping", "urgent", undefined, { urgent: true }))
+      yield* Effect.forkChild(post(server.address, "ping", "urgent", undefined, { urgent: true }))
       yield* until(() => server.requests.length === 2)
       expect(server.requests.map(({ body }) => body)).toEqual(["1", "urgent"])
     })
@@ -88,10 +89,10 @@ describe("FetchTransport", () => {
       const failing = (body: string, deadline: number) =>
         Effect.flip(post(server.address, "get", () => encode(body), deadline))
       const end = yield* inMillis(2000)
-      const first = yield* Effect.fork(failing("1", end))
+      const first = yield* Effect.forkChild(failing("1", end))
       yield* until(() => server.requests.length === 1)
-      const second = yield* Effect.fork(failing("2", end - 1500))
-      const others = yield* Effect.fork(Effect.all([failing("3", end), failing("4", end)], { concurrency: 2 }))
+      const second = yield* Effect.forkChild(failing("2", end - 1500))
+      const others = yield* Effect.forkChild(Effect.all([failing("3", end), failing("4", end)], { concurrency: 2 }))
       yield* TestClock.adjust(500)
       expect((yield* Fiber.join(second)).reason).toBe("QueueTimeout")
       yield* TestClock.adjust(1500)
@@ -108,7 +109,7 @@ describe("FetchTransport", () => {
       })
       const { post } = yield* connect({ concurrency: 1 })
       const lost = post(server.address, "get", "lost", yield* inMillis(300))
-      const fiber = yield* Effect.fork(Effect.uninterruptible(Effect.flip(lost)))
+      const fiber = yield* Effect.forkChild(Effect.uninterruptible(Effect.flip(lost)))
       yield* until(() => server.requests.length === 1)
       yield* TestClock.adjust(300)
       expect((yield* Fiber.join(fiber)).reason).toBe("Deadline")
@@ -122,11 +123,11 @@ describe("FetchTransport", () => {
         if (request.body !== "lost") socket.write(http(request.body))
       })
       const { post } = yield* connect({ concurrency: 1 })
-      const lost = yield* Effect.fork(post(server.address, "get", "lost"))
+      const lost = yield* Effect.forkChild(post(server.address, "get", "lost"))
       yield* until(() => server.requests.length === 1)
-      const waits = yield* Effect.fork(post(server.address, "get", "waits"))
-      const next = yield* Effect.fork(post(server.address, "get", "next"))
-      yield* Effect.yieldNow()
+      const waits = yield* Effect.forkChild(post(server.address, "get", "waits"))
+      const next = yield* Effect.forkChild(post(server.address, "get", "next"))
+      yield* Effect.yieldNow
       yield* Fiber.interrupt(waits)
       yield* Fiber.interrupt(lost)
       expect(yield* Fiber.join(next)).toEqual({ status: 200, body: "next" })
@@ -142,7 +143,7 @@ describe("FetchTransport", () => {
         throw new Error("no JSON")
       })
       const exit = yield* Effect.exit(failing)
-      expect(Exit.isFailure(exit) && Cause.isDie(exit.cause)).toBe(true)
+      expect(Exit.isFailure(exit) && Cause.hasDies(exit.cause)).toBe(true)
       yield* post(server.address, "put", () => undefined)
       expect(server.requests).toEqual([])
       expect(yield* post(server.address, "put", "sent")).toEqual({ status: 200, body: "sent" })
@@ -157,7 +158,7 @@ describe("FetchTransport", () => {
         else socket.on("close", () => (isClosed = true))
       })
       const { post, release } = yield* connect({ concurrency: 1 })
-      const both = yield* Effect.fork(
+      const both = yield* Effect.forkChild(
         Effect.forEach(["1", "2"], (body) => Effect.flip(post(server.address, "get", body)), {
           concurrency: "unbounded"
         })
@@ -174,8 +175,8 @@ describe("FetchTransport", () => {
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const { post } = yield* connect({}, { attemptTimeout: 400 })
-      const fiber = yield* Effect.fork(Effect.forEach(["1", "2"], (body) => post(server.address, "add", body)))
-      yield* Effect.yieldNow()
+      const fiber = yield* Effect.forkChild(Effect.forEach(["1", "2"], (body) => post(server.address, "add", body)))
+      yield* Effect.yieldNow
       block(600)
       expect((yield* Fiber.join(fiber)).map(({ body }) => body)).toEqual(["1", "2"])
       expect(server.requests.length).toBe(2)
@@ -232,23 +233,20 @@ describe("FetchTransport", () => {
   it.scoped("isolated callers: one that has gone leaves its turn to others", () =>
     Effect.gen(function* () {
       let now = 0
-      const clock = yield* Effect.clock
+      const clock = yield* Clock.Clock
       // A request that a Worker has cancelled: neither its fetch nor its timer ever ends.
       const stopped = Clocks.make({
-        wall: () => clock.unsafeCurrentTimeMillis(),
+        wall: () => clock.currentTimeMillisUnsafe(),
         monotonic: () => BigInt(now) * 1_000_000n,
         sleep: () => Effect.never
       })
       const fetch: typeof globalThis.fetch = async (_, init) =>
         init?.body === "lost" ? new Promise(() => {}) : new Response("served")
-      const { post } = yield* Effect.withClock(
-        connect({ fetch, concurrency: 1, isolatesCallers: true }, { attemptTimeout }),
-        stopped
-      )
-      yield* Effect.fork(post("node", "get", "lost", 5000))
-      yield* Effect.yieldNow()
-      const waiting = yield* Effect.fork(post("node", "get", "waits", 60_000))
-      yield* Effect.yieldNow()
+      const { post } = yield* Effect.provideService(connect({ fetch, concurrency: 1, isolatesCallers: true }, { attemptTimeout }), Clock.Clock, stopped)
+      yield* Effect.forkChild(post("node", "get", "lost", 5000))
+      yield* Effect.yieldNow
+      const waiting = yield* Effect.forkChild(post("node", "get", "waits", 60_000))
+      yield* Effect.yieldNow
       now = 3 * attemptTimeout
       expect((yield* post("node", "get", "next", 60_000)).body).toBe("served")
       expect((yield* Fiber.join(waiting)).body).toBe("served")

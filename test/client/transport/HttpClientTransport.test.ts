@@ -1,8 +1,7 @@
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
-import * as HttpClient from "@effect/platform/HttpClient"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import { describe, expect, it } from "@effect/vitest"
+import { FetchHttpClient, HttpClient } from "effect/http"
 import { Cause, Effect, Exit, Fiber, Layer } from "effect"
+import { describe, expect, it } from "@effect/vitest"
 import { GhostDBConfig, HttpClientTransport, Transport } from "effect-ghostdb"
 import { echo, http, listen } from "../../support/RawServer.js"
 import { until } from "../../support/until.js"
@@ -10,7 +9,7 @@ import { until } from "../../support/until.js"
 const clients = {
   fetch: FetchHttpClient.layer,
   undici: NodeHttpClient.layerUndici,
-  "node:http": NodeHttpClient.layer
+  "node:http": NodeHttpClient.layerNodeHttp
 }
 
 const connect = Effect.flatMap(Transport.Transport, ({ connect }) =>
@@ -41,8 +40,8 @@ describe.each(Object.entries(clients))("HttpClientTransport over %s", (_, client
       })
       const { post } = yield* connect
       const [first, second] = yield* Effect.all([
-        Effect.fork(post(server.address, "get", "1")),
-        Effect.fork(post(server.address, "get", "2"))
+        Effect.forkChild(post(server.address, "get", "1")),
+        Effect.forkChild(post(server.address, "get", "2"))
       ])
       yield* until(() => held.length === 2)
       yield* Fiber.interrupt(first)
@@ -58,7 +57,7 @@ describe.each(Object.entries(clients))("HttpClientTransport over %s", (_, client
       const closed: Array<string> = []
       const server = yield* listen((request, socket) => void socket.on("close", () => closed.push(request.body)))
       const { post, release } = yield* connect
-      const fiber = yield* Effect.fork(Effect.uninterruptible(Effect.flip(post(server.address, "get", "lost"))))
+      const fiber = yield* Effect.forkChild(Effect.uninterruptible(Effect.flip(post(server.address, "get", "lost"))))
       yield* until(() => server.requests.length === 1)
       yield* release(server.address)
       expect((yield* Fiber.join(fiber)).reason).toBe("Reset")

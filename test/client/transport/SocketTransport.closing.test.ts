@@ -41,7 +41,7 @@ describe("a node that closes its connections", () => {
       yield* until(() => server.accepted() === 2)
       yield* all(connections, server, ["both are ready"])
       // The first connection gets two of three requests.
-      const answers = yield* Effect.forEach(numbers(1, 3), (body) => Effect.fork(all(connections, server, [body])))
+      const answers = yield* Effect.forEach(numbers(1, 3), (body) => Effect.forkChild(all(connections, server, [body])))
       const [first, second, third] = answers.map((answer) => Fiber.join(answer))
       expect(yield* third ?? Effect.void).toEqual(["3"])
       closes?.end(http("1", closing))
@@ -66,13 +66,13 @@ describe("a node that closes its connections", () => {
       for (let connection = 2; connection <= 6; connection++) expect(bodiesOf(server, connection).length).toBe(1)
 
       keep = true
-      const one = yield* Effect.fork(all(connections, server, ["held 1", "held 2"]))
+      const one = yield* Effect.forkChild(all(connections, server, ["held 1", "held 2"]))
       yield* until(() => held.length === 1)
       held.shift()?.()
       yield* until(() => held.length === 1)
       held.shift()?.()
       expect(yield* Fiber.join(one)).toEqual(["held 1", "held 2"])
-      const many = yield* Effect.fork(
+      const many = yield* Effect.forkChild(
         all(
           connections,
           server,

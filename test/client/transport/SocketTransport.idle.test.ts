@@ -1,5 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Chunk, Effect, Fiber, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Chunk, Effect, Fiber } from "effect"
 import { GhostDBConfig, SocketTransport, Transport } from "effect-ghostdb"
 import { all, numbers } from "../../support/posts.js"
 import { echo, http, listen } from "../../support/RawServer.js"
@@ -65,7 +66,7 @@ describe("idleTimeout", () => {
         held.push(() => socket.write(http(request.body)))
       })
       const { connections, lost } = yield* watched({ attemptTimeout: 20 * idleTimeout })
-      const slow = yield* Effect.fork(all(connections, server, ["slow"]))
+      const slow = yield* Effect.forkChild(all(connections, server, ["slow"]))
       yield* until(() => held.length === 1)
       yield* TestClock.adjust(10 * idleTimeout)
       expect(lost).toEqual([])

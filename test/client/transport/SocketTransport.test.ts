@@ -1,7 +1,8 @@
 import { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import { describe, expect, it, vi } from "@effect/vitest"
-import { Chunk, Effect, Exit, Fiber, Redacted, Scope, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Chunk, Effect, Exit, Fiber, Redacted, Scope } from "effect"
 import { mockedResolver } from "../../support/mockResolver.js"
 import { all, bodiesOf, closing, connect, numbers, outcome } from "../../support/posts.js"
 import { echo, http, listen } from "../../support/RawServer.js"
@@ -215,7 +216,7 @@ describe("large requests", () => {
       for (const socket of server.sockets) socket.pause()
       const writes = yield* writesTo(server.port)
       const bodies = numbers(1, 300).map((number) => number.padEnd(100_000, "x"))
-      const fiber = yield* Effect.fork(all(connections, server, bodies))
+      const fiber = yield* Effect.forkChild(all(connections, server, bodies))
       yield* until(() => writes.mostHeldBack > 0)
       for (const socket of server.sockets) socket.resume()
       expect((yield* Fiber.join(fiber)).every((body, i) => body === bodies[i])).toBe(true)
@@ -287,10 +288,10 @@ describe("interruption", () => {
       })
       const connections = yield* connect({ attemptTimeout })
       const fibers = yield* Effect.forEach(numbers(1, 9), (body) =>
-        Effect.fork(connections.post(server.address, "get", body))
+        Effect.forkChild(connections.post(server.address, "get", body))
       )
       yield* until(() => held.length === 9)
-      for (const i of [0, 3, 4, 8]) expect(Exit.isInterrupted(yield* Fiber.interrupt(fibers[i]!))).toBe(true)
+      for (const i of [0, 3, 4, 8]) expect(Exit.hasInterrupts(yield* Effect.flatMap(Effect.succeed(fibers[i]!), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))).toBe(true)
       for (const answer of held) answer()
       for (const i of [1, 2, 5, 6, 7]) {
         expect(yield* Fiber.join(fibers[i]!)).toEqual({ status: 200, body: String(i + 1) })
@@ -304,9 +305,9 @@ describe("interruption", () => {
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
-      const first = yield* Effect.fork(connections.post(server.address, "get", "1"))
-      const second = yield* Effect.fork(connections.post(server.address, "get", "2"))
-      yield* Effect.yieldNow()
+      const first = yield* Effect.forkChild(connections.post(server.address, "get", "1"))
+      const second = yield* Effect.forkChild(connections.post(server.address, "get", "2"))
+      yield* Effect.yieldNow
       yield* Fiber.interrupt(first)
       expect(yield* Fiber.join(second)).toEqual({ status: 200, body: "2" })
     })
@@ -322,7 +323,7 @@ describe("release and close", () => {
       const other = yield* listen(echo)
       const connections = yield* connect({ connections: 2 })
       expect(yield* all(connections, other, ["other"])).toEqual(["other"])
-      const held = yield* Effect.fork(all(connections, server, ["held 1", "held 2", "held 3"]))
+      const held = yield* Effect.forkChild(all(connections, server, ["held 1", "held 2", "held 3"]))
       yield* until(() => server.requests.length === 3)
       yield* connections.release(server.address)
       expect(yield* Fiber.join(held)).toEqual(["Reset", "Reset", "Reset"])
@@ -342,7 +343,7 @@ describe("release and close", () => {
       })
       const connections = yield* connect()
       expect(yield* all(connections, server, ["1"])).toEqual(["1"])
-      const waiting = yield* Effect.fork(all(connections, server, numbers(2, 5)))
+      const waiting = yield* Effect.forkChild(all(connections, server, numbers(2, 5)))
       yield* until(() => server.requests.length === 2)
       yield* connections.release(server.address)
       expect(yield* Fiber.join(waiting)).toEqual(Array(4).fill("Reset"))
@@ -357,8 +358,8 @@ describe("release and close", () => {
       const connections = yield* connect()
       yield* connections.release(server.address)
       const post = outcome(connections.post(server.address, "get", "x"))
-      const fibers = yield* Effect.all([Effect.fork(post), Effect.fork(post), Effect.fork(post)])
-      yield* Effect.yieldNow()
+      const fibers = yield* Effect.all([Effect.forkChild(post), Effect.forkChild(post), Effect.forkChild(post)])
+      yield* Effect.yieldNow
       yield* connections.release(server.address)
       expect(yield* Effect.forEach(fibers, (fiber) => Fiber.join(fiber))).toEqual(["Reset", "Reset", "Reset"])
     })
@@ -371,9 +372,9 @@ describe("release and close", () => {
       })
       const other = yield* listen(echo)
       const scope = yield* Scope.make()
-      const connections = yield* Scope.extend(connect(), scope)
+      const connections = yield* Scope.provide(connect(), scope)
       yield* all(connections, other, ["other"])
-      const held = yield* Effect.fork(all(connections, server, ["held 1", "held 2", "held 3"]))
+      const held = yield* Effect.forkChild(all(connections, server, ["held 1", "held 2", "held 3"]))
       yield* until(() => server.requests.length === 3)
       yield* Scope.close(scope, Exit.void)
       expect(yield* Fiber.join(held)).toEqual(["Reset", "Reset", "Reset"])
@@ -412,7 +413,7 @@ describe("no connection", () => {
   it.scoped("a node that comes back", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.make()
-      const server = yield* Scope.extend(listen(echo), scope)
+      const server = yield* Scope.provide(listen(echo), scope)
       const connections = yield* connect()
       expect(yield* all(connections, server, ["x"])).toEqual(["x"])
       yield* Scope.close(scope, Exit.void)
@@ -421,7 +422,7 @@ describe("no connection", () => {
       expect(yield* all(connections, server, ["x"])).toEqual(["Refused"])
       const again = Net.createServer((socket) => socket.on("data", () => socket.write(http("back"))))
       yield* Effect.acquireRelease(
-        Effect.async<void>((resume) => void again.listen(server.port, "127.0.0.1", () => resume(Effect.void))),
+        Effect.callback<void>((resume) => void again.listen(server.port, "127.0.0.1", () => resume(Effect.void))),
         () => Effect.sync(() => void again.close())
       )
       expect(yield* all(connections, server, ["x"])).toEqual(["back"])
@@ -461,7 +462,7 @@ describe("everything at once", () => {
             onFailure: () => void failed++
           })
         )
-        return n % 50 === 0 ? Effect.race(post, Effect.yieldNow()) : post
+        return n % 50 === 0 ? Effect.race(post, Effect.yieldNow) : post
       }
       const total = 5000
       yield* Effect.forEach(

@@ -1,6 +1,7 @@
 import * as Net from "node:net"
 import { describe, expect, it, vi } from "@effect/vitest"
-import { Chunk, Effect, Fiber, Option, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Chunk, Effect, Fiber, Option } from "effect"
 import { all, bodiesOf, closing, connect } from "../../support/posts.js"
 import { echo, http, listen, silent } from "../../support/RawServer.js"
 import { pem } from "../../support/tls.js"
@@ -18,10 +19,10 @@ describe("time limits", () => {
         if (request.body !== "slow") echo(request, socket)
       })
       const connections = yield* connect({ attemptTimeout })
-      const slow = yield* Effect.fork(Effect.flip(connections.post(server.address, "get", "slow")))
+      const slow = yield* Effect.forkChild(Effect.flip(connections.post(server.address, "get", "slow")))
       yield* until(() => server.requests.length === 1)
       yield* TestClock.adjust(attemptTimeout - 1)
-      expect(Option.isNone(yield* Fiber.poll(slow))).toBe(true)
+      expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(slow.pollUnsafe())))).toBe(true)
       yield* TestClock.adjust(late - attemptTimeout)
       expect(yield* Fiber.join(slow)).toEqual({ reason: "AttemptTimeout", detail: "no reply in 1000 ms" })
       yield* until(() => server.sockets.size === 0)
@@ -34,7 +35,7 @@ describe("time limits", () => {
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout })
-      const post = yield* Effect.fork(Effect.flip(connections.post(server.address, "get", "{}")))
+      const post = yield* Effect.forkChild(Effect.flip(connections.post(server.address, "get", "{}")))
       yield* until(() => server.requests.length === 1)
       const soon = setImmediate
       const late = vi
@@ -55,10 +56,10 @@ describe("time limits", () => {
         else echo(request, socket)
       })
       const connections = yield* connect({ attemptTimeout })
-      const early = yield* Effect.fork(all(connections, server, ["1", "2"]))
+      const early = yield* Effect.forkChild(all(connections, server, ["1", "2"]))
       yield* until(() => held.length === 2)
       yield* TestClock.adjust(attemptTimeout / 2)
-      const later = yield* Effect.fork(all(connections, server, ["3", "4"]))
+      const later = yield* Effect.forkChild(all(connections, server, ["3", "4"]))
       yield* until(() => held.length === 4)
       yield* TestClock.adjust(late - attemptTimeout / 2)
       expect(yield* Fiber.join(early)).toEqual(["AttemptTimeout", "AttemptTimeout"])
@@ -80,14 +81,14 @@ describe("time limits", () => {
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout })
-      const first = yield* Effect.fork(all(connections, server, ["1"]))
+      const first = yield* Effect.forkChild(all(connections, server, ["1"]))
       yield* until(() => server.requests.length === 1)
       yield* TestClock.adjust(attemptTimeout / 2)
-      const second = yield* Effect.fork(all(connections, server, ["2"]))
+      const second = yield* Effect.forkChild(all(connections, server, ["2"]))
       yield* until(() => server.requests.length === 2)
       yield* TestClock.adjust(late - attemptTimeout / 2)
       expect(yield* Fiber.join(first)).toEqual(["AttemptTimeout"])
-      expect(Option.isNone(yield* Fiber.poll(second))).toBe(true)
+      expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(second.pollUnsafe())))).toBe(true)
       expect(server.sockets.size).toBe(1)
       yield* TestClock.adjust(attemptTimeout / 2)
       expect(yield* Fiber.join(second)).toEqual(["AttemptTimeout"])
@@ -104,10 +105,10 @@ describe("time limits", () => {
         else held.push(() => socket.end(http(request.body, closing)))
       })
       const connections = yield* connect({ attemptTimeout })
-      const early = yield* Effect.fork(all(connections, server, ["1"]))
+      const early = yield* Effect.forkChild(all(connections, server, ["1"]))
       yield* until(() => held.length === 1)
       yield* TestClock.adjust(attemptTimeout / 2)
-      const later = yield* Effect.fork(all(connections, server, ["2", "3"]))
+      const later = yield* Effect.forkChild(all(connections, server, ["2", "3"]))
       yield* until(() => held.length === 3)
       yield* TestClock.adjust(late - attemptTimeout / 2)
       expect(yield* Fiber.join(early)).toEqual(["AttemptTimeout"])
@@ -126,10 +127,10 @@ describe("time limits", () => {
       })
       const connections = yield* connect({ attemptTimeout })
       expect(yield* all(connections, server, ["1"])).toEqual(["1"])
-      const early = yield* Effect.fork(all(connections, server, ["2", "3", "4"], attemptTimeout))
+      const early = yield* Effect.forkChild(all(connections, server, ["2", "3", "4"], attemptTimeout))
       yield* until(() => server.requests.length === 2)
       yield* TestClock.adjust(attemptTimeout / 2)
-      const later = yield* Effect.fork(all(connections, server, ["5", "6"]))
+      const later = yield* Effect.forkChild(all(connections, server, ["5", "6"]))
       yield* TestClock.adjust(late - attemptTimeout / 2)
       expect((yield* Fiber.join(early)).slice(1)).toEqual(["QueueTimeout", "QueueTimeout"])
       expect(yield* Fiber.join(later)).toEqual(["5", "6"])
@@ -142,10 +143,10 @@ describe("time limits", () => {
       // It accepts, but never starts the TLS handshake.
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout, protocol: "https" })
-      const first = yield* Effect.fork(Effect.flip(connections.post(server.address, "get", "1")))
+      const first = yield* Effect.forkChild(Effect.flip(connections.post(server.address, "get", "1")))
       yield* until(() => server.accepted() === 1)
       yield* TestClock.adjust(attemptTimeout / 2)
-      const second = yield* Effect.fork(Effect.flip(connections.post(server.address, "get", "2")))
+      const second = yield* Effect.forkChild(Effect.flip(connections.post(server.address, "get", "2")))
       yield* TestClock.adjust(late - attemptTimeout / 2)
       const fault = { reason: "ConnectTimeout", detail: "no connection in 1000 ms" }
       expect(yield* Fiber.join(first)).toEqual(fault)
@@ -178,17 +179,17 @@ describe("time limits", () => {
         }
       })
       const connections = yield* connect({ attemptTimeout, protocol: "https", tls: { ca: pem("ca.crt") } })
-      const early = yield* Effect.fork(all(connections, front, ["1", "2"], attemptTimeout))
+      const early = yield* Effect.forkChild(all(connections, front, ["1", "2"], attemptTimeout))
       yield* until(() => held.length === 2)
       yield* TestClock.adjust(900)
       held[0]?.()
       yield* until(() => second !== undefined)
       yield* TestClock.adjust(50)
-      const later = yield* Effect.fork(all(connections, front, ["3"]))
+      const later = yield* Effect.forkChild(all(connections, front, ["3"]))
       yield* TestClock.adjust(late - 950)
       expect(yield* Fiber.join(early)).toEqual(["1", "Deadline"])
       yield* TestClock.adjust(700)
-      expect(Option.isNone(yield* Fiber.poll(later))).toBe(true)
+      expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(later.pollUnsafe())))).toBe(true)
       if (second !== undefined) through(second)
       expect(yield* Fiber.join(later)).toEqual(["3"])
       // The request that timed out before the connection was established was not sent on it.
@@ -204,7 +205,7 @@ describe("time limits", () => {
       const connections = yield* connect({ attemptTimeout, idleTimeout: Number.POSITIVE_INFINITY })
       expect(Chunk.toArray(yield* TestClock.sleeps())).toEqual([])
       for (const body of ["fast", "slow"]) {
-        const fiber = yield* Effect.fork(all(connections, server, [body]))
+        const fiber = yield* Effect.forkChild(all(connections, server, [body]))
         yield* until(() => server.requests.at(-1)?.body === body)
         expect(Chunk.size(yield* TestClock.sleeps())).toBe(1)
         yield* TestClock.adjust(late)

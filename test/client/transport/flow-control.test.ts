@@ -2,7 +2,8 @@ import { execFile } from "node:child_process"
 import * as Net from "node:net"
 import { promisify } from "node:util"
 import { describe, expect, it, vi } from "@effect/vitest"
-import { Clock, Effect, Exit, Fiber, Option, Schedule, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Clock, Effect, Exit, Fiber, Option, Schedule } from "effect"
 import { GhostDBConfig } from "effect-ghostdb"
 import { withheld } from "../../../src/core/model/Wire.js"
 import { block, busy } from "../../support/blocked.js"
@@ -21,7 +22,7 @@ const byHand = () => {
 }
 
 /** The time on the monotonic clock, this many milliseconds from now. */
-const fromNow = (millis: number) => Effect.map(Clock.currentTimeNanos, (now) => Number(now) / 1e6 + millis)
+const fromNow = (millis: number) => Effect.map(Clock.monotonicTimeNanos, (now) => Number(now) / 1e6 + millis)
 
 const tally = (outcomes: ReadonlyArray<string>) => {
   const counts: Record<string, number> = {}
@@ -36,7 +37,7 @@ describe("more requests than a node takes at once", () => {
       const server = yield* listen(serve)
       const connections = yield* connect({ pipelining: 8 })
       const made: Array<string> = []
-      const fiber = yield* Effect.fork(
+      const fiber = yield* Effect.forkChild(
         Effect.forEach(
           numbers(1, 50),
           (body) =>
@@ -69,12 +70,12 @@ describe("more requests than a node takes at once", () => {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
       const connections = yield* connect({ pipelining: 1 })
-      const fiber = yield* Effect.fork(all(connections, server, numbers(1, 5)))
+      const fiber = yield* Effect.forkChild(all(connections, server, numbers(1, 5)))
       yield* until(() => held.length === 1)
-      const urgent = yield* Effect.fork(
+      const urgent = yield* Effect.forkChild(
         outcome(connections.post(server.address, "ping", "urgent", undefined, { urgent: true }))
       )
-      yield* Effect.yieldNow()
+      yield* Effect.yieldNow
       for (let i = 0; i < 6; i++) {
         yield* until(() => held.length > i)
         held[i]?.()
@@ -149,7 +150,7 @@ describe("the time limit of an attempt", () => {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
       const connections = yield* connect({ attemptTimeout: 1000, pipelining: 2 })
-      const fiber = yield* Effect.fork(all(connections, server, numbers(1, 6)))
+      const fiber = yield* Effect.forkChild(all(connections, server, numbers(1, 6)))
       for (let i = 0; i < 6; i++) {
         yield* until(() => held.length > i)
         yield* TestClock.adjust(900)
@@ -169,7 +170,7 @@ describe("the time limit of an attempt", () => {
         for (let at = 0; at < large.length; at += size) parts.push(() => socket.write(large.slice(at, at + size)))
       })
       const connections = yield* connect({ attemptTimeout: 1000 })
-      const fiber = yield* Effect.fork(all(connections, server, ["large"]))
+      const fiber = yield* Effect.forkChild(all(connections, server, ["large"]))
       yield* until(() => parts.length > 0)
       while (parts.length > 0) {
         const read = [...server.sockets].reduce((sum, socket) => sum + socket.bytesWritten, 0)
@@ -182,7 +183,7 @@ describe("the time limit of an attempt", () => {
       expect((yield* Fiber.join(fiber))[0]?.length).toBe(400_000)
       const seen = connections.replyCount?.(server.address) ?? 0
       expect(seen).toBeGreaterThan(1)
-      const drops = yield* Effect.fork(all(connections, server, ["drops"]))
+      const drops = yield* Effect.forkChild(all(connections, server, ["drops"]))
       yield* until(() => parts.length > 0)
       for (let i = 0; i < 3; i++) {
         parts.shift()?.()
@@ -199,8 +200,8 @@ describe("the time limit of an attempt", () => {
       const connections = yield* connect({ attemptTimeout: 200 })
       yield* all(connections, server, ["first"])
       for (let i = 0; i < 3; i++) {
-        const fiber = yield* Effect.fork(all(connections, server, [`add ${i}`]))
-        yield* Effect.yieldNow()
+        const fiber = yield* Effect.forkChild(all(connections, server, [`add ${i}`]))
+        yield* Effect.yieldNow
         block(300)
         expect(yield* Fiber.join(fiber)).toEqual([`add ${i}`])
       }
@@ -246,10 +247,10 @@ describe("deadlines", () => {
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout: 60_000, pipelining: 2 })
-      const fiber = yield* Effect.fork(Effect.uninterruptible(all(connections, server, numbers(1, 4), 500)))
+      const fiber = yield* Effect.forkChild(Effect.uninterruptible(all(connections, server, numbers(1, 4), 500)))
       yield* until(() => server.requests.length === 2)
       yield* TestClock.adjust(499)
-      expect(Option.isNone(yield* Fiber.poll(fiber))).toBe(true)
+      expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe())))).toBe(true)
       yield* TestClock.adjust(1)
       expect(yield* Fiber.join(fiber)).toEqual(["Deadline", "Deadline", "QueueTimeout", "QueueTimeout"])
     })
@@ -259,9 +260,9 @@ describe("deadlines", () => {
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout: 60_000 })
-      const first = yield* Effect.fork(all(connections, server, ["1"], 50_000))
+      const first = yield* Effect.forkChild(all(connections, server, ["1"], 50_000))
       yield* until(() => server.requests.length === 1)
-      const second = yield* Effect.fork(all(connections, server, ["2"], 10))
+      const second = yield* Effect.forkChild(all(connections, server, ["2"], 10))
       yield* until(() => server.requests.length === 2)
       yield* TestClock.adjust(20)
       expect(yield* Fiber.join(second)).toEqual(["Deadline"])
@@ -287,16 +288,16 @@ describe("requests that are not sent", () => {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
       const connections = yield* connect({ pipelining: 1 })
-      const connecting = yield* Effect.fork(connections.post(server.address, "put", "1"))
-      yield* Effect.yieldNow()
+      const connecting = yield* Effect.forkChild(connections.post(server.address, "put", "1"))
+      yield* Effect.yieldNow
       yield* Fiber.interrupt(connecting)
-      const inFlight = yield* Effect.fork(all(connections, server, ["2"]))
+      const inFlight = yield* Effect.forkChild(all(connections, server, ["2"]))
       yield* until(() => held.length === 1)
-      const queued = yield* Effect.fork(connections.post(server.address, "put", "3"))
-      yield* Effect.yieldNow()
+      const queued = yield* Effect.forkChild(connections.post(server.address, "put", "3"))
+      yield* Effect.yieldNow
       yield* Fiber.interrupt(queued)
-      const last = yield* Effect.fork(all(connections, server, ["4"]))
-      yield* Effect.yieldNow()
+      const last = yield* Effect.forkChild(all(connections, server, ["4"]))
+      yield* Effect.yieldNow
       held[0]?.()
       yield* until(() => held.length === 2)
       held[1]?.()
@@ -311,17 +312,17 @@ describe("requests that are not sent", () => {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
       const { post } = yield* connect({ pipelining: 1 })
-      const first = yield* Effect.fork(post(server.address, "put", "first"))
+      const first = yield* Effect.forkChild(post(server.address, "put", "first"))
       yield* until(() => held.length === 1)
       const interrupted = yield* post(server.address, "put", "gone").pipe(
         Effect.onInterrupt(() => Effect.ignore(post(server.address, "delete", "finalizer"))),
-        Effect.fork
+        Effect.forkChild
       )
-      yield* Effect.yieldNow()
-      const interruption = yield* Effect.fork(Fiber.interrupt(interrupted))
-      const uninterruptible = yield* Effect.fork(Effect.uninterruptible(post(server.address, "put", "kept")))
-      yield* Effect.yieldNow()
-      const second = yield* Effect.fork(Fiber.interrupt(uninterruptible))
+      yield* Effect.yieldNow
+      const interruption = yield* Effect.forkChild(Effect.andThen(Fiber.interrupt(interrupted), Fiber.await(interrupted)))
+      const uninterruptible = yield* Effect.forkChild(Effect.uninterruptible(post(server.address, "put", "kept")))
+      yield* Effect.yieldNow
+      const second = yield* Effect.forkChild(Effect.andThen(Fiber.interrupt(uninterruptible), Fiber.await(uninterruptible)))
       for (let i = 0; i < 3; i++) {
         yield* until(() => held.length > i)
         held[i]?.()

@@ -1,7 +1,7 @@
 /** Trouble with the names of nodes stays the cache's own. `redis/names.test.ts` has the same for Redis. */
 import dns from "node:dns"
 import { describe, expect, it, vi } from "@effect/vitest"
-import { Effect, Layer, Logger, LogLevel, Schedule } from "effect"
+import { Effect, Layer, Schedule, References } from "effect"
 import { Client, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Lookups from "../../../src/client/transport/Lookups.js"
 import * as NameServer from "../../support/NameServer.js"
@@ -16,14 +16,14 @@ const clientOf = (node: string, port: number) =>
         transport
       )
     ),
-    Logger.withMinimumLogLevel(LogLevel.None)
+    Effect.provideService(References.MinimumLogLevel, "None")
   )
 
 const eventually = <A, E>(command: Effect.Effect<A, E>) =>
-  Effect.retry(Logger.withMinimumLogLevel(command, LogLevel.None), Schedule.spaced("20 millis"))
+  Effect.retry(Effect.provideService(command, References.MinimumLogLevel, "None"), Schedule.spaced("20 millis"))
 
 const lookUp = (name: string) =>
-  Effect.async<string>((resume) => dns.lookup(name, (_, found) => resume(Effect.succeed(found))))
+  Effect.callback<string>((resume) => dns.lookup(name, (_, found) => resume(Effect.succeed(found))))
 
 describe("names that get no answer", () => {
   it.scopedLive("take one thread together, and hold up neither the program's lookup nor that of another node", () =>

@@ -1,6 +1,7 @@
 /** What trouble takes from a connection comes back: see `src/recovery.md`. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Fiber, Clock } from "effect"
 import * as Clocks from "../../support/Clocks.js"
 import { all, connect, numbers } from "../../support/posts.js"
 import { echo, http, listen } from "../../support/RawServer.js"
@@ -11,20 +12,20 @@ const pipelining = 256
 
 /** A client with a clock that can jump ahead of its timers, as in a pause, and a node that answers on demand. */
 const scene = Effect.gen(function* () {
-  const clock = yield* Effect.clock
+  const clock = yield* Clock.Clock
   let paused = 0
   const pausable = Clocks.make({
-    wall: () => clock.unsafeCurrentTimeMillis() + paused,
-    monotonic: () => clock.unsafeCurrentTimeNanos() + BigInt(paused * 1e6),
+    wall: () => clock.currentTimeMillisUnsafe() + paused,
+    monotonic: () => clock.monotonicTimeNanosUnsafe() + BigInt(paused * 1e6),
     sleep: (duration) => clock.sleep(duration)
   })
   const held: Array<(text: string) => void> = []
   const server = yield* listen((_, socket) => void held.push((text) => socket.write(text)))
   let written = 0
-  const connections = yield* Effect.withClock(connect({ attemptTimeout, pipelining }), pausable)
+  const connections = yield* Effect.provideService(connect({ attemptTimeout, pipelining }), Clock.Clock, pausable)
   const body = () => String(++written)
   const post = (count: number) =>
-    Effect.fork(
+    Effect.forkChild(
       Effect.forEach(numbers(1, count), () => connections.post(server.address, "get", body), {
         concurrency: "unbounded"
       })
@@ -144,7 +145,7 @@ it.scoped("after one connection breaks early, another that has served more reque
     // The first connection gets every request that comes alone.
     for (const body of numbers(1, 10)) yield* all(connections, server, [body])
     while (!server.requests.some(({ connection }) => connection === 2)) yield* all(connections, server, ["a", "b"])
-    const broken = yield* Effect.fork(all(connections, server, ["c", "break"]))
+    const broken = yield* Effect.forkChild(all(connections, server, ["c", "break"]))
     expect(yield* Fiber.join(broken)).toEqual(["c", "Reset"])
     expect(yield* all(connections, server, ["next"])).toEqual(["next"])
   })

@@ -1,8 +1,9 @@
 /** Requests and replies that take long, or never end, and the requests behind them. */
 import * as Net from "node:net"
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
+import * as TestClock from "../../support/TestClock.js"
+import { FetchHttpClient } from "effect/http"
+import { Effect, Fiber, Layer } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Fiber, Layer, TestClock } from "effect"
 import { FetchTransport, GhostDBConfig, HttpClientTransport, Transport } from "effect-ghostdb"
 import { withCaller } from "../../../src/core/runtime/Fibers.js"
 import { inTime } from "../../support/inTime.js"
@@ -35,7 +36,7 @@ describe("over sockets", () => {
       Effect.suspend(() => {
         const before = replies()
         writes[0]?.(part)
-        return Effect.zipRight(
+        return Effect.andThen(
           until(() => replies() > before),
           TestClock.adjust(millis)
         )
@@ -47,7 +48,7 @@ describe("over sockets", () => {
   it.scoped("a long one may take until its deadline", () =>
     Effect.gen(function* () {
       const { arrive, post, writes } = yield* scene
-      const long = yield* Effect.fork(post("long", 60_000))
+      const long = yield* Effect.forkChild(post("long", 60_000))
       yield* until(() => writes.length === 1)
       for (let i = 0; i < 19; i++) yield* arrive(0.9 * attemptTimeout)
       writes[0]?.(part)
@@ -58,9 +59,9 @@ describe("over sockets", () => {
   it.scoped("one that does not end by then has timed out, and frees the way for those behind it", () =>
     Effect.gen(function* () {
       const { arrive, connections, post, server, writes } = yield* scene
-      const long = yield* Effect.fork(post("long", 3000))
+      const long = yield* Effect.forkChild(post("long", 3000))
       yield* until(() => writes.length === 1)
-      const behind = yield* Effect.fork(post("behind", 60_000))
+      const behind = yield* Effect.forkChild(post("behind", 60_000))
       yield* until(() => server.requests.length === 2)
       for (let i = 0; i < 4; i++) yield* arrive(800)
       assert.strictEqual(yield* Fiber.join(long), "AttemptTimeout")
@@ -72,11 +73,11 @@ describe("over sockets", () => {
   it.scoped("a long reply whose caller was interrupted delays the requests behind it by one attempt at most", () =>
     Effect.gen(function* () {
       const { arrive, connections, post, server, writes } = yield* scene
-      const long = yield* Effect.fork(post("long"))
+      const long = yield* Effect.forkChild(post("long"))
       yield* until(() => writes.length === 1)
       yield* arrive(10)
       yield* Fiber.interrupt(long)
-      const behind = yield* Effect.fork(post("behind"))
+      const behind = yield* Effect.forkChild(post("behind"))
       yield* until(() => server.requests.length === 2)
       // The parts still arrive, and are no replies.
       for (let i = 0; i < 2; i++) {
@@ -97,11 +98,11 @@ describe("over sockets", () => {
       const reported: Array<unknown> = []
       const exchange = connections.reporting!.to((_, outcome) => reported.push("reason" in outcome && outcome.reason))
       const request = { body: () => "long", onReply: () => Effect.void, onFault: () => Effect.void }
-      const long = yield* Effect.fork(
+      const long = yield* Effect.forkChild(
         withCaller((_, caller) => exchange(server.address, "get", request, 60_000, caller))
       )
       yield* until(() => writes.length === 1)
-      yield* Effect.zipRight(arrive(10), Fiber.interrupt(long))
+      yield* Effect.andThen(arrive(10), Effect.andThen(Fiber.interrupt(long), Fiber.await(long)))
       const parts = Effect.forever(
         Effect.delay(
           Effect.sync(() => goesOn && writes[0]?.(part)),
@@ -145,7 +146,7 @@ describe("a long request", () => {
         for (const socket of sockets) socket.destroy()
       })
       const { post } = yield* connect({ attemptTimeout })
-      const put = yield* Effect.fork(outcome(post(`127.0.0.1:${port}`, "put", new Uint8Array(3 * step), 60_000)))
+      const put = yield* Effect.forkChild(outcome(post(`127.0.0.1:${port}`, "put", new Uint8Array(3 * step), 60_000)))
       for (wanted = step; wanted <= 3 * step; wanted += step) {
         for (const socket of sockets) socket.resume()
         yield* until(() => read >= wanted)
@@ -161,12 +162,12 @@ describe("a node that answers some requests and never others", () => {
     Effect.gen(function* () {
       const server = yield* partial
       const connections = yield* connect({ attemptTimeout })
-      const first = yield* Effect.fork(all(connections, server, ["never", "behind"]))
+      const first = yield* Effect.forkChild(all(connections, server, ["never", "behind"]))
       yield* until(() => server.requests.length === 2)
       yield* TestClock.adjust(late)
       assert.deepStrictEqual(yield* Fiber.join(first), ["AttemptTimeout", "AttemptTimeout"])
       for (let i = 0; i < 5; i++) {
-        yield* Effect.fork(all(connections, server, [`never ${i}`]))
+        yield* Effect.forkChild(all(connections, server, [`never ${i}`]))
         yield* until(() => server.requests.some(({ body }) => body === `never ${i}`))
         // Time stands still.
         assert.deepStrictEqual(yield* all(connections, server, [`${i}`]), [`${i}`])
@@ -178,7 +179,7 @@ describe("a node that answers some requests and never others", () => {
     Effect.gen(function* () {
       const server = yield* partial
       const connections = yield* connect({ attemptTimeout })
-      const first = yield* Effect.fork(all(connections, server, ["never", "behind"]))
+      const first = yield* Effect.forkChild(all(connections, server, ["never", "behind"]))
       yield* until(() => server.requests.length === 2)
       yield* TestClock.adjust(late)
       yield* Fiber.join(first)
@@ -226,7 +227,7 @@ for (const [name, layerOf] of Object.entries(overFetch)) {
   describe(`over ${name}`, () => {
     const post = (parts: number, deadline: number) =>
       Effect.gen(function* () {
-        const runtime = yield* Effect.runtime<never>()
+        const runtime = yield* Effect.context<never>()
         const advance = (millis: number) =>
           Effect.runPromise(Effect.provide(TestClock.adjust(millis), runtime)).then(
             // Timers end requests a turn later.

@@ -1,7 +1,7 @@
 import * as Net from "node:net"
 import { connect, type TlsOptions } from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
-import { Cause, Effect, Either, Exit, Layer, Option, Redacted, Schedule } from "effect"
+import { Cause, Effect, Result, Exit, Layer, Option, Redacted, Schedule } from "effect"
 import { type ClientOptions, GhostDB, NodeServer } from "effect-ghostdb"
 import { requireName } from "../../../src/client/transport/Certificates.js"
 import { topologyNow } from "../../support/clients.js"
@@ -14,18 +14,18 @@ type ClientTls = NonNullable<ClientOptions["tls"]>
 describe.concurrent("over TLS", () => {
   const tlsClient = (address: string, options: Partial<ClientOptions>) =>
     Layer.build(client([], { nodes: [address], protocol: "https", retry: Schedule.recurs(0), ...options }))
-  const roundTrip = Effect.zipRight(GhostDB.put("key", "value"), GhostDB.get("key"))
+  const roundTrip = Effect.andThen(GhostDB.put("key", "value"), GhostDB.get("key"))
   const served = Effect.fnUntraced(function* (tls: ClientTls, host = "127.0.0.1", options: TlsOptions = {}) {
     const node = yield* HostileServer.make({ ...serverTls, ...options })
     const context = yield* tlsClient(`${host}:${node.port}`, { tls })
-    return { node, result: yield* Effect.either(Effect.provide(roundTrip, context)), context }
+    return { node, result: yield* Effect.result(Effect.provide(roundTrip, context)), context }
   })
 
   it.scopedLive("a node with a trusted certificate works, by address and by name", () =>
     Effect.gen(function* () {
       for (const host of ["127.0.0.1", "localhost"]) {
         const { node, result } = yield* served({ ca: pem("ca.crt") }, host)
-        assert.deepStrictEqual(result, Either.right(Option.some("value")))
+        assert.deepStrictEqual(result, Result.succeed(Option.some("value")))
         assert.strictEqual(node.connections().accepted, 1)
       }
     })
@@ -34,7 +34,7 @@ describe.concurrent("over TLS", () => {
   it.scopedLive("an untrusted node is down, and the detail says why", () =>
     Effect.gen(function* () {
       const { context, node, result } = yield* served({})
-      const failure = Option.getOrThrow(Either.getLeft(result))
+      const failure = Option.getOrThrow(Result.getFailure(result))
       assert.match(failure.message, /Unreachable \(\w*(CERT|LEAF|ISSUER)\w*\)/)
       assert.strictEqual((yield* Effect.provide(topologyNow, context)).dead.length, 1)
       assert.deepStrictEqual(node.requests, [])
@@ -44,16 +44,16 @@ describe.concurrent("over TLS", () => {
   it.scopedLive("an untrusted node works if rejectUnauthorized is off", () =>
     Effect.gen(function* () {
       const { result } = yield* served({ rejectUnauthorized: false })
-      assert.deepStrictEqual(result, Either.right(Option.some("value")))
+      assert.deepStrictEqual(result, Result.succeed(Option.some("value")))
     })
   )
 
   it.scopedLive("servername is the name that the certificate must match", () =>
     Effect.gen(function* () {
       const good = yield* served({ ca: pem("ca.crt"), servername: "ghostdb.test" })
-      assert.deepStrictEqual(good.result, Either.right(Option.some("value")))
+      assert.deepStrictEqual(good.result, Result.succeed(Option.some("value")))
       const other = yield* served({ ca: pem("ca.crt"), servername: "other.test" })
-      const failure = Option.getOrThrow(Either.getLeft(other.result))
+      const failure = Option.getOrThrow(Result.getFailure(other.result))
       assert.include(failure.message, "Unreachable (ERR_TLS_CERT_ALTNAME_INVALID)")
     })
   )
@@ -66,7 +66,7 @@ describe.concurrent("over TLS", () => {
       ]) {
         const key = Redacted.make(inLine(pem("client.key")))
         const { result } = yield* served({ ca: inLine(pem("ca.crt").repeat(2)), cert: inLine(pem("client.crt")), key })
-        assert.deepStrictEqual(result, Either.right(Option.some("value")))
+        assert.deepStrictEqual(result, Result.succeed(Option.some("value")))
       }
     })
   )
@@ -101,8 +101,8 @@ describe.concurrent("over TLS", () => {
     it.scoped(`${what} is a defect of the layer, which says why and shows no secret`, () =>
       Effect.gen(function* () {
         const exit = yield* Effect.exit(tlsClient("127.0.0.1:1", { tls }))
-        const defect = Exit.isFailure(exit) ? Option.getOrUndefined(Cause.dieOption(exit.cause)) : undefined
-        assert.instanceOf(defect, Cause.IllegalArgumentException)
+        const defect = Exit.isFailure(exit) ? Option.getOrUndefined(Result.getSuccess(Cause.findDefect(exit.cause))) : undefined
+        assert.instanceOf(defect, Cause.IllegalArgumentError)
         assert.match(defect.message, problem)
         assert.notInclude(defect.message, "hunter2")
       })
@@ -117,9 +117,9 @@ describe.concurrent("over TLS", () => {
         "127.0.0.1",
         mutual
       )
-      assert.deepStrictEqual(withIt.result, Either.right(Option.some("value")))
+      assert.deepStrictEqual(withIt.result, Result.succeed(Option.some("value")))
       const without = yield* served({ ca: pem("ca.crt") }, "127.0.0.1", mutual)
-      assert.isTrue(Either.isLeft(without.result))
+      assert.isTrue(Result.isFailure(without.result))
       assert.deepStrictEqual(without.node.requests, [])
     })
   )
@@ -136,7 +136,7 @@ describe.concurrent("over TLS", () => {
   it.scopedLive("a server that speaks no TLS is down", () =>
     Effect.gen(function* () {
       const talk = yield* Effect.acquireRelease(
-        Effect.async<Net.Server>((resume) => {
+        Effect.callback<Net.Server>((resume) => {
           const server = Net.createServer((socket) => {
             socket.on("error", () => undefined)
             socket.resume()
@@ -144,7 +144,7 @@ describe.concurrent("over TLS", () => {
           })
           server.listen(0, "127.0.0.1", () => resume(Effect.succeed(server)))
         }),
-        (server) => Effect.async<void>((resume) => void server.close(() => resume(Effect.void)))
+        (server) => Effect.callback<void>((resume) => void server.close(() => resume(Effect.void)))
       )
       const bound = talk.address()
       const port = typeof bound === "object" && bound !== null ? bound.port : 0

@@ -1,7 +1,8 @@
 /** The behaviour of every transport. */
 import { Buffer } from "node:buffer"
 import { describe, expect, it } from "@effect/vitest"
-import { Cause, Clock, Effect, Exit, Fiber, type Layer, Option, Redacted, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Cause, Clock, Effect, Exit, Fiber, type Layer, Option, Redacted, Result } from "effect"
 import { type Fault, GhostDBConfig, Transport } from "effect-ghostdb"
 import * as PostOnly from "../../../src/client/transport/PostOnly.js"
 import { withheld } from "../../../src/core/model/Wire.js"
@@ -144,7 +145,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       Effect.gen(function* () {
         const server = yield* listen(serve)
         const { post } = yield* connect()
-        const fiber = yield* Effect.fork(Effect.flip(post(server.address, "get", "{}")))
+        const fiber = yield* Effect.forkChild(Effect.flip(post(server.address, "get", "{}")))
         yield* until(() => server.requests.length === 1)
         yield* TestClock.adjust(attemptTimeout)
         expect(yield* Fiber.join(fiber)).toEqual({ reason: "AttemptTimeout", detail: "no reply in 1000 ms" })
@@ -156,8 +157,8 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       Effect.gen(function* () {
         const server = yield* listen(silent)
         const { post } = yield* connect({ attemptTimeout: 60_000 })
-        const now = Number(yield* Clock.currentTimeNanos) / 1e6
-        const fiber = yield* Effect.fork(
+        const now = Number(yield* Clock.monotonicTimeNanos) / 1e6
+        const fiber = yield* Effect.forkChild(
           Effect.flip(Effect.uninterruptible(post(server.address, "get", "{}", now + 2000)))
         )
         yield* until(() => server.requests.length === 1)
@@ -177,7 +178,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
             throw new RangeError("no body")
           })
         )
-        expect(Exit.isFailure(exit) && Cause.dieOption(exit.cause)).toEqual(Option.some(new RangeError("no body")))
+        expect(Exit.isFailure(exit) && Result.getSuccess(Cause.findDefect(exit.cause))).toEqual(Option.some(new RangeError("no body")))
         expect(server.requests.map(({ body }) => body)).toEqual(["made"])
       }).pipe(Effect.provide(layer))
     )
@@ -192,7 +193,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
           )
         const command: Transport.Exchange<string, string> = {
           body: () => "made",
-          onReply: ({ body }) => Effect.map(Effect.yieldNow(), () => `reply ${body}`),
+          onReply: ({ body }) => Effect.map(Effect.yieldNow, () => `reply ${body}`),
           onFault: ({ reason }) => Effect.fail(reason)
         }
         expect(yield* exchange(command)).toBe("reply made")
@@ -240,8 +241,8 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
               caller
             )
           )
-        const first = yield* Effect.fork(exchange("1"))
-        const second = yield* Effect.fork(exchange("2"))
+        const first = yield* Effect.forkChild(exchange("1"))
+        const second = yield* Effect.forkChild(exchange("2"))
         yield* until(() => held.length === 2)
         yield* Fiber.interrupt(first)
         for (const answer of held) answer()
@@ -271,7 +272,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
           for (const end of [interrupt, release]) {
             answers = false
             const before = server.requests.length
-            const fiber = yield* Effect.fork(Effect.flip(post(server.address, "get", "1")))
+            const fiber = yield* Effect.forkChild(Effect.flip(post(server.address, "get", "1")))
             yield* until(() => server.requests.length > before)
             yield* end(server.address)
             expect((yield* Fiber.join(fiber)).reason).toBe("Reset")
@@ -287,8 +288,8 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
         const server = yield* listen((request, socket) => void held.push(() => socket.write(http(request.body))))
         const { post } = yield* connect()
         const [first, second] = yield* Effect.all([
-          Effect.fork(post(server.address, "get", "1")),
-          Effect.fork(post(server.address, "get", "2"))
+          Effect.forkChild(post(server.address, "get", "1")),
+          Effect.forkChild(post(server.address, "get", "2"))
         ])
         yield* until(() => held.length === 2)
         yield* Fiber.interrupt(first)

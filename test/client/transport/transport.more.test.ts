@@ -1,6 +1,6 @@
 /** The contract of a transport, on those that are not the default. */
-import * as FetchHttpClient from "@effect/platform/FetchHttpClient"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
+import { FetchHttpClient } from "effect/http"
 import { Layer } from "effect"
 import { FetchTransport, HttpClientTransport } from "effect-ghostdb"
 import { contract } from "./transport.contract.js"
@@ -8,4 +8,4 @@ import { contract } from "./transport.contract.js"
 contract("FetchTransport", FetchTransport.layer)
 contract("HttpClientTransport over fetch", HttpClientTransport.layer.pipe(Layer.provide(FetchHttpClient.layer)))
 contract("HttpClientTransport over undici", HttpClientTransport.layer.pipe(Layer.provide(NodeHttpClient.layerUndici)))
-contract("HttpClientTransport over node:http", HttpClientTransport.layer.pipe(Layer.provide(NodeHttpClient.layer)))
+contract("HttpClientTransport over node:http", HttpClientTransport.layer.pipe(Layer.provide(NodeHttpClient.layerNodeHttp)))

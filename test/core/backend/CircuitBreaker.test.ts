@@ -1,5 +1,5 @@
 import { expect, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Clock } from "effect"
 import * as CircuitBreaker from "../../../src/core/backend/CircuitBreaker.js"
 import * as Clocks from "../../support/Clocks.js"
 import { pass } from "../../support/logged.js"
@@ -7,18 +7,18 @@ import { pass } from "../../support/logged.js"
 /** A breaker with a timeout of 320 ms, in a process that `block` stops for so many milliseconds. */
 const inBusyProcess = (servers: (block: (millis: number) => void) => CircuitBreaker.Servers<string>) =>
   Effect.gen(function* () {
-    const clock = yield* Effect.clock
+    const clock = yield* Clock.Clock
     let blocked = 0
     const busyClock = Clocks.make({
-      wall: () => clock.unsafeCurrentTimeMillis(),
-      monotonic: () => clock.unsafeCurrentTimeNanos() + BigInt(blocked * 1e6),
+      wall: () => clock.currentTimeMillisUnsafe(),
+      monotonic: () => clock.monotonicTimeNanosUnsafe() + BigInt(blocked * 1e6),
       sleep: (duration) => clock.sleep(duration)
     })
     const block = (millis: number) => {
       blocked += millis
     }
     const breakers = CircuitBreaker.breakers(servers(block), (breaker) => breaker)
-    return { block, breaker: (yield* Effect.withClock(breakers, busyClock))(320) }
+    return { block, breaker: (yield* Effect.provideService(breakers, Clock.Clock, busyClock))(320) }
   })
 
 /** Whether a server that was silent still counts as such, if each probe waits and then blocks for so many milliseconds. */

@@ -1,5 +1,6 @@
 import { expect, it } from "@effect/vitest"
-import { Effect, Layer, Logger, Metric, Option, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Layer, Logger, Metric, Option } from "effect"
 import { ClientMetrics, GhostDB, TestCluster } from "effect-ghostdb"
 
 const down = Effect.gen(function* () {
@@ -34,17 +35,14 @@ it.effect("an outage is a miss within failOpen, and a failure outside it", () =>
 )
 
 it.effect("the option does so for the whole layer", () =>
-  Effect.zipRight(down, misses).pipe(Effect.provide(TestCluster.layer({ client: { failOpen: true } })))
+  Effect.andThen(down, misses).pipe(Effect.provide(TestCluster.layer({ client: { failOpen: true } })))
 )
 
 it.effect("each outage is counted, and one a minute is logged", () => {
   const logged: Array<unknown> = []
-  const logger = Logger.replace(
-    Logger.defaultLogger,
-    Logger.make(({ message }) => {
+  const logger = Logger.layer([Logger.make(({ message }) => {
       if (String(message).includes("going on without the cache")) logged.push(message)
-    })
-  )
+    })])
   const outages = Effect.map(Metric.value(ClientMetrics.outages), ({ count }) => count)
   return Effect.gen(function* () {
     yield* down

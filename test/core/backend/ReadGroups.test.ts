@@ -7,11 +7,11 @@ import * as Fibers from "../../../src/core/runtime/Fibers.js"
 const since = Fibers.withCaller((fiber) => Effect.succeed(ReadGroups.sinceOf(fiber)))
 const write = Fibers.withCaller((fiber) => ReadGroups.writing(fiber, Effect.void))
 const failedWrite = Fibers.withCaller((fiber) => Effect.ignore(ReadGroups.writing(fiber, Effect.fail("lost"))))
-const inFork = (effect: Effect.Effect<unknown>) => Effect.flatMap(Effect.fork(effect), Fiber.join)
+const inFork = (effect: Effect.Effect<unknown>) => Effect.flatMap(Effect.forkChild(effect), Fiber.join)
 
 /** Whether the caller's group begins afresh if this happens during one of its reads. */
 const restartsAfter = (event: Effect.Effect<unknown>) =>
-  Effect.zipWith(Effect.zipLeft(since, ReadGroups.readingInForks(event)), since, (before, after) => after! > before!)
+  Effect.zipWith(Effect.tap(since, () => ReadGroups.readingInForks(event)), since, (before, after) => after! > before!)
 
 it.effect.each([
   ["a fork that only reads", inFork(ReadGroups.run(since)), false],
@@ -28,8 +28,8 @@ it.effect.each([
 
 it.effect("the end of any of its forks, also of one that began after its first read", () =>
   Effect.gen(function* () {
-    const fork = Effect.zipLeft(Effect.fork(Effect.never), since)
+    const fork = Effect.tap(Effect.forkChild(Effect.never), () => since)
     const { first, last, middle } = yield* Effect.all({ first: fork, middle: fork, last: fork })
-    for (const fiber of [middle, last, first]) expect(yield* restartsAfter(Fiber.interrupt(fiber))).toBe(true)
+    for (const fiber of [middle, last, first]) expect(yield* restartsAfter(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))).toBe(true)
   }).pipe(ReadGroups.run)
 )

@@ -1,7 +1,8 @@
 /** Keys of users never meet those that the package adds to them. */
-import { KeyValueStore } from "@effect/platform"
+import * as TestClock from "../../support/TestClock.js"
+import { KeyValueStore } from "effect/persistence"
+import { Effect, Layer, Option, Schema } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Layer, Option, Schema, TestClock } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 
@@ -23,9 +24,9 @@ const writes: Record<string, (key: string) => Effect.Effect<unknown, unknown, Gh
       [key, "x"]
     ]),
   put: (key) => GhostDB.put(key, "x"),
-  "delete and add": (key) => Effect.zipRight(GhostDB.delete(key), GhostDB.add(key, "x")),
+  "delete and add": (key) => Effect.andThen(GhostDB.delete(key), GhostDB.add(key, "x")),
   "deleteMany and addMany": (key) =>
-    Effect.zipRight(
+    Effect.andThen(
       GhostDB.deleteMany([key]),
       GhostDB.addMany([
         [key, "x"],
@@ -85,7 +86,7 @@ describe("a key that is the package's own", () => {
             "\u0001KeyValueStore:p:a",
             "\u0001lock:rights:eve"
           ]) {
-            const found = Effect.zipRight(
+            const found = Effect.andThen(
               Effect.all([read, write(key)]),
               Effect.all([notes.get(key), GhostDB.getMany([key]), read])
             )

@@ -29,7 +29,7 @@ onFullLinks((test) => {
       const load = (key: string) => pages.getOrElse(key, Effect.delay(Effect.succeed("new"), 3000))
       const loading = yield* Effect.forkScoped(Effect.forEach(late, load, { concurrency: "unbounded" }))
       yield* offer(3 * perSecond, 5, read)
-      yield* run(Effect.zipRight(Fiber.join(loading), GhostDB.awaitIdle))
+      yield* run(Effect.andThen(Fiber.join(loading), GhostDB.awaitIdle))
       expect((yield* Effect.provideService(pages.getSomes(late), GhostDB, direct)).size).toBe(late.length)
     }))
 

@@ -1,6 +1,6 @@
 /** Many keys through decorated clients, and through services written by hand. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Either, Exit, Fiber, Layer, Option } from "effect"
+import { Effect, Result, Exit, Fiber, Layer, Option, Latch } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { afterGet, tapped } from "../../support/tapped.js"
@@ -12,7 +12,7 @@ const gets = Effect.flatMap(TestCluster, (cluster) =>
   )
 )
 
-const some = (value: number) => Either.right(Option.some(value))
+const some = (value: number) => Result.succeed(Option.some(value))
 
 describe("many keys, decorated", () => {
   it.effect("failing open, an outage is a miss for each key", () =>
@@ -20,13 +20,13 @@ describe("many keys, decorated", () => {
       const cluster = yield* TestCluster
       yield* Effect.forEach(cluster.nodes, cluster.stop)
       expect([...(yield* GhostDB.getMany(["a", "b"])).values()]).toEqual([
-        Either.right(Option.none()),
-        Either.right(Option.none())
+        Result.succeed(Option.none()),
+        Result.succeed(Option.none())
       ])
-      expect([...(yield* GhostDB.putMany([["a", 1]])).values()]).toEqual([Either.right("NOT_STORED")])
+      expect([...(yield* GhostDB.putMany([["a", 1]])).values()]).toEqual([Result.succeed("NOT_STORED")])
       expect([...(yield* GhostDB.deleteMany(["a", "b"])).values()]).toEqual([
-        Either.right("NOT_FOUND"),
-        Either.right("NOT_FOUND")
+        Result.succeed("NOT_FOUND"),
+        Result.succeed("NOT_FOUND")
       ])
     }).pipe(Effect.provide(TestCluster.layer({ client: { failOpen: true } })))
   )
@@ -42,14 +42,14 @@ describe("many keys, decorated", () => {
       expect([...(yield* GhostDB.getMany(["b", "a", "c"]))]).toEqual([
         ["b", some(2)],
         ["a", some(1)],
-        ["c", Either.right(Option.none())]
+        ["c", Result.succeed(Option.none())]
       ])
       expect((yield* gets) - before).toBe(2)
       yield* GhostDB.getMany(["a", "b"])
       expect((yield* gets) - before).toBe(2)
       yield* GhostDB.putMany([["a", 10]])
       yield* GhostDB.deleteMany(["b"])
-      expect([...(yield* GhostDB.getMany(["a", "b"])).values()]).toEqual([some(10), Either.right(Option.none())])
+      expect([...(yield* GhostDB.getMany(["a", "b"])).values()]).toEqual([some(10), Result.succeed(Option.none())])
     }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provideMerge(TestCluster.layer()))))
   )
 
@@ -72,14 +72,14 @@ describe("many keys, decorated", () => {
 
   /** A near cache over a client whose replies wait: `open` releases those of a key, and `asked` lists the requests. */
   const gated = Effect.gen(function* () {
-    const [gates, asked] = [{ a: yield* Effect.makeLatch(), b: yield* Effect.makeLatch() }, [] as Array<string>]
+    const [gates, asked] = [{ a: yield* Latch.make(), b: yield* Latch.make() }, [] as Array<string>]
     yield* GhostDB.putMany(Object.entries({ a: 1, b: 2 }))
     const db = yield* tapped(afterGet((key) => Effect.as((key === "a" ? gates.a : gates.b).await, asked.push(key))))
     const context = yield* Layer.build(
       NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provide(Layer.succeed(GhostDB, db)))
     )
     const fork = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
-      Effect.tap(Effect.fork(Effect.provide(effect, context)), () => settle)
+      Effect.tap(Effect.forkChild(Effect.provide(effect, context)), () => settle)
     return { asked, fork, open: (key: "a" | "b") => gates[key].open }
   })
 
@@ -101,11 +101,11 @@ describe("many keys, decorated", () => {
       const { asked, fork, open } = yield* gated
       const one = yield* fork(GhostDB.getMany(["a", "b"]))
       const [ofA, ofB] = [yield* fork(GhostDB.getMany(["a"])), yield* fork(GhostDB.getMany(["b"]))]
-      yield* Effect.all([Fiber.interrupt(one), settle, open("a")])
+      yield* Effect.all([Effect.andThen(Fiber.interrupt(one), Fiber.await(one)), settle, open("a")])
       expect([...(yield* Fiber.join(ofA)).values()]).toEqual([some(1)])
-      expect(Exit.isInterrupted(yield* Fiber.interrupt(ofB))).toBe(true)
+      expect(Exit.hasInterrupts(yield* Effect.andThen(Fiber.interrupt(ofB), Fiber.await(ofB)))).toBe(true)
       const later = yield* fork(GhostDB.get("b"))
-      expect(yield* Effect.zipRight(open("b"), Fiber.join(later))).toEqual(Option.some(2))
+      expect(yield* Effect.andThen(open("b"), Fiber.join(later))).toEqual(Option.some(2))
       expect(asked).toEqual(["a", "b", "b"])
     }).pipe(Effect.provide(TestCluster.layer()))
   )

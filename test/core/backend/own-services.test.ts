@@ -1,6 +1,7 @@
 /** Services that a user has decorated or written by hand, beside the client's own. */
 import { expect, it } from "@effect/vitest"
-import { Context, Deferred, Effect, Exit, Layer, Metric, Option, Schema, Scope, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Context, Deferred, Effect, Exit, Layer, Metric, Option, Schema, Scope, Stream } from "effect"
 import { ClientMetrics, GhostDB, type GhostDBService, GhostDBTest, NodeServer, TestCluster } from "effect-ghostdb"
 import { settle } from "../../support/cache.js"
 import { clientOf } from "../../support/clients.js"
@@ -38,7 +39,7 @@ it.effect("a service written by hand works like the client's own", () =>
         return "STORED" as const
       })
     const mock: GhostDBService = {
-      get: (key) => Effect.sync(() => Option.fromNullable(values.get(key)) as never),
+      get: (key) => Effect.sync(() => Option.fromNullishOr(values.get(key)) as never),
       put: store,
       add: store,
       delete: (key) => Effect.sync(() => (values.delete(key) ? "REMOVED" : "NOT_FOUND")),

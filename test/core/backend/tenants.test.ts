@@ -1,13 +1,15 @@
 /** Wrappers that do not show which entry a key stands for. No tenant gets another's value through them. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Fiber, Layer, Option, Request, RequestResolver, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import * as Requests from "../../support/Requests.js"
+import { Context, Effect, Fiber, Layer, Option, Request, Schema, Latch } from "effect"
 import { GhostDB, type GhostDBService, type Json, NearCache, Resolver, TestCluster } from "effect-ghostdb"
 import { all, settle } from "../../support/cache.js"
 import { anotherProcess, inProcess } from "../../support/clusters.js"
 import { recorder } from "../../support/recorder.js"
 import { ofTenant, passingOn } from "../../support/wrappers.js"
 
-class Tenant extends Context.Tag("test/Tenant")<Tenant, string>() {}
+class Tenant extends Context.Service<Tenant, string>()("test/Tenant") {}
 
 const tenant = Effect.map(
   Effect.serviceOption(Tenant),
@@ -24,7 +26,7 @@ const inMaps = (db: GhostDBService): GhostDBService => {
   const values = new Map<string, Json>()
   return {
     ...anotherProcess(db),
-    get: (key) => Effect.map(tenant, (name) => Option.fromNullable(values.get(name + key))),
+    get: (key) => Effect.map(tenant, (name) => Option.fromNullishOr(values.get(name + key))),
     put: (key, value) =>
       Effect.as(
         Effect.map(tenant, (name) => values.set(name + key, value as Json)),
@@ -40,10 +42,10 @@ const beneathNearCache = (db: GhostDBService) =>
 
 /** The answers of tenants who ask while the first one's load is running, and the number of loads. */
 const together = Effect.fnUntraced(function* (db: GhostDBService, tenants: ReadonlyArray<string>) {
-  const gate = yield* Effect.makeLatch(false)
+  const gate = yield* Latch.make(false)
   let loads = 0
   const load = gate.whenOpen(Effect.tap(tenant, () => Effect.sync(() => loads++)))
-  const ask = (name: string) => Effect.fork(as(name)(inProcess(db)(invoices.getOrElse("1", load))))
+  const ask = (name: string) => Effect.forkChild(as(name)(inProcess(db)(invoices.getOrElse("1", load))))
   const fibers = yield* Effect.forEach(tenants, (name) => Effect.tap(ask(name), () => settle))
   yield* gate.open
   return { answers: yield* Effect.forEach(fibers, Fiber.join), loads }
@@ -77,7 +79,7 @@ describe("each tenant gets its own value from a wrapper that", () => {
         as(name)(inProcess(db)(invoices.getOrElse("1", load, { staleFor: "1 hour", timeout: { soft: "1 minute" } })))
       yield* Effect.forEach(["a", "b"], (name) => read(name, tenant))
       yield* TestClock.adjust("2 minutes")
-      const both = yield* Effect.fork(Effect.forEach(["a", "b"], (name) => read(name, Effect.delay(tenant, 10)), all))
+      const both = yield* Effect.forkChild(Effect.forEach(["a", "b"], (name) => read(name, Effect.delay(tenant, 10)), all))
       yield* settle
       yield* TestClock.adjust(10)
       expect(yield* Fiber.join(both)).toEqual(["a", "b"])
@@ -140,19 +142,19 @@ describe("a near cache above a wrapper", () => {
 })
 
 describe("a cached resolver behind a wrapper", () => {
-  class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: string }> {}
+  class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: string }, string, never> {}
   const names = GhostDB.forSchema(Schema.String, { prefix: "name:" })
 
   it.effect("asks once for each key, although each caller has a span and a scope", () =>
     Effect.gen(function* () {
       for (const batching of [true, false]) {
         const asked: Array<string> = []
-        const source = RequestResolver.fromFunction(({ id }: NameOf) => `${asked.push(id)}`)
+        const source = Requests.fromFunction(({ id }: NameOf) => `${asked.push(id)}`)
         const cached = Resolver.cached(source, { store: names, key: ({ id }) => id })
         const nameOf = Effect.fn("nameOf")((id: string) => Effect.scoped(Effect.request(new NameOf({ id }), cached)))
         const ids = ["1", "2", "1", "2", "1"]
         const list = batching
-          ? Effect.forEach(ids, nameOf, { ...all, batching: true })
+          ? Effect.forEach(ids, nameOf, { ...all, concurrency: "unbounded" })
           : Effect.forEach(ids, nameOf, all)
         yield* inProcess(passingOn(yield* GhostDB))(list)
         expect(asked).toEqual(["1", "2"])
@@ -164,7 +166,7 @@ describe("a cached resolver behind a wrapper", () => {
   it.effect("reads for its caller's tenant, even if it was made before there was one", () =>
     Effect.gen(function* () {
       const db = ofTenant(yield* GhostDB, tenant)
-      const source = RequestResolver.fromFunction((_: NameOf) => "loaded")
+      const source = Requests.fromFunction((_: NameOf) => "loaded")
       const cached = yield* inProcess(db)(Resolver.cached(source, { store: names, key: ({ id }) => id }))
       yield* Effect.forEach(["a", "b"], (name) => as(name)(inProcess(db)(names.put("1", name))))
       const read = (name: string) => as(name)(Effect.request(new NameOf({ id: "1" }), cached))

@@ -1,5 +1,5 @@
 /** Simulates reads of servers behind a real circuit breaker. Time is virtual, so a minute of traffic takes a moment. */
-import { Duration, Effect } from "effect"
+import { Duration, Effect, Clock } from "effect"
 import * as CircuitBreaker from "../../../src/core/backend/CircuitBreaker.js"
 import * as Clocks from "../../support/Clocks.js"
 
@@ -48,14 +48,14 @@ export class Traffic {
       wall: () => this.now,
       monotonic: () => BigInt(Math.round(this.now * 1e6)),
       sleep: (duration) =>
-        Effect.async<void>((resume) => {
+        Effect.callback<void>((resume) => {
           this.after(Duration.toMillis(duration), () => untilAsleep(() => resume(Effect.void)))
           this.#onSleep()
         })
     })
     const fork = (work: Effect.Effect<void>) =>
       this.after(0, () =>
-        untilAsleep(() => Effect.runPromise(Effect.withClock(work, clock)).then(() => this.#onSleep()))
+        untilAsleep(() => Effect.runPromise(Effect.provideService(work, Clock.Clock, clock)).then(() => this.#onSleep()))
       )
     // A link that is in use carries a part of some reply all the time.
     const progress = (server: string) => Math.min(this.now, this.#linkOf(server).lastReply)

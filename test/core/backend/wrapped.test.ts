@@ -1,6 +1,6 @@
 /** Services that users write around a client: their commands may run at once with others, or with a timeout. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Deferred, Effect, Fiber, Layer, Logger, Option, Schema } from "effect"
+import { Context, Deferred, Effect, Fiber, Layer, Logger, Option, Schema, Latch, Clock } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { ownPrefix } from "../../redis/observed.js"
@@ -16,7 +16,7 @@ type Put = GhostDBService["put"]
 
 const wrappers: Readonly<Record<string, (put: Put, db: GhostDBService) => Put>> = {
   "other work first, at once": (put) => (key, value, ttl) =>
-    Effect.zipRight(Effect.all([Effect.void, Effect.void], { concurrency: 2 }), put(key, value, ttl)),
+    Effect.andThen(Effect.all([Effect.void, Effect.void], { concurrency: 2 }), put(key, value, ttl)),
   "at once with other work": (put) => (key, value, ttl) =>
     Effect.map(Effect.all([put(key, value, ttl), Effect.void], { concurrency: 2 }), ([result]) => result),
   "with a timeout": (put) => (key, value, ttl) =>
@@ -26,7 +26,7 @@ const wrappers: Readonly<Record<string, (put: Put, db: GhostDBService) => Put>> 
     ),
   "under another key": (put) => (key, value, ttl) => put(`other:${key}`, value, ttl),
   "with a second write": (put, db) => (key, value, ttl) =>
-    Effect.zipLeft(put(key, value, ttl), db.put(`log:${key}`, 1, 60))
+    Effect.tap(put(key, value, ttl), () => db.put(`log:${key}`, 1, 60))
 }
 
 describe("a loaded value is stored by a put that runs", () => {
@@ -50,12 +50,12 @@ describe("a loaded value is stored by a put that runs", () => {
   it.effect("a later put by a fiber that the wrapper has forked still wins over a load in flight", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
-      const [loads, loaded] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
+      const [loads, loaded] = [yield* Latch.make(false), yield* Latch.make(false)]
       const late = loads.whenOpen(db.put("n:a", { value: "late", expiresAt: null }))
-      const put: Put = (key, value, ttl) => Effect.zipLeft(db.put(key, value, ttl), Effect.forkDaemon(late))
+      const put: Put = (key, value, ttl) => Effect.tap(db.put(key, value, ttl), () => Effect.forkDetach(late))
       yield* inProcess({ ...db, put })(store.getOrElse("a", Effect.succeed("first")))
       yield* store.delete("a")
-      const next = yield* Effect.fork(store.getOrElse("a", Effect.as(Effect.zipRight(loads.open, loaded.await), "old")))
+      const next = yield* Effect.forkChild(store.getOrElse("a", Effect.as(Effect.andThen(loads.open, loaded.await), "old")))
       yield* Effect.repeat(store.get("a"), { until: Option.contains("late") })
       yield* loaded.open
       yield* Fiber.join(next)
@@ -126,7 +126,7 @@ const twoOnRedis = Effect.flatMap(shared("server"), ([port]) => {
 const warningsOf = <A, E, R>(effect: Effect.Effect<A, E, R>) => {
   const lines: Array<string> = []
   const logger = Logger.make(({ message }) => void lines.push(String(message)))
-  return Effect.as(Effect.provide(effect, Logger.replace(Logger.defaultLogger, logger)), lines)
+  return Effect.as(Effect.provide(effect, Logger.layer([logger])), lines)
 }
 
 for (const [server, clients, isSkipped] of [
@@ -158,7 +158,7 @@ describe("callers through wrappers", () => {
       const gate = yield* Deferred.make<void>()
       const fibers = yield* Effect.forEach(services, (db, at) =>
         Effect.tap(
-          Effect.fork(inProcess(db)(store.getOrElse("a", Effect.as(Deferred.await(gate), `${at}`)))),
+          Effect.forkChild(inProcess(db)(store.getOrElse("a", Effect.as(Deferred.await(gate), `${at}`)))),
           () => settle
         )
       )
@@ -178,9 +178,9 @@ describe("callers through wrappers", () => {
   it.effect("are warned once if a put does not reach a client in its fiber", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
-      const clock = yield* Effect.clock
+      const clock = yield* Clock.Clock
       const put: Put = (key, value, ttl) =>
-        Effect.promise(() => Effect.runPromise(Effect.withClock(db.put(key, value, ttl), clock)))
+        Effect.promise(() => Effect.runPromise(Effect.provideService(db.put(key, value, ttl), Clock.Clock, clock)))
       const loads = Effect.forEach(["a", "b"], (key) => store.getOrElse(key, Effect.succeed("loaded")))
       // The client takes such a put for another write, which waits for the load's own until its deadline.
       expect(yield* inTime(warningsOf(inProcess({ ...db, put })(loads)))).toEqual([

@@ -1,22 +1,8 @@
 import { inspect } from "node:util"
 import { describe, it } from "@effect/vitest"
 import { assertFalse, assertInstanceOf, assertTrue, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import {
-  Array as Arr,
-  Cause,
-  Config,
-  ConfigError,
-  ConfigProvider,
-  Duration,
-  Effect,
-  Either,
-  Exit,
-  FastCheck,
-  Layer,
-  Option,
-  Redacted,
-  Schedule
-} from "effect"
+import * as FastCheck from "fast-check"
+import { Array as Arr, Cause, Config, ConfigProvider, Duration, Effect, Result, Exit, Layer, Option, Redacted, Schedule, Clock, Schema } from "effect"
 import { Client, GhostDBConfig, type GhostDBOptions, type NodeFailure, Transport } from "effect-ghostdb"
 import { isOtherForm } from "../../../src/core/model/DurationForms.js"
 import * as Backoff from "../../../src/core/runtime/Backoff.js"
@@ -26,12 +12,12 @@ import * as Fibers from "../../../src/core/runtime/Fibers.js"
 const untyped = (options: object): GhostDBOptions => options
 
 const problem = (options: object) =>
-  Either.getOrElse(Either.flip(GhostDBConfig.resolve(untyped(options))), () => "none")
-const resolve = (options: GhostDBOptions) => Either.getOrThrow(GhostDBConfig.resolve(options))
+  Result.getOrElse(Result.flip(GhostDBConfig.resolve(untyped(options))), () => "none")
+const resolve = (options: GhostDBOptions) => Result.getOrThrow(GhostDBConfig.resolve(options))
 
 /** The delays of a schedule after `count` failures in a row. */
 const delays = (schedule: Schedule.Schedule<unknown, NodeFailure>, count: number) =>
-  Effect.flatMap(Effect.clock, (clock) => {
+  Effect.flatMap(Clock.Clock, (clock) => {
     const { nextAt } = Backoff.make(schedule, clock)
     const delay = Effect.map(nextAt({ node: "10.0.0.1", reason: "Refused", detail: "" }), (time) =>
       time === undefined ? undefined : time - Fibers.now(clock)
@@ -293,7 +279,7 @@ describe("GhostDBConfig", () => {
         [() => {}, "a function"]
       ]) {
         strictEqual(
-          Either.getOrElse(Either.flip(Reflect.apply(GhostDBConfig.resolve, undefined, [options])), () => "none"),
+          Result.getOrElse(Result.flip(Reflect.apply(GhostDBConfig.resolve, undefined, [options])), () => "none"),
           `the options must be an object, not ${shown}`
         )
       }
@@ -381,9 +367,9 @@ describe("GhostDBConfig", () => {
       "that are accepted take up one line of the request",
       { name: FastCheck.fullUnicodeString(), value: FastCheck.string16bits() },
       ({ name, value }) => {
-        Either.match(GhostDBConfig.resolve({ headers: { [name]: value } }), {
-          onLeft: (problem) => assertFalse(/[\r\n]/.test(problem)),
-          onRight: ({ headers }) => {
+        Result.match(GhostDBConfig.resolve({ headers: { [name]: value } }), {
+          onFailure: (problem) => assertFalse(/[\r\n]/.test(problem)),
+          onSuccess: ({ headers }) => {
             const [line = ""] = Object.entries(headers).map(([name, value]) => `${name}: ${Redacted.value(value)}`)
             assertTrue(/^[!-9;-~]+: [\t -~]*$/.test(line), JSON.stringify(line))
           }
@@ -422,8 +408,8 @@ describe("GhostDBConfig", () => {
           const exit = yield* Effect.exit(
             Layer.build(Layer.provide(Client.layer({ nodes: ["10.0.0.1"], ...untyped(options) }), idle))
           )
-          const defect = Exit.isFailure(exit) ? Option.getOrUndefined(Cause.dieOption(exit.cause)) : undefined
-          assertInstanceOf(defect, Cause.IllegalArgumentException)
+          const defect = Exit.isFailure(exit) ? Option.getOrUndefined(Result.getSuccess(Cause.findDefect(exit.cause))) : undefined
+          assertInstanceOf(defect, Cause.IllegalArgumentError)
           strictEqual(defect.message, problem(options))
         }
       })
@@ -432,24 +418,20 @@ describe("GhostDBConfig", () => {
     it.scoped("are a ConfigError of layerConfig", () =>
       Effect.gen(function* () {
         const error = yield* Client.layerConfig({
-          nodes: Config.array(Config.string(), "NODES"),
-          port: Config.integer("PORT")
+          nodes: Config.Array(Schema.String, "NODES"),
+          port: Config.Int("PORT")
         }).pipe(
           Layer.provide(idle),
           Layer.build,
-          Effect.withConfigProvider(
-            ConfigProvider.fromMap(
-              new Map([
+          Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromUnknown(Object.fromEntries(new Map([
                 ["NODES", "10.0.0.1,10.0.0.2"],
                 ["PORT", "70000"]
-              ])
-            )
-          ),
+              ])))),
           Effect.flip
         )
         deepStrictEqual(
           error,
-          ConfigError.InvalidData([], "port must be a whole number between 1 and 65535, not 70000")
+          new Config.ConfigError(new ConfigProvider.SourceError({ message: "port must be a whole number between 1 and 65535, not 70000" }))
         )
       })
     )
@@ -465,29 +447,25 @@ describe("GhostDBConfig", () => {
             })
         })
         yield* Client.layerConfig({
-          nodes: Config.array(Config.string(), "NODES"),
-          port: Config.integer("PORT"),
-          attemptTimeout: Config.duration("TIMEOUT"),
-          headers: { authorization: Config.redacted("TOKEN") }
+          nodes: Config.Array(Schema.String, "NODES"),
+          port: Config.Int("PORT"),
+          attemptTimeout: Config.Duration("TIMEOUT"),
+          headers: { authorization: Config.Redacted("TOKEN") }
         }).pipe(
           Layer.provide(transport),
           Layer.build,
-          Effect.withConfigProvider(
-            ConfigProvider.fromMap(
-              new Map([
+          Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromUnknown(Object.fromEntries(new Map([
                 ["NODES", "10.0.0.1, 10.0.0.2"],
                 ["PORT", "8000"],
                 ["TIMEOUT", "300 millis"],
                 ["TOKEN", "hunter2"]
-              ])
-            )
-          )
+              ]))))
         )
         const [settings] = connected
         strictEqual(settings?.port, 8000)
         strictEqual(settings?.attemptTimeout, 300)
         deepStrictEqual(
-          Option.map(Option.fromNullable(settings?.headers.authorization), Redacted.value),
+          Option.map(Option.fromNullishOr(settings?.headers.authorization), Redacted.value),
           Option.some("hunter2")
         )
         assertFalse(inspect(connected, { depth: null, showHidden: true }).includes("hunter2"))

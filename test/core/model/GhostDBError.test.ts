@@ -9,7 +9,8 @@ import {
   deepStrictEqual,
   strictEqual
 } from "@effect/vitest/utils"
-import { Cause, Effect, Equal, FastCheck, Layer, Logger, Option, Redacted, Schedule, Schema } from "effect"
+import * as FastCheck from "fast-check"
+import { Cause, Effect, Equal, Layer, Logger, Option, Redacted, Schedule, Schema } from "effect"
 import {
   Client,
   FailureReason,
@@ -78,7 +79,7 @@ const nodesFileErrors = [
 ] as const
 
 /** As over a wire: to JSON and back. */
-const sent = <A, I>(schema: Schema.Schema<A, I>, error: A): A =>
+const sent = <A, I>(schema: Schema.Codec<A, I>, error: A): A =>
   Schema.decodeUnknownSync(schema)(JSON.parse(JSON.stringify(Schema.encodeSync(schema)(error))))
 
 describe("NoMoreServers", () => {
@@ -251,16 +252,16 @@ describe("errors and logs", () => {
         })
         const client = Client.layer({
           nodes: ["10.0.0.1", "10.0.0.2"],
-          retry: Schedule.stop,
+          retry: Schedule.recurs(0),
           headers: { authorization: Redacted.make(`Bearer ${secret}`) }
-        }).pipe(Layer.provide(transport), Layer.provide(Logger.replace(Logger.defaultLogger, logger)))
+        }).pipe(Layer.provide(transport), Layer.provide(Logger.layer([logger])))
 
         const error = yield* GhostDB.put("k", { password: secret }).pipe(
           // until the nodes die of it
           Effect.flip,
-          Effect.repeatN(8),
+          Effect.repeat({ times: 8 }),
           Effect.provide(client),
-          Effect.provide(Logger.replace(Logger.defaultLogger, logger))
+          Effect.provide(Logger.layer([logger]))
         )
         assertInstanceOf(error, NoMoreServers)
         assertTrue(error.failures.length > 0)
@@ -269,7 +270,7 @@ describe("errors and logs", () => {
           String(error),
           JSON.stringify(error),
           inspect(error, { depth: null, showHidden: true }),
-          Cause.pretty(Cause.fail(error), { renderErrorCause: true }),
+          Cause.pretty(Cause.fail(error)),
           ...logged
         ]) {
           assertFalse(shown.includes(secret), shown)

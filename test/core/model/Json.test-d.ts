@@ -147,8 +147,8 @@ describe("put and add accept", () => {
   })
 
   it("what a schema encodes to", () => {
-    const Holding = Schema.Struct({ quote: Quote, since: Schema.Date, note: Schema.optional(Schema.String) })
-    const encoded = Schema.encodeSync(Schema.Struct({ quote: Quote, since: Schema.Date }))
+    const Holding = Schema.Struct({ quote: Quote, since: Schema.DateFromString, note: Schema.optional(Schema.String) })
+    const encoded = Schema.encodeSync(Schema.Struct({ quote: Quote, since: Schema.DateFromString }))
     GhostDB.put("k", encoded({ quote: new Quote({ symbol: "AMZN", price: 1 }), since: new Date(0) }))
     expectTypeOf<typeof Holding.Encoded.note>().toEqualTypeOf<string | undefined>()
   })

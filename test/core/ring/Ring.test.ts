@@ -1,20 +1,19 @@
 import { readFileSync } from "node:fs"
 import { crc32 as zlibCrc32 } from "node:zlib"
 import { assert, describe, it } from "@effect/vitest"
-import { FastCheck, Option, Schema } from "effect"
+import * as FastCheck from "fast-check"
+import { Option, Schema } from "effect"
 import * as Ring from "../../../src/core/ring/Ring.js"
 
-const Vectors = Schema.parseJson(
-  Schema.Struct({
+const Vectors = Schema.fromJsonString(Schema.Struct({
     rings: Schema.Array(
       Schema.Struct({
         nodes: Schema.Array(Schema.String),
         replicas: Schema.Number,
-        owners: Schema.Array(Schema.Tuple(Schema.String, Schema.String))
+        owners: Schema.Array(Schema.Tuple([Schema.String, Schema.String]))
       })
     )
-  })
-)
+  }))
 const vectors = Schema.decodeSync(Vectors)(
   readFileSync(new URL("../../fixtures/ring-vectors.json", import.meta.url), "utf8")
 ).rings
@@ -84,7 +83,7 @@ describe("Ring", () => {
     const expected = reference(addresses, replicas)
     for (const key of keys) {
       assert.strictEqual(Ring.owner(ring, key), expected(key))
-      assert.deepStrictEqual(Ring.lookup(ring, key), Option.fromNullable(expected(key)))
+      assert.deepStrictEqual(Ring.lookup(ring, key), Option.fromNullishOr(expected(key)))
     }
   })
 

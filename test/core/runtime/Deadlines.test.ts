@@ -1,5 +1,6 @@
 import { assert, it } from "@effect/vitest"
-import { Effect, Exit, Scope, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Exit, Scope } from "effect"
 import * as Deadlines from "../../../src/core/runtime/Deadlines.js"
 
 const scene = Effect.gen(function* () {
@@ -49,7 +50,7 @@ it.scoped("one that has already passed is called at once", () =>
 it.effect("none is called once the scope has closed", () =>
   Effect.gen(function* () {
     const scope = yield* Scope.make()
-    const { add, called } = yield* Scope.extend(scene, scope)
+    const { add, called } = yield* Scope.provide(scene, scope)
     add(10, "a")
     yield* Scope.close(scope, Exit.void)
     add(10, "b")

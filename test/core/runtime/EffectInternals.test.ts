@@ -1,35 +1,46 @@
-/** The package beside versions of Effect whose private members have changed. */
-import { describe, expect, it } from "@effect/vitest"
+/** The package beside versions of Effect whose private members have changed. Replaced because Effect 4 has others. */
+import { Effect, Option, Schema } from "effect"
+import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import { describe, expect, it } from "vitest"
+import * as InternalsCheck from "../../../src/core/runtime/InternalsCheck.js"
+import { sqlClient } from "../../support/privateMembers.js"
 import { runChanged } from "../../support/renamed.js"
 
-const steps = { _steps: "_parked" }
-const parts = { effect_instruction_i: "instruction" }
-const copy = { "new Proxy(": "((target) => target)(" }
-const cell = { "this.ref = ": "this.cell = ", "this.ref)": "this.cell)", "this.ref,": "this.cell," }
-const key = { "SqlClient/TransactionConnection": "SqlClient/Transaction" }
+const mark = { "(batch.delayEffect, {": "(batch.delayEffect, undefined, {" }
+const waiters = { ".resumes": ".waiters" }
+const key = { "sql/CurrentTransactionService": "sql/Innermost" }
 
-describe.concurrent("no traversal hangs, and no old or rolled-back value is served", () => {
+describe.concurrent("no resolver hangs, and no rolled-back value is served", () => {
   it.each([
-    ["with the installed Effect, which lacks nothing", {}, [2], []],
-    ["without a fiber's _steps", steps, [2], [/_steps of a fiber, so .* a fiber of its own, .* interrupts the fibers/]],
-    ["without the parts of a step", parts, [1, 1], [/effect_instruction_i0 .* sent one by one/]],
-    ["if requests are not copied", copy, [1, 1], [/copy that Effect.request makes .* sent one by one/]],
-    ["if a Ref has another cell", cell, [2], []],
-    ["if transactions have another key", key, [2], []],
-    ["without any of these", { ...steps, ...parts, ...copy, ...key }, [1, 1], [/_steps/, /effect_instruction_i0/]]
-  ])("%s", async (_, changes, batches, warnings) => {
+    ["with the installed Effect, which lacks nothing", {}, []],
+    [
+      "if a resolver gets no scheduler",
+      mark,
+      [/Scheduler service in the context of a resolver, so a read/, /forks get their ids/]
+    ],
+    ["without the resumes of a Deferred", waiters, [/resumes of a Deferred, so reads/]],
+    ["if transactions have another key", key, [/CurrentTransactionService, so stores search/]]
+  ])("%s", async (_, changes, warnings) => {
     const { missing, runs, untracked } = await runChanged("private-members", changes)
-    const results = {
-      repeated: ["old 1", "old 2", "old 1"],
-      batches,
-      cached: ["old 3", "old 3", "old 3"],
-      expired: ["new 3", "new 3", "new 3"]
-    }
-    expect(runs).toEqual(Array(2).fill({ results, afterRollback: ["committed", "committed"] }))
+    const run = { results: ["drinks/tea", "drinks", "drinks/tea"], afterRollback: ["committed", "committed"] }
+    expect(runs).toEqual([run, run])
     expect(untracked).toBe(2)
     expect(missing).toEqual(warnings.map((warning) => expect.stringMatching(warning)))
     for (const warning of missing) {
-      expect(warning).toContain("Use Effect 3.17.1 or later. If you do, upgrade effect-ghostdb, or go back")
+      expect(warning).toContain("Use Effect 4.1 or later. If you do, upgrade effect-ghostdb, or go back")
     }
   })
 })
+
+it("a callback after a commit stores nothing while it is in the transaction of another client", () =>
+  Effect.gen(function* () {
+    yield* Effect.promise(InternalsCheck.finished)
+    const rows = GhostDB.forSchema(Schema.String, { prefix: "row:" })
+    const [outer, inner] = [yield* sqlClient, yield* sqlClient]
+    const loaded: Array<string> = []
+    const load = Effect.map(Effect.orDie(rows.getOrElse("ada", Effect.succeed("uncommitted"))), (row) => {
+      loaded.push(row)
+    })
+    yield* outer.withTransaction(inner.withTransaction(inner.afterCommit(load)))
+    expect([loaded, yield* rows.get("ada")]).toEqual([["uncommitted"], Option.none()])
+  }).pipe(Effect.provide(GhostDBTest), Effect.runPromise))

@@ -1,5 +1,6 @@
 import { expect, it } from "@effect/vitest"
-import { Deferred, Effect, Exit, Fiber, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Deferred, Effect, Exit, Fiber } from "effect"
 import * as SharedWork from "../../../src/core/runtime/SharedWork.js"
 
 it.scoped("shared work tells of each interrupted caller, and goes on for the others", () =>
@@ -9,7 +10,7 @@ it.scoped("shared work tells of each interrupted caller, and goes on for the oth
     const shared = yield* SharedWork.make({ work: () => Deferred.await(result), timeout: 1000, isolated: false, late })
     const interrupted: Array<string> = []
     const call = (name: string, deadline = Infinity) =>
-      Effect.fork(shared.run("key", deadline, () => void interrupted.push(name)))
+      Effect.forkChild(shared.run("key", deadline, () => void interrupted.push(name)))
     const [first, second] = [yield* call("first"), yield* call("second")]
     const [impatient, patient] = [yield* call("impatient", 50), yield* call("patient")]
     yield* TestClock.adjust(100)

@@ -1,4 +1,4 @@
-import { NodeSdk } from "@effect/opentelemetry"
+import { Effect, Layer, Redacted, Schedule, Schema } from "effect"
 import { describe, expect, it } from "@effect/vitest"
 import {
   AggregationTemporality,
@@ -6,7 +6,6 @@ import {
   PeriodicExportingMetricReader
 } from "@opentelemetry/sdk-metrics"
 import { InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base"
-import { Effect, Layer, Redacted, Schedule, Schema } from "effect"
 import { GhostDB, NodeServer } from "effect-ghostdb"
 import { clientOf } from "../../support/clients.js"
 import { host } from "../../support/host.js"
@@ -29,7 +28,7 @@ const exported = (keysInSpans: boolean) =>
     const client = clientOf(servers, {
       ...patient,
       keysInSpans,
-      retry: Schedule.stop,
+      retry: Schedule.recurs(0),
       headers: { Authorization: Redacted.make(`Bearer ${secret}`) }
     })
     return yield* Effect.gen(function* () {
@@ -37,7 +36,7 @@ const exported = (keysInSpans: boolean) =>
       yield* GhostDB.put(key, { value: secret })
       yield* GhostDB.get(key)
       const lookUp = GhostDB.forSchema(Schema.Number, { name: "numbers" }).getOrElse("n", Effect.succeed(1))
-      yield* Effect.withTracerEnabled(Effect.zipRight(lookUp, lookUp), false)
+      yield* Effect.withTracerEnabled(Effect.andThen(lookUp, lookUp), false)
       for (const server of servers) yield* server.stop
       const error = yield* Effect.flip(GhostDB.get(key))
       yield* Effect.promise(() => reader.forceFlush())

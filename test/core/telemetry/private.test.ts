@@ -1,7 +1,8 @@
 /** Keys and values stay out of spans and logs, also when a command fails. */
 import { inspect } from "node:util"
 import { assert, describe, it } from "@effect/vitest"
-import { Cause, Effect, Exit, Fiber, Layer, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Cause, Effect, Exit, Fiber, Layer, Option, Schema, Result } from "effect"
 import { Client, GhostDB, GhostDBTest, type Json } from "effect-ghostdb"
 import * as FakeTransport from "../../support/FakeTransport.js"
 import { recorder } from "../../support/recorder.js"
@@ -17,11 +18,11 @@ const exact = GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 60, stale
 const untyped = (value: unknown) => Effect.succeed(value as number)
 
 const failures: Record<string, Effect.Effect<unknown, unknown, GhostDB>> = {
-  "an entry that does not decode": Effect.zipRight(
+  "an entry that does not decode": Effect.andThen(
     GhostDB.put(key, { token: secret }),
     numbers.getOrElse(key, Effect.succeed(1))
   ),
-  "one of many that does not decode": Effect.zipRight(
+  "one of many that does not decode": Effect.andThen(
     GhostDB.put(key, { token: secret }),
     numbers.getOrElseMany([key, "other"], () => Effect.succeed([]))
   ),
@@ -41,7 +42,7 @@ describe("the spans of a failed command", () => {
     it.effect(`${what}: the error's name, and neither key nor value`, () =>
       Effect.gen(function* () {
         const { spans, tracer } = Tracers.keeping(yield* Effect.tracer)
-        const fiber = yield* Effect.fork(Effect.withTracer(Effect.exit(failure), tracer))
+        const fiber = yield* Effect.forkChild(Effect.withTracer(Effect.exit(failure), tracer))
         yield* TestClock.adjust("1 second")
         const exit = yield* Fiber.join(fiber)
         assert.isNotEmpty(spans)
@@ -85,7 +86,7 @@ describe("an entry that does not decode", () => {
         const { spans, tracer } = Tracers.keeping(yield* Effect.tracer)
         const read: Effect.Effect<unknown, unknown, GhostDB> = store.get("a")
         const error = yield* read.pipe(
-          Effect.tapErrorCause(Effect.logError),
+          Effect.tapCause(Effect.logError),
           Effect.withSpan("request"),
           Effect.withTracer(tracer),
           Effect.provide(log.layer),
@@ -103,7 +104,7 @@ describe("an entry that does not decode", () => {
 
 describe("the message of a value that does not fit", () => {
   const Account = Schema.Struct({ nick: Schema.OptionFromNullOr(Schema.String), email: Schema.String })
-  const Prices = Schema.Struct({ prices: Schema.Record({ key: Schema.String, value: Schema.Array(Schema.Number) }) })
+  const Prices = Schema.Struct({ prices: Schema.Record(Schema.String, Schema.Array(Schema.Number)) })
   const cases: Record<string, readonly [schema: unknown, json: Json, message: RegExp]> = {
     "a filter of a struct that prints on several lines": [
       filtered(Account, () => false),
@@ -112,10 +113,10 @@ describe("the message of a value that does not fit", () => {
     ],
     "a filter that quotes its input": [filtered(Schema.String, (text) => `not ${text}`), secret, /^Expected /],
     "a transformation that quotes its input": [Schema.Struct({ id: Schema.BigInt }), { id: secret }, / at \$\.id$/],
-    "text that is not JSON": [Schema.parseJson(Schema.Number), secret, /^Expected /],
+    "text that is not JSON": [Schema.fromJsonString(Schema.Number), secret, /^Expected /],
     "a key of a record": [Prices, { prices: { [secret]: [1, secret] } }, /^Expected number at \$\.prices\.\*\[1\]$/],
     "a missing member": [Account, { nick: secret }, /^Missing key at \$\.email$/],
-    "a union": [Schema.Union(Schema.Number, Schema.Boolean), `\n${secret}`, /^Expected number.*boolean$/]
+    "a union": [Schema.Union([Schema.Number, Schema.Boolean]), `\n${secret}`, /^Expected number.*boolean$/]
   }
   for (const [what, [schema, json, message]] of Object.entries(cases)) {
     it.effect(`has paths and types only: ${what}`, () =>
@@ -172,7 +173,7 @@ describe("a mistake in a call", () => {
       Effect.gen(function* () {
         const layer = Layer.provide(Client.layer(options as never), FakeTransport.layer(FakeTransport.hit))
         const text = yield* Effect.provide(Effect.succeed(""), layer).pipe(
-          Effect.catchAllCause((cause) => Effect.succeed(Cause.pretty(cause)))
+          Effect.catchCause((cause) => Effect.succeed(Cause.pretty(cause)))
         )
         assert.match(text, /must be|is not a valid|an address is/)
         assert.notInclude(text, secret)
@@ -197,9 +198,9 @@ describe("a mistake in a call", () => {
 describe("the log", () => {
   const Throwing = filtered(Schema.String, (text) => text === "" || JSON.parse(text))
   const texts = GhostDB.forSchema(Throwing, { expiry: "exact", ttl: 60, staleFor: "1 minute" })
-  const refused = Schema.decodeUnknown(filtered(Schema.String, (text) => `not ${text}`))(secret)
+  const refused = Schema.decodeUnknownEffect(filtered(Schema.String, (text) => `not ${text}`))(secret)
   const reloads: Record<string, Effect.Effect<string, unknown, GhostDB>> = {
-    "what a schema throws": Effect.zipRight(
+    "what a schema throws": Effect.andThen(
       GhostDB.put("c", secret),
       GhostDB.forSchema(Throwing).getOrElse("c", Effect.succeed(""))
     ),
@@ -242,7 +243,7 @@ describe("the log", () => {
     return Effect.gen(function* () {
       yield* exact.getOrElse("a", Effect.succeed(1))
       yield* TestClock.adjust("61 seconds")
-      const read = Schema.decodeUnknown(Schema.Number)(secret)
+      const read = Schema.decodeUnknownEffect(Schema.Number)(secret)
       assert.deepStrictEqual(yield* exact.getOrElse("a", read), 1)
       yield* TestClock.adjust("1 second")
       const shown = inspect(log.lines, { depth: 5 })
@@ -257,12 +258,12 @@ describe("the log", () => {
     return Effect.gen(function* () {
       const exit = yield* Effect.exit(GhostDB.put(odd, { [odd]: 1n } as never))
       const timeout = numbers.getOrElse(odd, Effect.never, { timeout: { hard: "1 second" } })
-      const late = yield* Effect.fork(Effect.flip(timeout))
+      const late = yield* Effect.forkChild(Effect.flip(timeout))
       yield* TestClock.adjust("1 second")
       yield* GhostDB.put(odd, { [odd]: Number.NaN })
       const large = yield* GhostDB.put(odd, "x".repeat(5_000_000))
       assert.strictEqual(large, "NOT_STORED")
-      const message = Exit.isFailure(exit) ? Option.getOrThrow(Cause.dieOption(exit.cause)) : undefined
+      const message = Exit.isFailure(exit) ? Option.getOrThrow(Result.getSuccess(Cause.findDefect(exit.cause))) : undefined
       const texts = [
         String(message),
         String(yield* Fiber.join(late)),

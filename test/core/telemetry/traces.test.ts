@@ -1,6 +1,7 @@
 /** A traced `getOrElse` creates one span, with its outcome. */
 import { describe, expect, it } from "@effect/vitest"
-import { Deferred, Effect, Fiber, Layer, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Deferred, Effect, Fiber, Layer, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { all, counter, settle } from "../../support/cache.js"
 import { anotherProcess, inProcess } from "../../support/clusters.js"
@@ -48,7 +49,7 @@ describe("a traced getOrElse has one span, with its outcome", () => {
         expect(yield* numbers.getOrElse("secret", effect, { timeout })).toBe(2)
         yield* TestClock.adjust("10 seconds")
         yield* close
-        const waiting = yield* Effect.fork(numbers.getOrElse("secret", effect, { timeout }))
+        const waiting = yield* Effect.forkChild(numbers.getOrElse("secret", effect, { timeout }))
         yield* settle
         yield* TestClock.adjust("1 second")
         expect(yield* Fiber.join(waiting)).toBe(2)
@@ -63,7 +64,7 @@ describe("a traced getOrElse has one span, with its outcome", () => {
       Effect.gen(function* () {
         const { effect } = yield* counter
         const callers = Array.from({ length: 5 }, () => numbers.getOrElse("secret", Effect.delay(effect, "1 second")))
-        const together = yield* Effect.fork(Effect.all(callers, all))
+        const together = yield* Effect.forkChild(Effect.all(callers, all))
         yield* settle
         yield* TestClock.adjust("1 second")
         expect(yield* Fiber.join(together)).toEqual([1, 1, 1, 1, 1])
@@ -79,13 +80,13 @@ describe("a traced getOrElse has one span, with its outcome", () => {
         yield* Effect.flip(numbers.getOrElse("absent", Effect.fail("absent" as const), { failure }))
         yield* Effect.flip(numbers.getOrElse("absent", Effect.fail("absent" as const), { failure }))
         const late = numbers.getOrElse("late", Effect.never, { timeout: { hard: "1 second" } })
-        const waiting = yield* Effect.fork(Effect.flip(late))
+        const waiting = yield* Effect.forkChild(Effect.flip(late))
         yield* settle
         yield* TestClock.adjust("1 second")
         expect((yield* Fiber.join(waiting))._tag).toBe("LoadTimeout")
         const running = yield* Deferred.make<void>()
-        const leaver = yield* Effect.fork(
-          numbers.getOrElse("left", Effect.zipRight(Deferred.succeed(running, undefined), Effect.never))
+        const leaver = yield* Effect.forkChild(
+          numbers.getOrElse("left", Effect.andThen(Deferred.succeed(running, undefined), Effect.never))
         )
         yield* Deferred.await(running)
         yield* Fiber.interrupt(leaver)
@@ -100,9 +101,9 @@ describe("a traced getOrElse has one span, with its outcome", () => {
         const { close, effect, open } = yield* counter
         const other = inProcess(anotherProcess(yield* GhostDB))
         yield* close
-        const holder = yield* Effect.fork(other(numbers.getOrElse("secret", effect, { lock: true })))
+        const holder = yield* Effect.forkChild(other(numbers.getOrElse("secret", effect, { lock: true })))
         yield* settle
-        const waiter = yield* Effect.fork(numbers.getOrElse("secret", effect, { lock: true }))
+        const waiter = yield* Effect.forkChild(numbers.getOrElse("secret", effect, { lock: true }))
         yield* settle
         yield* open
         yield* Fiber.join(holder)

@@ -57,7 +57,7 @@ const full: Incident<Linked> = {
       yield* cache.link.limitTo(bytesPerSecond)
       yield* Effect.raceFirst(
         Effect.forEach(processes, overload, { concurrency: 2 }),
-        Effect.zipRight(untilShed, serve)
+        Effect.andThen(untilShed, serve)
       )
       // The link keeps its limit, which the other traffic does not reach.
       yield* Effect.forEach(requests, Fiber.join)

@@ -126,7 +126,7 @@ const outOfMemory: Incident<Nodes> = {
   run: ({ cache, serve }) =>
     Effect.gen(function* () {
       const [port] = cache.ports
-      const fill = Effect.zipRight(put(port, "x".repeat(2_000_000)), metric(port, "evictions_total"))
+      const fill = Effect.andThen(put(port, "x".repeat(2_000_000)), metric(port, "evictions_total"))
       const evicted = yield* poll(fill, isPositive, "the node evicts")
       yield* Effect.all([serve, poll(fill, (count) => count > evicted + 50)], { concurrency: 2 })
     })
@@ -178,7 +178,7 @@ const changedList: Incident<Nodes> = {
   run: ({ cache, processes, serve }) =>
     Effect.gen(function* () {
       const follow = (at: 0 | 1, file: string, count: number) =>
-        Effect.zipRight(
+        Effect.andThen(
           cache.list(file, count),
           poll(processes[at]!.get("nodes"), (nodes) => nodes === count, `a process follows ${file}`)
         )

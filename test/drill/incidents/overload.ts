@@ -47,7 +47,7 @@ const slow: Incident = {
         yield* queryAt(proxy.url, "select")
         expect(performance.now() - began).toBeGreaterThan(200)
         // A queue that grows needs some time to reach the five seconds of the timeouts.
-        yield* Effect.all([writeSteadily(20), Effect.zipRight(serve, serve)], { concurrency: 2 })
+        yield* Effect.all([writeSteadily(20), Effect.andThen(serve, serve)], { concurrency: 2 })
         proxy.delayBy(0)
       })
       yield* withstand(scene, overload)
@@ -71,13 +71,13 @@ const fillPools = ({ database, processes, serve }: Scene<Cache>) =>
     yield* todos.untilWaiting(1)
     const archive = yield* lock("archive", "access exclusive")
     const queries = processes.flatMap(({ get }) => Array.from({ length: poolSize }, () => get("readArchive")))
-    const querying = yield* Effect.fork(Effect.all(queries, { concurrency: "unbounded" }))
+    const querying = yield* Effect.forkChild(Effect.all(queries, { concurrency: "unbounded" }))
     yield* archive.untilWaiting(poolSize - 1)
     yield* todos.release
     yield* archive.untilWaiting(poolSize)
 
     // Requests wait for the pool, so it stays full for a set time: more than the five seconds of all timeouts.
-    const serving = yield* Effect.fork(serve)
+    const serving = yield* Effect.forkChild(serve)
     yield* Effect.sleep("7 seconds")
     // The notes of another program are applied meanwhile.
     yield* database.query("insert into todos(org_id) values (-1); delete from todos where org_id = -1")

@@ -47,7 +47,7 @@ const freezes: Incident = {
   run: ({ database, serve }) =>
     Effect.gen(function* () {
       // Requests wait for the database, so the freeze has a length: more than the five seconds of all timeouts.
-      const serving = yield* Effect.fork(serve)
+      const serving = yield* Effect.forkChild(serve)
       yield* frozen(database.pid(), database.query("select"), Effect.sleep("7 seconds"))
       yield* Fiber.join(serving)
     })
@@ -72,7 +72,7 @@ const outOfConnections: Incident = {
       }
       yield* untilOutcome(database.url, /too many clients|slots are reserved/)
       yield* serve
-    }).pipe(Effect.scoped, Effect.zipRight(untilOutcome(database.url, /success/)))
+    }).pipe(Effect.scoped, Effect.andThen(untilOutcome(database.url, /success/)))
 }
 
 const outOfMemory: Incident = {

@@ -63,7 +63,7 @@ const overfill = ({ get }: Process) =>
 export const muchData: Incident = {
   name: `ten times the data that memory holds, on a heap of ${heap} MiB`,
   on,
-  run: ({ processes, serve }) => Effect.zipRight(Effect.forEach(processes, overfill, { concurrency: 2 }), serve)
+  run: ({ processes, serve }) => Effect.andThen(Effect.forEach(processes, overfill, { concurrency: 2 }), serve)
 }
 
 export const all = [secondCache, deploy, muchData]

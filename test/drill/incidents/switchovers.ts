@@ -19,7 +19,7 @@ const withReplica = () =>
     return { env: { REDIS_URL: urlOf({ port }) }, heir, old, promote }
   })
 
-type Pair = Effect.Effect.Success<ReturnType<typeof withReplica>>
+type Pair = Effect.Success<ReturnType<typeof withReplica>>
 
 /**
  * Runs a switchover, and asserts that the channel of each process follows it. Without a cache each read is a query, so
@@ -35,7 +35,7 @@ const switchOver = ({ cache, history, processes, serve, untilCached }: Scene<Pai
     yield* steps
     yield* untilReply(cache.heir, ["info", "clients"], new RegExp(`tracking_clients:${processes.length}\\b`))
     yield* untilReply(cache.old, ["info", "clients"], /tracking_clients:0/)
-    yield* Effect.zipRight(serve, untilCached)
+    yield* Effect.andThen(serve, untilCached)
     expect((yield* loads) - loadsBefore, "the loads").toBeLessThanOrEqual(history.reads.length - readsBefore)
   })
 

@@ -65,4 +65,4 @@ export const start = Effect.gen(function* () {
   }
 })
 
-export type Database = Effect.Effect.Success<typeof start>
+export type Database = Effect.Success<typeof start>

@@ -73,7 +73,7 @@ export const start = (processes: ReadonlyArray<Process<Route>>, url: () => strin
       Effect.suspend(() => Effect.forEach(processes, request, { concurrency: "unbounded" }))
     const repeat = (millis: number, step: (turn: number) => Effect.Effect<unknown>) =>
       Effect.gen(function* () {
-        for (let turn = 0; isRunning; turn++) yield* Effect.zipRight(step(turn), Effect.sleep(millis))
+        for (let turn = 0; isRunning; turn++) yield* Effect.andThen(step(turn), Effect.sleep(millis))
       })
     const reader = (at: number, keys: ReadonlyArray<number>) =>
       repeat(20, (turn) => (isReading ? read(processes[at]!, keys[turn % keys.length]!) : Effect.void))
@@ -110,7 +110,7 @@ export const start = (processes: ReadonlyArray<Process<Route>>, url: () => strin
     const untilShared = Effect.forEach([0, 1], (at) => {
       const attempt = Effect.gen(function* () {
         const [loader, user] = [processes[at]!, processes[1 - at]!]
-        yield* Effect.zipRight(write(undefined, sharedKey), read(loader, sharedKey))
+        yield* Effect.andThen(write(undefined, sharedKey), read(loader, sharedKey))
         const sharedHits = user.get("sharedHitsOf", sharedKey)
         const [before, , after] = yield* Effect.all([sharedHits, read(user, sharedKey), sharedHits])
         return after > before
@@ -152,4 +152,4 @@ export const start = (processes: ReadonlyArray<Process<Route>>, url: () => strin
     return { change, counts, failures, rewind, serve, stop, sweep, untilCached, untilShared, untilWritable }
   })
 
-export type Traffic = Effect.Effect.Success<ReturnType<typeof start>>
+export type Traffic = Effect.Success<ReturnType<typeof start>>

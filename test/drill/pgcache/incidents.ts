@@ -49,10 +49,10 @@ const failover: Incident = {
     Effect.gen(function* () {
       const standby = yield* Postgres.replicaOf(database.primary())
       yield* database.refuseStandbys
-      yield* Effect.zipRight(serve, untilCached)
+      yield* Effect.andThen(serve, untilCached)
       const [{ last }] = yield* database.query("select txid_current()::int as last")
       const takeOver = Effect.gen(function* () {
-        yield* Effect.zipRight(database.exclude, database.end("SIGKILL"))
+        yield* Effect.andThen(database.exclude, database.end("SIGKILL"))
         yield* queryAt(standby.url, "select pg_promote()")
         database.use(standby)
         // The ids catch up with the old server's, so that a comparison of snapshots would notice nothing.
@@ -70,13 +70,13 @@ const restore: Incident = {
     Effect.gen(function* () {
       const [{ url }, dump] = [database.primary(), join(yield* folder, "dump")]
       yield* Postgres.client("pg_dump", "--format=custom", "--file", dump, url)
-      yield* Effect.zipRight(serve, untilCached)
+      yield* Effect.andThen(serve, untilCached)
       // The restore may lose a deadlock against a writer.
       const restored = Effect.exit(
         Postgres.client("pg_restore", "--clean", "--single-transaction", "--dbname", url, dump)
       )
       yield* rewind(
-        Effect.zipRight(
+        Effect.andThen(
           poll(restored, ({ _tag }) => _tag === "Success"),
           database.versions
         )
@@ -162,7 +162,7 @@ export const ofServers: Readonly<Record<string, Row>> = {
         start
       } = yield* nodes(cwd, command)
       // A node writes a snapshot when it stops.
-      const save = Effect.zipRight(end(port, "SIGTERM"), start(port))
+      const save = Effect.andThen(end(port, "SIGTERM"), start(port))
       return awayAndBack({ NODES_FILE: join(cwd, "gdb.conf") }, save, end(port, "SIGKILL"), start(port))
     }),
   "Redis restarts from a snapshot": () =>

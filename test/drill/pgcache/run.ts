@@ -44,23 +44,23 @@ const drill = ({ mayFail = false, run, servers, timeout }: Incident, built: stri
     const start = Effect.suspend(() => {
       const name = `process ${++started}`
       const print = (text: string) => log(`${name}: ${text}`)
-      return Scope.extend(Process.start<Route>({ name, file: join(built, "service.js"), cwd, env, print, fail }), scope)
+      return Scope.provide(Process.start<Route>({ name, file: join(built, "service.js"), cwd, env, print, fail }), scope)
     })
     const steps = Effect.gen(function* () {
       const processes = [...(yield* Effect.all([start, start], { concurrency: 2 }))]
       const traffic = yield* Traffic.start(processes, () => database.primary().url)
       const deploy = Effect.flatMap(start, (next) => processes.splice(1, 1, next)[0]!.stop)
-      const untilWell = Effect.zipRight(traffic.untilCached, servers === undefined ? Effect.void : traffic.untilShared)
+      const untilWell = Effect.andThen(traffic.untilCached, servers === undefined ? Effect.void : traffic.untilShared)
 
       yield* untilWell
       log("the incident begins")
       const began = performance.now()
       yield* run({ ...traffic, database, deploy })
       log("the incident is over")
-      yield* Effect.zipRight(traffic.untilWritable, untilWell)
+      yield* Effect.andThen(traffic.untilWritable, untilWell)
       log("the service has recovered")
       const recovered = performance.now()
-      yield* Effect.zipRight(traffic.serve, traffic.untilCached)
+      yield* Effect.andThen(traffic.serve, traffic.untilCached)
 
       const { reads, writes, wrongReads } = yield* traffic.stop
       expect(wrongReads.slice(0, 8), "old reads").toEqual([])

@@ -4,9 +4,9 @@
  */
 import { randomUUID } from "node:crypto"
 import { inspect } from "node:util"
-import { SqlClient } from "@effect/sql"
-import { PgClient } from "@effect/sql-pg"
+import { SqlClient } from "effect/sql"
 import { Duration, Effect, Layer, ManagedRuntime, Redacted, Schema } from "effect"
+import { PgClient } from "@effect/sql-pg"
 import { GhostDBLive } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Redis from "effect-ghostdb/Redis"

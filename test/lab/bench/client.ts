@@ -6,7 +6,7 @@ import { type Contender, contenders } from "./contenders.js"
 import { keys, Load, type Sample, textOf } from "./load.js"
 import { type Contestant, measure, warmUp } from "./meter.js"
 
-const load = Schema.decodeUnknownSync(Schema.parseJson(Load))(process.argv[2])
+const load = Schema.decodeUnknownSync(Schema.fromJsonString(Load))(process.argv[2])
 const known: Readonly<Record<string, Contender>> = contenders
 const contender = known[load.contender]
 if (contender === undefined) throw new Error(`no contender ${load.contender}`)

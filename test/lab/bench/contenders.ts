@@ -1,7 +1,8 @@
 /** The clients that the scenarios compare, by name. */
 
 import * as Http from "node:http"
-import { NodeHttpClient, Undici } from "@effect/platform-node"
+import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
+import * as Undici from "@effect/platform-node/Undici"
 import { Effect, Layer, ManagedRuntime, Option } from "effect"
 import { Client, FetchTransport, GhostDB, type Json, SocketTransport } from "effect-ghostdb"
 import { layer as overHttpClient } from "effect-ghostdb/HttpClientTransport"
@@ -162,7 +163,7 @@ const many = async (load: Load): Promise<Contestant> => {
 
 /** The same service on Redis. */
 const onRedis = ({ peerPort }: Load): Layer.Layer<GhostDB> =>
-  Layer.unwrapEffect(
+  Layer.unwrap(
     Effect.map(
       Effect.promise(() => import("effect-ghostdb/Redis")),
       ({ layer }) =>

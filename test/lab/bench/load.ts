@@ -4,7 +4,7 @@ import * as Schema from "effect/Schema"
 /** The load on one contender. */
 export const Load = Schema.Struct({
   contender: Schema.String,
-  command: Schema.Literal("get", "put"),
+  command: Schema.Literals(["get", "put"]),
   /** Keys per operation: if more than one, the operation is a command on many keys. */
   batch: Schema.Number,
   /** The size of the value, which is a string of ASCII letters. */

@@ -40,7 +40,7 @@ export const measure = (directory: string, rounds: number): Effect.Effect<Readon
         const { cpu, port } = yield* start
         const client = yield* script(scriptIn(directory, "records"), [kind, String(port)])
         const run = (task: RecordsTask) =>
-          Effect.flatMap(client.ask(task), (answer) => Effect.orDie(Schema.decodeUnknown(Schema.Number)(answer)))
+          Effect.flatMap(client.ask(task), (answer) => Effect.orDie(Schema.decodeUnknownEffect(Schema.Number)(answer)))
         const turn = Effect.forEach(costs, (task) =>
           Effect.map(Effect.all([cpu, run(task), cpu]), ([before, count, after]) => (after - before) / count)
         )

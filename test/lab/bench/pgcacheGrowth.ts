@@ -43,7 +43,7 @@ const prepare = Effect.fnUntraced(function* (url: string, entries: number, notes
   return {
     "a hit with its confirmation": timed(hit),
     "100 hits with one": timed(PgCache.together(Effect.all(Array.from({ length: 100 }, () => hit)))),
-    "a miss after a write": Effect.zipRight(run("update items set id = 0 where id = 0"), timed(itemOf(0)))
+    "a miss after a write": Effect.andThen(run("update items set id = 0 where id = 0"), timed(itemOf(0)))
   }
 })
 

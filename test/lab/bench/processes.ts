@@ -19,7 +19,7 @@ const started = (command: string, args: ReadonlyArray<string>, options: { readon
       })
     ),
     (child) =>
-      Effect.async<void>((resume) => {
+      Effect.callback<void>((resume) => {
         if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return resume(Effect.void)
         child.once("exit", () => resume(Effect.void))
         child.kill()
@@ -28,7 +28,7 @@ const started = (command: string, args: ReadonlyArray<string>, options: { readon
 
 /** Fails when the process ends or cannot be started. */
 const ended = (child: ChildProcess, name: string) =>
-  Effect.async<never, ProcessError>((resume) => {
+  Effect.callback<never, ProcessError>((resume) => {
     const fail = (why: string) => resume(new ProcessError({ message: `${name}: ${why}` }))
     const onError = (error: Error) => fail(error.message)
     const onExit = (code: number | null, signal: string | null) => fail(`has ended with ${code ?? signal}`)
@@ -56,19 +56,16 @@ export const script = (
   Effect.gen(function* () {
     const child = yield* started(runtime, [...nodeArgs, path, ...args], { ipc: true })
     const messages = yield* Queue.unbounded<unknown>()
-    child.on("message", (message) => messages.unsafeOffer(message))
+    child.on("message", (message) => Queue.offerUnsafe(messages, message))
     const name = [path, ...args].join(" ")
     const receive = Queue.take(messages).pipe(
       Effect.raceFirst(ended(child, name)),
-      Effect.timeoutFail({
-        duration: patience,
-        onTimeout: () => new ProcessError({ message: `${name}: no answer` })
-      })
+      Effect.timeoutOrElse({ duration: patience, orElse: () => Effect.fail(new ProcessError({ message: `${name}: no answer` })) })
     )
     return {
       receive,
       ask: (message) =>
-        Effect.zipRight(
+        Effect.andThen(
           Effect.sync(() => child.send(message)),
           receive
         )
@@ -76,7 +73,7 @@ export const script = (
   })
 
 const accepts = (port: number) =>
-  Effect.async<void, ProcessError>((resume) => {
+  Effect.callback<void, ProcessError>((resume) => {
     const socket = connect(port, "127.0.0.1")
     socket.once("connect", () => {
       socket.destroy()
@@ -87,7 +84,7 @@ const accepts = (port: number) =>
 
 /** The version that a program reports, or none if it is not installed. */
 export const version = (command: string, flag: string): Effect.Effect<Option.Option<string>> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const child = spawn(command, [flag])
     let text = ""
     const read = (chunk: Buffer) => {

@@ -71,7 +71,7 @@ switch (kind) {
   case "standalone":
     await nodes[kind].pipe(
       Effect.tap((port) => Effect.sync(() => process.send?.([port]))),
-      Effect.zipRight(Effect.never),
+      Effect.andThen(Effect.never),
       Effect.scoped,
       Effect.runPromise
     )

@@ -34,12 +34,12 @@ export const one = (
 ): Effect.Effect<Server, ProcessError, Scope.Scope> =>
   Effect.gen(function* () {
     const server = yield* script(path, [kind, String(bytes)])
-    const [port] = Schema.decodeUnknownSync(Schema.Tuple(Schema.Number))(yield* server.receive)
+    const [port] = Schema.decodeUnknownSync(Schema.Tuple([Schema.Number]))(yield* server.receive)
     return {
       port,
       node: `127.0.0.1:${port}`,
       cpu: Effect.flatMap(server.ask("cpu"), (answer) =>
-        Effect.map(Effect.orDie(Schema.decodeUnknown(Cpu)(answer)), ({ system, user }) => user + system)
+        Effect.map(Effect.orDie(Schema.decodeUnknownEffect(Cpu)(answer)), ({ system, user }) => user + system)
       )
     }
   })

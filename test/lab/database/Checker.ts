@@ -1,8 +1,8 @@
 /** Sets up the tables and a cache, starts the workers, and collects what they report. */
 import { fork } from "node:child_process"
-import { SqlClient } from "@effect/sql"
-import { PgClient } from "@effect/sql-pg"
+import { SqlClient } from "effect/sql"
 import { Context, Effect, Layer, Redacted, Schema } from "effect"
+import { PgClient } from "@effect/sql-pg"
 import { GhostDB, NodeServer } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as RedisServers from "../../redis/servers.js"
@@ -113,7 +113,7 @@ export const start = (settings: Settings) =>
     const direct = yield* caches[settings.cache]
     const { cache, cutCache } = mode.failOpen
       ? yield* Gates.before(direct)
-      : { cache: direct, cutCache: () => Effect.dieMessage("the mode has no gates") }
+      : { cache: direct, cutCache: () => Effect.die(new Error("the mode has no gates")) }
 
     const events: Array<Event> = []
     let hits = 0
@@ -148,7 +148,7 @@ export const start = (settings: Settings) =>
           Effect.sync(() => fork(file, [JSON.stringify(assignment)])),
           (child) => Effect.sync(() => child.kill("SIGKILL"))
         )
-        yield* Effect.async<void>((resume) => {
+        yield* Effect.callback<void>((resume) => {
           child.on("message", (some: ReadonlyArray<Event>) => some.forEach(note))
           child.once("message", () => resume(Effect.void))
           child.once("exit", (code) => {
@@ -159,7 +159,7 @@ export const start = (settings: Settings) =>
       })
     const inBackground = <R>(work: Effect.Effect<unknown, unknown, R>) =>
       Effect.forkScoped(
-        Effect.catchAll(work, (error) =>
+        Effect.catch(work, (error) =>
           Effect.sync(() => {
             failure = error
           })

@@ -1,7 +1,7 @@
 /** The code of a service that keeps its rows in PostgreSQL and reads them through a store. */
-import { SqlClient } from "@effect/sql"
-import { drizzle } from "drizzle-orm/node-postgres"
+import { SqlClient } from "effect/sql"
 import { Effect, Schema } from "effect"
+import { drizzle } from "drizzle-orm/node-postgres"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type pg from "pg"
@@ -104,4 +104,4 @@ export const make = (
     return { sql, orm: drizzle(pool), templates, store, below, pause, select, update, load, byId, save, expect }
   })
 
-export type Repository = Effect.Effect.Success<ReturnType<typeof make>>
+export type Repository = Effect.Success<ReturnType<typeof make>>

@@ -9,7 +9,7 @@
  */
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
 import { Array as Arr, Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -88,7 +88,7 @@ Effect.gen(function* () {
 
   const updateAll = "update users set name = name || 'x'"
   const updateInSlices = Effect.forEach(Arr.range(0, outage - 1), (slice) =>
-    Effect.zipRight(Effect.sleep(900), run(`${updateAll} where id % ${outage} = ${slice}`))
+    Effect.andThen(Effect.sleep(900), run(`${updateAll} where id % ${outage} = ${slice}`))
   )
   const ofOneDay = `insert into ghostdb.ghostdb_outbox (rule, data, noted)
     select 'users', jsonb_build_object('id', (n % ${rows} + 1)::text), now() - interval '1 day' * (1 - n / ${backlog}.0)

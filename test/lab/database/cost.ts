@@ -12,7 +12,7 @@
 import { readFileSync } from "node:fs"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
 import { Array as Arr, Effect, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -91,7 +91,7 @@ const statements = Effect.gen(function* () {
         yield* run(`truncate ${table}`, `insert into ${table} (id) select generate_series(1, ${Math.max(rows, 5000)})`)
       }
       const times = yield* Effect.forEach(rounds, () =>
-        Effect.zipRight(
+        Effect.andThen(
           run(`truncate ${notes}`, `vacuum full ${Object.keys(tables)}`),
           Effect.replicateEffect(
             Effect.forEach(Object.keys(tables), (table) => cpuOf(statementsOf(table))),
@@ -168,7 +168,7 @@ const pgbench = Effect.gen(function* () {
     Postgres.client("pgbench", "--builtin=simple-update", "--client=16", `--time=${values.seconds}`, server.url),
     (output) => Number(/tps = ([\d.]+)/.exec(output)?.[1])
   )
-  const drainedRate = Effect.scoped(Effect.zipRight(Layer.build(Outbox.layer([rule])), Effect.tap(rate, drained)))
+  const drainedRate = Effect.scoped(Effect.andThen(Layer.build(Outbox.layer([rule])), Effect.tap(rate, drained)))
   const round = Effect.gen(function* () {
     const plain = yield* rate
     yield* run(Outbox.migration([rule]))

@@ -1,7 +1,7 @@
 /** The workloads. Readers are the same in all of them; a mode says what the writers do, and what happens meanwhile. */
-import type { SqlClient } from "@effect/sql"
-import { sql as ormSql } from "drizzle-orm"
+import type { SqlClient } from "effect/sql"
 import { Effect, Option, type Scope } from "effect"
+import { sql as ormSql } from "drizzle-orm"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type { Assignment, Event, Row } from "./events.js"
@@ -72,7 +72,7 @@ const rolledBack = <A, E>({ pause, sql }: Repository, body: Effect.Effect<A, E>)
 
 /** A transaction that goes on for a while after its write, and then reads what it has written. */
 const readingBack = <E>({ expect, pause, sql }: Repository, write: Effect.Effect<Row, E>) =>
-  sql.withTransaction(Effect.flatMap(write, (row) => Effect.zipRight(pause(8), expect(row))))
+  sql.withTransaction(Effect.flatMap(write, (row) => Effect.andThen(pause(8), expect(row))))
 
 const plain: Writer = ({ save }) => save
 
@@ -177,7 +177,7 @@ const awaited =
   (writer: Writer): Writer =>
   (repository) =>
   (id, token) =>
-    Effect.zipRight(writer(repository)(id, token), Effect.eventually(Outbox.awaitApplied))
+    Effect.andThen(writer(repository)(id, token), Effect.eventually(Outbox.awaitApplied))
 
 /**
  * Tells neither the cache nor the outbox. The transaction deletes its notes, which are the only uncommitted ones that it
@@ -197,7 +197,7 @@ export const forgetting =
     )
 
 const kills = ({ startWorker }: Scene) =>
-  Effect.forever(Effect.scoped(Effect.zipRight(startWorker({ readers: 0, writers: 10 }), Effect.sleep(500))))
+  Effect.forever(Effect.scoped(Effect.andThen(startWorker({ readers: 0, writers: 10 }), Effect.sleep(500))))
 
 /**
  * Cuts the cache off again and again. A busy machine may not recover between two outages, so every third one waits for
@@ -214,7 +214,7 @@ const deploys = ({ note, sql, startWorker }: Scene) =>
     Effect.forEach([["alias"], ["id", "alias"]] as const, (columns) =>
       Effect.gen(function* () {
         yield* sql.unsafe(Outbox.migration([tableOf(columns)]))
-        yield* Effect.scoped(Effect.zipRight(startWorker({ columns }), Effect.sleep(2000)))
+        yield* Effect.scoped(Effect.andThen(startWorker({ columns }), Effect.sleep(2000)))
         yield* sql.unsafe(Outbox.migration([tableOf(["id"])]))
         note({ kind: "deploy" })
       })

@@ -1,8 +1,8 @@
 /** One process of the service. It reads and writes rows at random, and reports what it sees to the checker. */
 import { randomUUID } from "node:crypto"
-import { SqlClient } from "@effect/sql"
-import { PgClient } from "@effect/sql-pg"
+import { SqlClient } from "effect/sql"
 import { Cause, Context, Effect, Layer, Logger, Redacted, Schedule, Stream } from "effect"
+import { PgClient } from "@effect/sql-pg"
 import { Client, GhostDB, SocketTransport, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -47,7 +47,7 @@ const timeouts = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const
 // Clients that fail open give up soon, so that they drop their writes in an outage. They use no fallback nodes: when the
 // gates open one after another, those would make the exception that the guide lists for a partition.
 const onRedis = mode.failOpen ? ({ failOpen: true, deadline: "300 millis" } as const) : {}
-const onNodes = mode.failOpen ? ({ failOpen: true, retry: Schedule.stop, failover: "none" } as const) : {}
+const onNodes = mode.failOpen ? ({ failOpen: true, retry: Schedule.recurs(0), failover: "none" } as const) : {}
 const cache =
   "redis" in assignment.cache
     ? Redis.layer({ url: assignment.cache.redis, ...timeouts, ...onRedis })
@@ -89,8 +89,8 @@ const work = Effect.gen(function* () {
   })
   const repeated = (step: Effect.Effect<unknown, unknown, GhostDB>, longestPause: number) =>
     step.pipe(
-      Effect.catchAllCause((cause) => note({ kind: "trouble", what: reasonOf(Cause.squash(cause)) })),
-      Effect.zipRight(repository.pause(longestPause * assignment.pace)),
+      Effect.catchCause((cause) => note({ kind: "trouble", what: reasonOf(Cause.squash(cause)) })),
+      Effect.andThen(repository.pause(longestPause * assignment.pace)),
       Effect.forever,
       Effect.forkScoped
     )
@@ -105,6 +105,6 @@ const work = Effect.gen(function* () {
 process.on("disconnect", () => process.exit(0))
 await work.pipe(
   Effect.scoped,
-  Effect.provide(Layer.provideMerge(Layer.merge(database, cache), Logger.replace(Logger.defaultLogger, logger))),
+  Effect.provide(Layer.provideMerge(Layer.merge(database, cache), Logger.layer([logger]))),
   Effect.runPromise
 )

@@ -63,13 +63,10 @@ const make = ({ against, patience = 60 }: Options) =>
     }
   })
 
-class Laboratory extends Context.Tag("test/lab/differential/Laboratory")<
-  Laboratory,
-  (seed: number) => Promise<Verdict>
->() {}
+class Laboratory extends Context.Service<Laboratory, (seed: number) => Promise<Verdict>>()("test/lab/differential/Laboratory") {}
 
 /** The servers, and the worker with the package under test. */
-export const layer = (options: Options = {}) => Layer.scoped(Laboratory, make(options))
+export const layer = (options: Options = {}) => Layer.effect(Laboratory, make(options))
 
 /** Tries a seed. */
 export const attempt = (seed: number) => Effect.flatMap(Laboratory, (attempt) => Effect.promise(() => attempt(seed)))

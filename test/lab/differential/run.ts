@@ -164,7 +164,7 @@ export const run = async (
     const runtime = ManagedRuntime.make(
       application.layer.pipe(
         Layer.provideMerge(cache),
-        Layer.provideMerge(Logger.replace(Logger.defaultLogger, logger))
+        Layer.provideMerge(Logger.layer([logger]))
       )
     )
     try {

@@ -59,7 +59,7 @@ const fill = (masters: () => ReadonlyArray<Server>, all: () => ReadonlyArray<Ser
         yield* Effect.ignore(Effect.tryPromise(() => client.set(`filler:${i}`, filler)))
       yield* Effect.sleep("10 millis")
     }
-    if ((yield* fieldOf(masters()[0]!, "evicted_keys")) === "0") return yield* Effect.dieMessage("nothing was evicted")
+    if ((yield* fieldOf(masters()[0]!, "evicted_keys")) === "0") return yield* Effect.die(new Error("nothing was evicted"))
   }),
   heal: Effect.suspend(() => Effect.forEach(all(), (server) => call(server, "config", "SET", "maxmemory", 0)))
 })
@@ -87,7 +87,7 @@ export const underSentinel: Effect.Effect<Troubled, unknown, Scope.Scope> = Effe
     master = replicas.find((replica) => replica.port === port)!
     replicas = [...replicas.filter((replica) => replica !== master), former]
   })
-  const failOver = Effect.zipRight(
+  const failOver = Effect.andThen(
     poll(Effect.isSuccess(Effect.tryPromise(() => sentinels[0]!.client.call("sentinel", "failover", "main"))), Boolean),
     replaced
   )
@@ -96,7 +96,7 @@ export const underSentinel: Effect.Effect<Troubled, unknown, Scope.Scope> = Effe
     replicas = replicas.map((replica) => (replica.port === port ? again : replica))
   })
   const restart = (server: Server) =>
-    Effect.zipRight(kill(server, "SIGTERM"), Effect.delay(startAsReplica(server), 1000))
+    Effect.andThen(kill(server, "SIGTERM"), Effect.delay(startAsReplica(server), 1000))
   const demoted = Effect.suspend(() => hasRole(former, "slave"))
 
   const rolling = Effect.gen(function* () {
@@ -109,18 +109,18 @@ export const underSentinel: Effect.Effect<Troubled, unknown, Scope.Scope> = Effe
     yield* restart(former)
   })
   const episodes: ReadonlyArray<Episode> = [
-    { name: "planned", losesWrites: true, run: failOver, heal: Effect.zipRight(demoted, settled) },
+    { name: "planned", losesWrites: true, run: failOver, heal: Effect.andThen(demoted, settled) },
     {
       name: "kill",
       losesWrites: true,
-      run: Effect.suspend(() => Effect.zipRight(kill(master), replaced)),
-      heal: Effect.suspend(() => Effect.zipRight(startAsReplica(former), settled))
+      run: Effect.suspend(() => Effect.andThen(kill(master), replaced)),
+      heal: Effect.suspend(() => Effect.andThen(startAsReplica(former), settled))
     },
     {
       name: "freeze",
       losesWrites: true,
       run: Effect.suspend(() => freeze(master, replaced)),
-      heal: Effect.zipRight(demoted, settled)
+      heal: Effect.andThen(demoted, settled)
     },
     { name: "rolling", losesWrites: true, run: rolling, heal: settled },
     fill(
@@ -161,14 +161,14 @@ export const threeShards = Effect.fnUntraced(function* (
   const promote = Effect.fnUntraced(function* (shard: Shard) {
     const { replica } = shard
     const ask = Effect.ignore(Effect.tryPromise(() => replica.client.cluster("FAILOVER")))
-    yield* Effect.raceFirst(replaced(shard), Effect.forever(Effect.zipRight(ask, Effect.sleep("6 seconds"))))
+    yield* Effect.raceFirst(replaced(shard), Effect.forever(Effect.andThen(ask, Effect.sleep("6 seconds"))))
   })
   const startReplica = Effect.fnUntraced(function* (shard: Shard) {
     shard.replica = yield* Servers.restart(shard.replica)
     yield* inSync(shard.replica)
   })
   const restartReplica = (shard: Shard) =>
-    Effect.suspend(() => Effect.zipRight(kill(shard.replica, "SIGTERM"), Effect.delay(startReplica(shard), 1000)))
+    Effect.suspend(() => Effect.andThen(kill(shard.replica, "SIGTERM"), Effect.delay(startReplica(shard), 1000)))
 
   const rolling = Effect.forEach(shards, (shard) =>
     Effect.all([restartReplica(shard), Effect.delay(promote(shard), 2500), Effect.delay(restartReplica(shard), 1000)])
@@ -211,7 +211,7 @@ export const threeShards = Effect.fnUntraced(function* (
     const keys = (yield* call(from.master, "keys", "*")) as ReadonlyArray<string>
     const slots = yield* Effect.forEach(keys, (key) => Effect.map(call(from.master, "cluster", "KEYSLOT", key), Number))
     const some = [...new Set(slots)].slice(0, 20)
-    if (some.length === 0) return yield* Effect.dieMessage("the shard has no keys")
+    if (some.length === 0) return yield* Effect.die(new Error("the shard has no keys"))
     yield* move(from.master, added, some)
     yield* Effect.delay(move(added, to.master, some), "6 seconds")
     const id = yield* Effect.delay(idOf(added), "2 seconds")
@@ -230,7 +230,7 @@ export const threeShards = Effect.fnUntraced(function* (
     {
       name: "kill",
       losesWrites: true,
-      run: Effect.suspend(() => Effect.zipRight(kill(first.master), replaced(first))),
+      run: Effect.suspend(() => Effect.andThen(kill(first.master), replaced(first))),
       heal: startReplica(first)
     },
     {

@@ -231,7 +231,7 @@ const run = (start: (typeof places)[string][1]) =>
         })
         const [code] = yield* Effect.promise(() => once(child, "exit"))
         all.delete(child)
-        if (code !== 0) return yield* Effect.dieMessage(`a process has ended with ${code}`)
+        if (code !== 0) return yield* Effect.die(new Error(`a process has ended with ${code}`))
       })
     const lives = Effect.forEach(
       Array.from({ length: processes }, (_, me) => me),
@@ -252,7 +252,7 @@ const run = (start: (typeof places)[string][1]) =>
     const print = Effect.suspend(() => Console.log(`${mode}: ${verdict.summary(counts.loads)}; ${faults} faults`))
     yield* Effect.forkScoped(Effect.forever(Effect.delay(print, "5 minutes")))
     // What was written a while ago is known by now.
-    const judging = yield* Effect.fork(
+    const judging = yield* Effect.forkChild(
       Effect.forever(
         Effect.delay(
           Effect.sync(() => verdict.add(judge.old(Number(process.hrtime.bigint() / 1_000_000n) - 10_000))),

@@ -1,5 +1,5 @@
 /** Other programs on the same nodes. They run in the checker's own process, and none of them changes a judged key. */
-import { Effect, Layer, Logger, LogLevel, Option, Schedule } from "effect"
+import { Effect, Layer, Option, Schedule, References } from "effect"
 import { Client, GhostDB, SocketTransport, Transport } from "effect-ghostdb"
 import type { Random } from "../simulation/Random.js"
 
@@ -50,7 +50,7 @@ export const hiccup = (nodes: ReadonlyArray<string>, random: Random): Effect.Eff
   }).pipe(
     Effect.scoped,
     Effect.provide(clientOf(nodes, Layer.provide(Layer.effect(Transport.Transport, shaky), SocketTransport.layer))),
-    Logger.withMinimumLogLevel(LogLevel.Error),
+    Effect.provideService(References.MinimumLogLevel, "Error"),
     Effect.orDie
   )
 }
@@ -61,5 +61,5 @@ export const flood = (nodes: ReadonlyArray<string>, count: number): Effect.Effec
     const start = crypto.randomUUID()
     const names = Array.from({ length: count }, (_, at) => `${start}:${at}`)
     const entries = names.map((name) => [name, 1] as const)
-    return Effect.zipRight(GhostDB.putMany(entries, { ttl: 2 }), GhostDB.expireTags(names.slice(0, count / 10)))
+    return Effect.andThen(GhostDB.putMany(entries, { ttl: 2 }), GhostDB.expireTags(names.slice(0, count / 10)))
   }).pipe(Effect.provide(clientOf(nodes)), Effect.ignore)

@@ -51,9 +51,9 @@ export const inTurn =
     return Effect.suspend(() => {
       const port = ports[turn++ % ports.length]!
       return end(port, signal).pipe(
-        Effect.zipRight(Effect.sleep(random.between(500, 2500))),
-        Effect.zipRight(start(port)),
-        Effect.zipRight(Effect.sleep(random.between(1000, 4000)))
+        Effect.andThen(Effect.sleep(random.between(500, 2500))),
+        Effect.andThen(start(port)),
+        Effect.andThen(Effect.sleep(random.between(1000, 4000)))
       )
     })
   }
@@ -96,7 +96,7 @@ const startNodes = Effect.fnUntraced(function* (folder: string, options: Readonl
   writeFileSync(file, three.addresses.map((address) => `${address}\n`).join(""))
   const freeze = (port: number, millis: number) => {
     const send = (signal: "SIGSTOP" | "SIGCONT") => Effect.sync(() => childOf(port).kill(signal))
-    return Effect.ensuring(Effect.zipRight(send("SIGSTOP"), Effect.sleep(millis)), send("SIGCONT"))
+    return Effect.ensuring(Effect.andThen(send("SIGSTOP"), Effect.sleep(millis)), send("SIGCONT"))
   }
   return { ...three, cache: { nodes: file }, freeze }
 })

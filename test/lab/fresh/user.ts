@@ -1,6 +1,6 @@
 /** A process that reads and changes values through the cache, and tells what it has seen. Its argument is a {@link Work}. */
 import { request } from "node:http"
-import { Effect, Layer, Logger, LogLevel, Option, Predicate, Schedule } from "effect"
+import { Effect, Layer, Logger, Option, Predicate, Schedule, References } from "effect"
 import * as Package from "effect-ghostdb"
 import { Client, Gateway, GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
@@ -68,13 +68,13 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
     const gateway = Effect.map(Gateway.make(), ({ address }) =>
       Client.layer({ nodes: [address] }).pipe(Layer.provide(SocketTransport.layer))
     )
-    return Layer.unwrapScoped(gateway).pipe(Layer.provide(redis))
+    return Layer.unwrap(gateway).pipe(Layer.provide(redis))
   }
   if (cache.isNear !== true) return redis
   const near = Effect.map(Redis.invalidations(cache.redis), (invalidations) =>
     NearCache.layer({ capacity: 1000, ttl: "10 minutes", invalidations })
   )
-  return Layer.provide(Layer.unwrapScoped(near), redis)
+  return Layer.provide(Layer.unwrap(near), redis)
 }
 
 const work: Work = JSON.parse(process.argv[2] ?? "")
@@ -84,7 +84,7 @@ const random = Random.make(seed, `user ${me}`)
 const changes = Random.make(seed, `changes ${me}`)
 
 const ask = (key: number, method: "GET" | "POST") =>
-  Effect.async<number, Error>((resume) => {
+  Effect.callback<number, Error>((resume) => {
     request(`${source}/${key}`, { method }, (reply) => reply.on("data", (text) => resume(Effect.succeed(Number(text)))))
       .on("error", (error) => resume(Effect.fail(error)))
       .end()
@@ -130,7 +130,7 @@ const alarmLogger = Logger.make(({ message }) => {
 
 /** Sends what was seen since the last time. */
 const tell = Effect.flatMap(Effect.all([nearSinceLast, auditedSinceLast]), ([near, audited]) =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     process.send?.({ ...history, ...near, audited } satisfies Report, () => resume(Effect.void))
     history = nothing()
   })
@@ -198,8 +198,8 @@ const writing = Effect.gen(function* () {
       return
     }
     const [way, write] = changes.pick(Object.entries(familyOf(key).writes))
-    const written = yield* Effect.either(Effect.tapError(perhapsAsJob(write(key, version), 0.2), note))
-    const seen = written._tag === "Right" ? history.writes : history.failed
+    const written = yield* Effect.result(Effect.tapError(perhapsAsJob(write(key, version), 0.2), note))
+    const seen = written._tag === "Success" ? history.writes : history.failed
     seen.push([key, version, way, now(), `process ${me}`])
   }
   if (audit !== undefined && changes.chance(0.2)) rest(key)
@@ -217,13 +217,13 @@ const connected =
     ? Effect.void
     : Effect.repeat(Effect.delay(GhostDB.ping, "100 millis"), { until: (servers) => servers.length > 0, times: 100 })
 
-await Effect.zipRight(connected, program).pipe(
-  Effect.zipRight(tell),
+await Effect.andThen(connected, program).pipe(
+  Effect.andThen(tell),
   Effect.provide(layerOf(work.cache)),
   (all) =>
     audit === undefined
-      ? all.pipe(Logger.withMinimumLogLevel(LogLevel.Error))
-      : Effect.provide(all, Logger.replace(Logger.defaultLogger, alarmLogger)),
+      ? all.pipe(Effect.provideService(References.MinimumLogLevel, "Error"))
+      : Effect.provide(all, Logger.layer([alarmLogger])),
   Effect.runPromise
 )
 process.disconnect?.()

@@ -2,7 +2,8 @@
  * Every way to read a value through the cache, and every way to change it. Values are versions of a source: whoever changes one does so
  * in the source first, and then in the cache.
  */
-import { Effect, Option, Request, RequestResolver, Schema } from "effect"
+import * as Requests from "../../support/Requests.js"
+import { Effect, Option, Request, Schema } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
@@ -98,22 +99,17 @@ const flagOf =
 /** What the source answers for some versions. */
 class Gone extends Schema.TaggedError<Gone>()("Gone", { version }) {}
 
-class VersionOf extends Request.TaggedClass("VersionOf")<
-  number,
-  never,
-  { readonly key: number; readonly load: Load }
-> {}
+class VersionOf extends Request.TaggedClass("VersionOf")<{ readonly key: number; readonly load: Load }, number, never> {}
 
-const source = RequestResolver.makeBatched((requests: ReadonlyArray<VersionOf>) =>
+const source = Requests.makeBatched((requests: ReadonlyArray<VersionOf>) =>
   Effect.forEach(
     requests,
-    (request) => Effect.flatMap(request.load(request.key), (found) => Request.succeed(request, found)),
+    (request) => Effect.flatMap(request.load(request.key), (found) => Requests.succeed(request, found)),
     {
       concurrency: "unbounded",
       discard: true
     }
-  )
-)
+  ))
 const resolver = Resolver.cached(source, { store: plain, key: ({ key }) => `${key}` })
 
 const keyValueStore = (key: number) => KeyValueStore.make({ prefix: `${key}` })

@@ -42,7 +42,7 @@ const call = <A>(
       const result = onEnd(exit)
       if (Exit.isSuccess(exit) || failureOf(exit) !== undefined) return scene.say(`${name} -> ${result}`)
       const error = Cause.squash(exit.cause)
-      const isInterrupted = Cause.isInterruptedOnly(exit.cause)
+      const isInterrupted = Cause.hasInterruptsOnly(exit.cause)
       const what = `${name} -> ${isInterrupted ? "interrupted" : String(error).slice(0, 300)}`
       scene.say(what)
       const mayBeInterrupted = scene.step.givesUpAfter !== undefined || scene.loading !== undefined
@@ -60,7 +60,7 @@ const call = <A>(
   })
 
 const failureOf = (exit: Exit.Exit<unknown, unknown>): Failed | undefined => {
-  const error = Exit.isFailure(exit) ? Option.getOrUndefined(Cause.failureOption(exit.cause)) : undefined
+  const error = Exit.isFailure(exit) ? Option.getOrUndefined(Cause.findErrorOption(exit.cause)) : undefined
   return error instanceof Failed ? error : undefined
 }
 
@@ -246,7 +246,7 @@ const read = (scene: Scene, action: Read): Act => {
         for (const value of values) value.declaredAt = moment()
       })
       const declare =
-        dependsOn === undefined ? Effect.void : Effect.zipRight(code.GhostDB.dependsOn([dependsOn]), declared)
+        dependsOn === undefined ? Effect.void : Effect.andThen(code.GhostDB.dependsOn([dependsOn]), declared)
       const end = (isWhole: boolean) => {
         for (const change of refresh?.changes ?? []) change.isOwed ||= isWhole && kind === "value"
         for (const value of values) {
@@ -302,8 +302,8 @@ const read = (scene: Scene, action: Read): Act => {
       read.hasExtraColumn =
         Exit.isSuccess(exit) && exit.value.some((thing) => thing.key === keys[at] && "extra" in thing)
       // A caller who is interrupted after its load may not get to storing the value.
-      if (Exit.isInterrupted(exit)) for (const value of history.values) value.isAbandoned ||= value.read === read
-      read.isInterrupted = Exit.isInterrupted(exit)
+      if (Exit.hasInterrupts(exit)) for (const value of history.values) value.isAbandoned ||= value.read === read
+      read.isInterrupted = Exit.hasInterrupts(exit)
       if (read.isInterrupted) noteDeserted(history, read)
       const own =
         Exit.isSuccess(exit) && keys.length > 1
@@ -402,7 +402,7 @@ const transaction = (scene: Scene, { actions, rollsBack, takes = 1 }: Transactio
   let failedAt: number | undefined
   const onFailure = Effect.sync(() => (failedAt = scene.moment()))
   const around = (body: Act) =>
-    Effect.zipRight(body, rollsBack ? Effect.fail("rolled back") : Effect.void).pipe(
+    Effect.andThen(body, rollsBack ? Effect.fail("rolled back") : Effect.void).pipe(
       Effect.onError(() => onFailure),
       scene.code.Transactions.around,
       Effect.ignore
@@ -417,7 +417,7 @@ const transaction = (scene: Scene, { actions, rollsBack, takes = 1 }: Transactio
       change.isInSource = !rollsBack
     }
   })
-  const body = Effect.ensuring(Effect.zipRight(run({ ...scene, postponed }, actions), Effect.sleep(takes)), commit)
+  const body = Effect.ensuring(Effect.andThen(run({ ...scene, postponed }, actions), Effect.sleep(takes)), commit)
   return call(scene, "transaction", around(body), () => {
     for (const change of postponed) change.ended = scene.moment()
     // `around` cannot tell a rollback from a commit that has got no answer.
@@ -537,7 +537,7 @@ const act = (scene: Scene, action: Exclude<Action, Fork>): Act => {
     }
     case "pause":
       // After the yield, the fiber runs among the scheduler's tasks, where no microtask comes between it and its forks.
-      return Effect.zipRight(Effect.sleep(action.takes), Effect.yieldNow())
+      return Effect.andThen(Effect.sleep(action.takes), Effect.yieldNow)
     case "flush":
       return sweep(scene, "flush", undefined, false, false, GhostDB.flush)
     case "expireTags": {
@@ -613,8 +613,8 @@ const run = (scene: Scene, actions: ReadonlyArray<Action>): Act =>
         return run({ ...scene, togetherSince: since }, rest)
       })
     if (action.do !== "fork") return Effect.flatMap(act(scene, action), next)
-    const forked = Effect.fork(runFiber({ ...scene, changes: [...scene.changes] }, action))
-    return Effect.flatMap(forked, (fiber) => Effect.zipRight(run(scene, rest), Fiber.join(fiber)))
+    const forked = Effect.forkChild(runFiber({ ...scene, changes: [...scene.changes] }, action))
+    return Effect.flatMap(forked, (fiber) => Effect.andThen(run(scene, rest), Fiber.join(fiber)))
   })
 
 /** Runs the actions of a step's caller, or of a fork. Neither is in a `NearCache.together` but its own. */

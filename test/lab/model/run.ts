@@ -100,12 +100,12 @@ class Run {
     const isAudited = Audits.checksSharedValues(program, plan)
     const stores = [0, 1, 2].map((at) => Stores.make(code, at, program, callers[0]!, isAudited))
     const audit = ([db]: ReadonlyArray<GhostDBService>) =>
-      Scope.extend(Layer.build(code.GhostDB.audited(Layer.succeed(code.GhostDB, db!))), this.audits)
+      Scope.provide(Layer.build(code.GhostDB.audited(Layer.succeed(code.GhostDB, db!))), this.audits)
     const stack = Stacks.build(program, plan, code, cache)
     const build = isAudited ? Effect.tap(stack, audit) : stack
     const scope = Effect.runSync(Scope.make())
     const built = Effect.runSync(Deferred.make<ReadonlyArray<GhostDBService>, unknown>())
-    const building = Effect.flatMap(Effect.exit(Scope.extend(build, scope)), (exit) => Deferred.done(built, exit))
+    const building = Effect.flatMap(Effect.exit(Scope.provide(build, scope)), (exit) => Deferred.done(built, exit))
     if (!plan.isPerRequest) process.after(0, phase.io, () => process.fork(building))
 
     // Each read timeout has a circuit breaker of its own. The stores are made late, since early releases lack them.
@@ -139,14 +139,14 @@ class Run {
         )
         const { givesUpAfter } = step
         if (at > 0 || givesUpAfter === undefined) return actions
-        return Effect.flatMap(Effect.fork(actions), (fiber) =>
-          Effect.zipRight(Effect.sleep(givesUpAfter), Effect.asVoid(Fiber.interrupt(fiber)))
+        return Effect.flatMap(Effect.forkChild(actions), (fiber) =>
+          Effect.andThen(Effect.sleep(givesUpAfter), Effect.asVoid(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))
         )
       }
       const awaitIdle = plan.isPerRequest ? code.GhostDB.awaitIdle : Effect.void
       const callerNumbers = [...Array(step.callers ?? 1).keys()]
-      const traversal = Effect.forEach(callerNumbers, one, step.isBatched ? { ...atOnce, batching: true } : atOnce)
-      return traversal.pipe(Effect.zipRight(awaitIdle), Effect.provideService(code.GhostDB, all[0]!))
+      const traversal = Effect.forEach(callerNumbers, one, step.isBatched ? { ...atOnce, concurrency: "unbounded" } : atOnce)
+      return traversal.pipe(Effect.andThen(awaitIdle), Effect.provideService(code.GhostDB, all[0]!))
     }
 
     for (const step of program.steps) {

@@ -1,28 +1,29 @@
 /** Runs the reads of several loads in the body of one resolver, which has `Resolver.forCallers`. */
-import { Effect, Request, RequestResolver } from "effect"
+import * as Requests from "../../support/Requests.js"
+import { Effect, Request, Latch } from "effect"
 import type { Caller } from "./History.js"
 import type { Read } from "./Program.js"
 import type { Act, Scene } from "./Scene.js"
 import type { Code } from "./Servers.js"
 
-class Run extends Request.TaggedClass("Run")<void, never, { readonly act: Effect.Effect<void> }> {}
+class Run extends Request.TaggedClass("Run")<{ readonly act: Effect.Effect<void> }, void, never> {}
 
 /** A load waits so many milliseconds for others, so that their requests meet in a batch. */
 const gatheringTime = 5
 
 const runAll = (batch: ReadonlyArray<Run>) =>
-  Effect.forEach(batch, (run) => Effect.zipRight(run.act, Request.succeed(run, undefined)), {
+  Effect.forEach(batch, (run) => Effect.andThen(run.act, Requests.succeed(run, undefined)), {
     concurrency: "unbounded",
     discard: true
   })
 
 const make = ({ GhostDB, Resolver }: Code) => {
-  const resolver = Resolver.forCallers(RequestResolver.makeBatched(runAll))
-  const gathered = Effect.unsafeMakeLatch()
+  const resolver = Resolver.forCallers(Requests.makeBatched(runAll))
+  const gathered = Latch.makeUnsafe()
   return (act: Act): Act =>
     Effect.gen(function* () {
       const request = new Run({ act: Effect.provideService(act, GhostDB, yield* GhostDB) })
-      yield* Effect.fork(Effect.delay(gathered.release, gatheringTime))
+      yield* Effect.forkChild(Effect.delay(gathered.release, gatheringTime))
       yield* gathered.await
       yield* Effect.request(request, resolver)
     })

@@ -6,7 +6,7 @@ import { type ClientPlan, isConsistent, type LayerPlan, type Program } from "./P
 import type { Cache, Code } from "./Servers.js"
 
 /** The tenant of a fiber. */
-export class Tenant extends Context.Tag("model/Tenant")<Tenant, number>() {}
+export class Tenant extends Context.Service<Tenant, number>()("model/Tenant") {}
 
 const layersOf = ({ tenants }: Program, { layers }: ClientPlan): ReadonlyArray<LayerPlan> => {
   if (tenants === undefined) return layers.filter((layer) => layer !== "rename")

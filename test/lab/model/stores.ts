@@ -1,5 +1,6 @@
 /** The stores of a program, and each way to read and write them, by the package's public functions. */
-import { Duration, Effect, Option, Request, RequestResolver, Schedule, Schema } from "effect"
+import * as Requests from "../../support/Requests.js"
+import { Duration, Effect, Option, Request, Schedule, Schema } from "effect"
 import type { GhostDB, Invalidating } from "effect-ghostdb"
 import { fromEither } from "../../../src/core/model/fromEither.js"
 import type { Caller, Report } from "./History.js"
@@ -40,15 +41,11 @@ export type Load = (
   mayOmit: boolean
 ) => Effect.Effect<ReadonlyArray<Thing>, Failed, GhostDB>
 
-class Ask extends Request.TaggedClass("Ask")<
-  Thing,
-  Failed,
-  { readonly key: number; readonly load: Effect.Effect<Thing, Failed> }
-> {}
+class Ask extends Request.TaggedClass("Ask")<{ readonly key: number; readonly load: Effect.Effect<Thing, Failed> }, Thing, Failed> {}
 
-class Query extends Request.TaggedClass("Query")<void, never, { readonly takes: number }> {}
+class Query extends Request.TaggedClass("Query")<{ readonly takes: number }, void, never> {}
 
-const database = RequestResolver.fromEffect(({ takes }: Query) => Effect.sleep(takes))
+const database = Requests.fromEffect(({ takes }: Query) => Effect.sleep(takes))
 
 /** Takes some milliseconds in a resolver. */
 export const query = (takes: number): Effect.Effect<void> => Effect.request(new Query({ takes }), database)
@@ -56,7 +53,7 @@ export const query = (takes: number): Effect.Effect<void> => Effect.request(new 
 const keySchemas = {
   number: Schema.Number,
   struct: Schema.Struct({ id: Schema.Number }),
-  arguments: Schema.Tuple(Schema.Number)
+  arguments: Schema.Tuple([Schema.Number])
 }
 
 /** The number of a key in any of its forms. That of `GhostDB.cached` has the store's prefix in front. */
@@ -144,7 +141,7 @@ export const make = (code: Code, at: number, program: Program, { client }: Calle
     ({ text: `${key}`, number: key, struct: { id: key }, arguments: [key] })[plan.key ?? "text"] as string
   const only = (load: Load, key: number) => Effect.map(load([key], false), ([thing]) => thing!)
 
-  const source = RequestResolver.fromEffect(({ load }: Ask) => load)
+  const source = Requests.fromEffect(({ load }: Ask) => load)
   const resolver = code.Resolver.cached(source, { store, key: ({ key }) => keyOf(key) })
 
   const wayOf: Store["wayOf"] = ({ do: way }) =>

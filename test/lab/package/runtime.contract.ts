@@ -3,8 +3,7 @@
  * It needs its own cluster of v2 nodes.
  */
 
-import type { Layer } from "effect"
-import { Cause, type Duration, Effect, Either, Exit, Option, Schema, Stream } from "effect"
+import { type Layer, Cause, type Duration, Effect, Result, Exit, Option, Schema, Stream } from "effect"
 import type { Json } from "effect-ghostdb"
 import { GhostDB } from "effect-ghostdb/GhostDB"
 import type { NodesFileError } from "effect-ghostdb/GhostDBError"
@@ -30,7 +29,7 @@ const values: ReadonlyArray<Json> = [
 const keys = ["", "with space", "\u0000", '"', "é 日本語 😀", "a/b?c#d%20", "k".repeat(10_000)]
 
 const dies = <A, E, R>(self: Effect.Effect<A, E, R>) =>
-  Effect.map(Effect.exit(self), (exit) => Exit.isFailure(exit) && Cause.isDie(exit.cause))
+  Effect.map(Effect.exit(self), (exit) => Exit.isFailure(exit) && Cause.hasDies(exit.cause))
 
 const cycle = () => {
   const value: { self?: unknown } = {}
@@ -45,12 +44,12 @@ const checks: { readonly [what: string]: Effect.Effect<boolean, unknown, GhostDB
   "a key without a value is a miss": Effect.map(GhostDB.get("missing"), Option.isNone),
   "what is put is what is got": Effect.map(
     Effect.forEach(values, (value, i) =>
-      Effect.zipRight(GhostDB.put(`value:${i}`, value, 60), GhostDB.get(`value:${i}`))
+      Effect.andThen(GhostDB.put(`value:${i}`, value, 60), GhostDB.get(`value:${i}`))
     ),
     (found) => JSON.stringify(found.map(Option.getOrUndefined)) === JSON.stringify(values)
   ),
   "any text is a key": Effect.map(
-    Effect.forEach(keys, (key, i) => Effect.zipRight(GhostDB.put(key, i, 60), GhostDB.get(key))),
+    Effect.forEach(keys, (key, i) => Effect.andThen(GhostDB.put(key, i, 60), GhostDB.get(key))),
     (found) => found.every((value, i) => Option.getOrUndefined(value) === i)
   ),
   "a put overwrites": Effect.map(
@@ -66,7 +65,7 @@ const checks: { readonly [what: string]: Effect.Effect<boolean, unknown, GhostDB
     ([, first, second, value]) => first === "REMOVED" && second === "NOT_FOUND" && Option.isNone(value)
   ),
   "a value of a megabyte": Effect.map(
-    Effect.zipRight(GhostDB.put("large", "é".repeat(500_000), 60), GhostDB.get("large")),
+    Effect.andThen(GhostDB.put("large", "é".repeat(500_000), 60), GhostDB.get("large")),
     (value) => Option.getOrUndefined(value) === "é".repeat(500_000)
   ),
   "a request that is too large is not stored, and no node dies": Effect.map(
@@ -76,7 +75,7 @@ const checks: { readonly [what: string]: Effect.Effect<boolean, unknown, GhostDB
   "500 commands at once": Effect.map(
     Effect.forEach(
       Array.from({ length: 500 }, (_, i) => i),
-      (i) => Effect.zipRight(GhostDB.put(`many:${i}`, i, 60), GhostDB.get(`many:${i}`)),
+      (i) => Effect.andThen(GhostDB.put(`many:${i}`, i, 60), GhostDB.get(`many:${i}`)),
       { concurrency: "unbounded" }
     ),
     (found) => found.every((value, i) => Option.getOrUndefined(value) === i)
@@ -88,9 +87,9 @@ const checks: { readonly [what: string]: Effect.Effect<boolean, unknown, GhostDB
       GhostDB.deleteMany(["m:1", "m:2", "m:3"])
     ]),
     ([stored, found, deleted]) =>
-      [...stored.values()].every((one) => Either.isRight(one) && one.right === "STORED") &&
-      [...found.values()].filter((one) => Either.isRight(one) && Option.isSome(one.right)).length === 2 &&
-      [...deleted.values()].filter((one) => Either.isRight(one) && one.right === "REMOVED").length === 2
+      [...stored.values()].every((one) => Result.isSuccess(one) && one.success === "STORED") &&
+      [...found.values()].filter((one) => Result.isSuccess(one) && Option.isSome(one.success)).length === 2 &&
+      [...deleted.values()].filter((one) => Result.isSuccess(one) && one.success === "REMOVED").length === 2
   ),
   "a key with a lone surrogate is refused": Effect.map(
     Effect.flip(GhostDB.get("\ud800")),
@@ -99,11 +98,11 @@ const checks: { readonly [what: string]: Effect.Effect<boolean, unknown, GhostDB
   "a value with a cycle is a defect": dies(GhostDB.put("cycle", cycle())),
   "a TTL that is none is a defect": dies(GhostDB.put("ttl", 1, 0.5)),
   "a TTL as text": Effect.map(
-    GhostDB.put("ttl", 1, "5 minutes" satisfies Duration.DurationInput),
+    GhostDB.put("ttl", 1, "5 minutes" satisfies Duration.Input),
     (stored) => stored === "STORED"
   ),
   "a schema's values": Effect.map(
-    Effect.zipRight(users.put("1", new User({ id: 1, name: "Ada" })), users.get("1")),
+    Effect.andThen(users.put("1", new User({ id: 1, name: "Ada" })), users.get("1")),
     (found) => Option.isSome(found) && found.value instanceof User && found.value.name === "Ada"
   ),
   "callers of a key share one run": Effect.suspend(() => {
@@ -122,7 +121,7 @@ const checks: { readonly [what: string]: Effect.Effect<boolean, unknown, GhostDB
     ([first, second]) => first === 1 && second === 1
   ),
   "a value that another schema wrote is a miss": Effect.map(
-    Effect.zipRight(GhostDB.put("user:old", { id: "one" }), users.get("old")),
+    Effect.andThen(GhostDB.put("user:old", { id: "one" }), users.get("old")),
     Option.isNone
   ),
   "the size of a node": Effect.map(
@@ -137,10 +136,10 @@ const checks: { readonly [what: string]: Effect.Effect<boolean, unknown, GhostDB
     Option.exists(topology, ({ dead, live }) => live.length === 3 && dead.length === 0)
   ),
   "a command that is interrupted leaves the others alone": Effect.map(
-    Effect.zipRight(
+    Effect.andThen(
       Effect.raceFirst(
         Effect.forEach(values, (value, i) => GhostDB.put(`raced:${i}`, value, 60)),
-        Effect.yieldNow()
+        Effect.yieldNow
       ),
       GhostDB.get("twice")
     ),
@@ -157,10 +156,10 @@ const withoutNodes: { readonly [what: string]: Effect.Effect<boolean, unknown, G
   "without nodes ten commands at once fail with NoMoreServers": Effect.map(
     Effect.forEach(
       Array.from({ length: 10 }, (_, i) => i),
-      (i) => Effect.either(GhostDB.get(`key:${i}`)),
+      (i) => Effect.result(GhostDB.get(`key:${i}`)),
       { concurrency: "unbounded" }
     ),
-    (answers) => answers.every((answer) => Either.isLeft(answer) && answer.left._tag === "NoMoreServers")
+    (answers) => answers.every((answer) => Result.isFailure(answer) && answer.failure._tag === "NoMoreServers")
   ),
   "without nodes an effect that is cached runs": Effect.map(
     Effect.succeed(1).pipe(GhostDB.cached("cached", { schema: Schema.Number })),

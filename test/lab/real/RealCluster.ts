@@ -76,9 +76,9 @@ export const post = (address: string, command: string, body = "{}") =>
 const soon = <A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A> =>
   Effect.orDie(Effect.retry(effect, Schedule.spaced("50 millis").pipe(Schedule.upTo("20 seconds"))))
 
-const Leader = Schema.parseJson(Schema.Struct({ Message: Schema.TemplateLiteral(Schema.String, ":11000") }))
+const Leader = Schema.fromJsonString(Schema.Struct({ Message: Schema.TemplateLiteral(Schema.String, ":11000") }))
 
-const Done = Schema.parseJson(Schema.Struct({ Message: Schema.Literal("OK") }))
+const Done = Schema.fromJsonString(Schema.Struct({ Message: Schema.Literal("OK") }))
 
 /** The members that act as leader. A leader that was cut off still does, until it notices. */
 export const ruling = (nodes: ReadonlyArray<RealNode>): Effect.Effect<ReadonlyArray<string>> =>
@@ -86,7 +86,7 @@ export const ruling = (nodes: ReadonlyArray<RealNode>): Effect.Effect<ReadonlyAr
     Effect.forEach(
       nodes,
       ({ address }) =>
-        Effect.option(Effect.as(Effect.flatMap(post(address, "nodeSize"), Schema.decode(Done)), address)),
+        Effect.option(Effect.as(Effect.flatMap(post(address, "nodeSize"), Schema.decodeEffect(Done)), address)),
       { concurrency: "unbounded" }
     ),
     Arr.getSomes
@@ -96,7 +96,7 @@ export const ruling = (nodes: ReadonlyArray<RealNode>): Effect.Effect<ReadonlyAr
 const leaderOf = (members: Iterable<string>): Effect.Effect<string> =>
   soon(
     Effect.firstSuccessOf(
-      Array.from(members, (member) => Effect.flatMap(post(member, "getLeader"), Schema.decodeUnknown(Leader)))
+      Array.from(members, (member) => Effect.flatMap(post(member, "getLeader"), Schema.decodeUnknownEffect(Leader)))
     ).pipe(Effect.map(({ Message }) => Message.slice(0, -":11000".length)))
   )
 
@@ -219,7 +219,7 @@ const makeNode = Effect.fnUntraced(function* (
     address,
     kill,
     start,
-    restart: Effect.zipRight(
+    restart: Effect.andThen(
       kill,
       Effect.suspend(() => run(first))
     ),

@@ -1,5 +1,6 @@
 /** Runs the contract of the service on real servers, which the embedded ones must also fulfil. */
-import { Clock, Effect, Layer, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Clock, Effect, Layer } from "effect"
 import { Client, SocketTransport } from "effect-ghostdb"
 import { storeContract } from "../../cache/store/store.contract.js"
 import { contract } from "../../client/service.contract.js"
@@ -9,9 +10,9 @@ for (const { dialect, server } of RealCluster.servers) {
   const size = 3
   const layer = RealCluster.make(server, size).pipe(
     // The servers start in real time, whatever clock the test uses.
-    Effect.withClock(Clock.make()),
+    Effect.provideService(Clock.Clock, Clock.make()),
     Effect.map((nodes) => Client.layer({ nodes: nodes.map(({ address }) => address) })),
-    Layer.unwrapScoped,
+    Layer.unwrap,
     Layer.provide(SocketTransport.layer)
   )
   contract(server === "own" ? "the package's own nodes" : `real ${dialect} servers`, {

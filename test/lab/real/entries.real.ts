@@ -107,7 +107,7 @@ for (const version of RealCluster.versions) {
         yield* putAll(other, Arr.makeBy(240, String), 1)
         yield* other.flush
         if (version !== "v1") {
-          const { Gobj } = yield* Effect.flatMap(RealCluster.post(node!.address, "nodeSize"), Schema.decode(Size))
+          const { Gobj } = yield* Effect.flatMap(RealCluster.post(node!.address, "nodeSize"), Schema.decodeEffect(Size))
           yield* figure(`${version}: entries of an empty node by its own count`, Gobj.Value)
           assert.isBelow(Gobj.Value, 0)
         }
@@ -128,4 +128,4 @@ for (const version of RealCluster.versions) {
   })
 }
 
-const Size = Schema.parseJson(Schema.Struct({ Gobj: Schema.Struct({ Value: Schema.Number }) }))
+const Size = Schema.fromJsonString(Schema.Struct({ Gobj: Schema.Struct({ Value: Schema.Number }) }))

@@ -22,7 +22,7 @@ for (const version of ringVersions) {
           yield* Effect.forEach(keys, (key) => db.put(key, key))
           const { stop } = yield* load((key) => db.put(key, key), 64)
           yield* Effect.sleep("1 second")
-          const dead = yield* Effect.fork(whenTopology(db, isDead(nodes[1]!)))
+          const dead = yield* Effect.forkChild(whenTopology(db, isDead(nodes[1]!)))
           const frozenAt = yield* Clock.currentTimeMillis
           yield* freeze(nodes[1]!)
           const deadAt = yield* Fiber.join(dead)

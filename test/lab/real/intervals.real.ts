@@ -47,7 +47,7 @@ for (const version of RealCluster.versions.filter((version) => version !== "v1")
         const nodes = yield* RealCluster.make(version, 3, true)
         const db = yield* clientOf(nodes)
         const addresses = nodes.map(({ address }) => address)
-        yield* Effect.forEach(Arr.makeBy(50, String), (key) => Effect.zipRight(db.put(key, key), db.get(key)))
+        yield* Effect.forEach(Arr.makeBy(50, String), (key) => Effect.andThen(db.put(key, key), db.get(key)))
         const snitch = yield* until(
           db.getSnitchMetrics,
           ({ metrics }) => metrics.length === 3 && metrics.every(({ data }) => data.length >= 2)

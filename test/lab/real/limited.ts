@@ -19,7 +19,7 @@ const client: Layer.Layer<GhostDB, unknown> = nodes[0]?.startsWith("redis:")
   : Layer.provide(Client.layer({ nodes }), SocketTransport.layer)
 
 const answering = (answer: unknown) =>
-  Effect.async<Calls>((resume) => {
+  Effect.callback<Calls>((resume) => {
     process.once("message", (calls: Calls) => resume(Effect.succeed(calls))).send?.(answer)
   })
 

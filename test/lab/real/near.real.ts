@@ -22,7 +22,7 @@ for (const { server } of RealCluster.servers) {
         }
       }
       for (const context of processes) {
-        const stats = Effect.zipRight(Context.get(context, GhostDB).get("key 0"), Context.get(context, NearCache).stats)
+        const stats = Effect.andThen(Context.get(context, GhostDB).get("key 0"), Context.get(context, NearCache).stats)
         yield* Effect.repeat(stats, { until: ({ hits }) => hits > 0, schedule: Schedule.spaced(10) })
       }
     })

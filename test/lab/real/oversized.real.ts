@@ -12,7 +12,7 @@ for (const { server } of RealCluster.servers) {
     scenario("count against no node, and fail none of the small requests beside them", () =>
       Effect.gen(function* () {
         const nodes = yield* RealCluster.make(server, 1)
-        const strict = { failureThreshold: 1, retry: Schedule.stop }
+        const strict = { failureThreshold: 1, retry: Schedule.recurs(0) }
         const db = yield* clientOf(nodes, { ...patient, ...strict, maxRequestBytes: 16_000_000 })
         const { stop } = yield* load((key) => db.put(key, key), 8)
         const answers = yield* Effect.forEach(Arr.range(1, 8), (at) => db.put(`large:${at}`, large), { concurrency: 4 })

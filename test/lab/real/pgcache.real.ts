@@ -27,7 +27,7 @@ describe.skipIf(!isInstalled)("two processes share their loads", { timeout: 600_
         const { kill, start } = nodes[0]!
         // A raft member joins through the leader, which it has been itself.
         const elected = poll(RealCluster.ruling(nodes), ({ length }) => length > 0, "the others have a leader")
-        const back = version === "raft" ? Effect.zipRight(elected, start) : start
+        const back = version === "raft" ? Effect.andThen(elected, start) : start
         yield* run(awayAndBack({ NODES_FILE }, Effect.void, kill, back), built)
       })
     )

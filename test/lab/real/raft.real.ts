@@ -115,14 +115,14 @@ if (RealCluster.versions.includes("raft")) {
         yield* others[0]!.kill
         yield* Effect.sleep("1 second")
         const reads = yield* Effect.all(
-          [timed(preferred.get("key")), timed(Effect.either(strict.get("key"))), timed(any.get("key"))],
+          [timed(preferred.get("key")), timed(Effect.result(strict.get("key"))), timed(any.get("key"))],
           { concurrency: "unbounded" }
         )
         const [a, b, c] = reads.map(({ end, start }) => end - start)
         yield* figure(`no leader: "leaderPreferred", "leader" and "any" end after ms`, a!, b!, c!)
         assert.deepStrictEqual(reads[0].result, Option.some("value"))
         assert.deepStrictEqual(reads[2].result, Option.some("value"))
-        assert(reads[1].result._tag === "Left" && reads[1].result.left._tag === "NoMoreServers")
+        assert(reads[1].result._tag === "Failure" && reads[1].result.failure._tag === "NoMoreServers")
         assert.isAtLeast(b!, 1900)
       })
     )
@@ -134,15 +134,15 @@ if (RealCluster.versions.includes("raft")) {
         let value = 0
         yield* db.put("key", value)
         const behind: Array<number> = []
-        const isOn = yield* Effect.fork(Effect.sleep("8 seconds"))
+        const isOn = yield* Effect.forkChild(Effect.sleep("8 seconds"))
         const readWhatWasWritten = Effect.gen(function* () {
           yield* db.put("key", ++value)
           const found = Option.getOrElse(yield* db.get("key"), () => -1)
           if (found !== value) behind.push(value - Number(found))
         })
-        const rounds = yield* Effect.fork(
-          Effect.repeat(Effect.zipRight(Effect.ignore(readWhatWasWritten), Effect.sleep("5 millis")), {
-            while: () => Effect.map(Fiber.poll(isOn), Option.isNone)
+        const rounds = yield* Effect.forkChild(
+          Effect.repeat(Effect.andThen(Effect.ignore(readWhatWasWritten), Effect.sleep("5 millis")), {
+            while: () => Effect.map(Effect.sync(() => Option.fromNullishOr(isOn.pollUnsafe())), Option.isNone)
           })
         )
         yield* Effect.sleep("1 second")

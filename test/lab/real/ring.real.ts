@@ -1,9 +1,8 @@
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { FileSystem } from "@effect/platform"
-import { NodeFileSystem } from "@effect/platform-node"
+import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
+import { FileSystem, Array as Arr, Clock, Context, Effect, Layer, Option, Schedule, Stream } from "effect"
 import { assert, describe } from "@effect/vitest"
-import { Array as Arr, Clock, Context, Effect, Layer, Option, Schedule, Stream } from "effect"
 import { GhostDB, GhostDBLive, Ring } from "effect-ghostdb"
 import * as RealCluster from "./RealCluster.js"
 import { clientOf, figure, keys, load, scenario, whenTopology } from "./support.js"
@@ -77,16 +76,16 @@ for (const version of ringVersions) {
           { replicas: 10 }
         )
         const isLost = (key: string) => Option.contains(Ring.lookup(ring, key), nodes[1]!.address)
-        const found = yield* Effect.forEach(keys, (key) => Effect.either(db.get(key)), { concurrency: 16 })
+        const found = yield* Effect.forEach(keys, (key) => Effect.result(db.get(key)), { concurrency: 16 })
         for (const [i, key] of keys.entries()) {
           const result = found[i]!
           if (isLost(key)) {
-            assert(result._tag === "Left" && result.left._tag === "NoMoreServers")
+            assert(result._tag === "Failure" && result.failure._tag === "NoMoreServers")
             assert.deepStrictEqual(
-              result.left.failures.map(({ node }) => node),
+              result.failure.failures.map(({ node }) => node),
               [nodes[1]!.address]
             )
-          } else assert(result._tag === "Right" && Option.contains(result.right, "value"))
+          } else assert(result._tag === "Success" && Option.contains(result.success, "value"))
         }
         yield* figure(`${version}: keys, those of the dead node`, keys.length, keys.filter(isLost).length)
         yield* nodes[1]!.start

@@ -24,7 +24,7 @@ export const clientOf = (
 
 /** A test by the real clock. The client's logs are not printed. */
 export const scenario = (name: string, run: () => Effect.Effect<unknown, unknown, Scope.Scope>) =>
-  it.scopedLive(name, () => Effect.provide(run(), Logger.remove(Logger.defaultLogger)))
+  it.scopedLive(name, () => Effect.provide(run(), Logger.layer([])))
 
 export const keys = Array.from({ length: 200 }, (_, i) => `key:${i}`)
 
@@ -66,18 +66,18 @@ export const load = <A>(
       const at = count++
       const key = keys[at % keys.length] ?? ""
       return Effect.map(
-        timed(Effect.either(command(key, Math.floor(at / keys.length)))),
+        timed(Effect.result(command(key, Math.floor(at / keys.length)))),
         ({ end, result, start }) =>
           void outcomes.push(
-            result._tag === "Left"
-              ? { key, start, end, error: result.left, value: undefined }
-              : { key, start, end, error: undefined, value: result.right }
+            result._tag === "Failure"
+              ? { key, start, end, error: result.failure, value: undefined }
+              : { key, start, end, error: undefined, value: result.success }
           )
       )
     })
     // The short pause leaves the processor to the servers.
-    const worker = Effect.repeat(Effect.zipRight(one, Effect.sleep("2 millis")), { while: () => Ref.get(isOn) })
-    const workers: Array<Fiber.RuntimeFiber<unknown>> = []
+    const worker = Effect.repeat(Effect.andThen(one, Effect.sleep("2 millis")), { while: () => Ref.get(isOn) })
+    const workers: Array<Fiber.Fiber<unknown>> = []
     for (let i = 0; i < concurrency; i++) workers.push(yield* Effect.forkScoped(worker))
     const stop = Effect.gen(function* () {
       yield* Ref.set(isOn, false)
@@ -89,7 +89,7 @@ export const load = <A>(
 
 /** When the topology first fulfils a condition, in epoch milliseconds. */
 export const whenTopology = (db: GhostDBService, holds: (topology: Topology) => boolean): Effect.Effect<number> =>
-  Effect.zipRight(Stream.runHead(Stream.filter(db.topology, holds)), Clock.currentTimeMillis)
+  Effect.andThen(Stream.runHead(Stream.filter(db.topology, holds)), Clock.currentTimeMillis)
 
 export const isDead =
   ({ address }: RealNode) =>

@@ -56,15 +56,15 @@ const v1: ReadonlyArray<Sample> = python
     get: JSON.stringify({ Key: key })
   }))
 
-const GobjReply = Schema.parseJson(Schema.Struct({ Gobj: Schema.Struct({ Value: Schema.Unknown }) }))
-const V1Reply = Schema.parseJson(Schema.Struct({ Value: Schema.parseJson() }))
+const GobjReply = Schema.fromJsonString(Schema.Struct({ Gobj: Schema.Struct({ Value: Schema.Unknown }) }))
+const V1Reply = Schema.fromJsonString(Schema.Struct({ Value: Schema.UnknownFromJsonString }))
 
 /** If the TTL is a number, as in the Python SDK, a raft server writes a line about it before the reply. */
 const valueIn = (version: Dialect, reply: string) => {
   const last = reply.trimEnd().split("\n").at(-1) ?? ""
   return version === "v1"
-    ? Effect.map(Schema.decode(V1Reply)(last), ({ Value }) => Value)
-    : Effect.map(Schema.decode(GobjReply)(last), ({ Gobj }) => Gobj.Value)
+    ? Effect.map(Schema.decodeEffect(V1Reply)(last), ({ Value }) => Value)
+    : Effect.map(Schema.decodeEffect(GobjReply)(last), ({ Gobj }) => Gobj.Value)
 }
 
 for (const { dialect: version, server } of RealCluster.servers) {

@@ -1,41 +1,49 @@
 /**
- * The parts of a world that use Effect's internals: which ready fiber runs next, and what a process provides to its fibers. They
- * are in their own module, because the two editions of Effect differ here.
+ * Replaced because Effect 4 keeps in the context what Effect 3 has in fiber references and default services, and because each
+ * fiber has its own dispatcher.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
-import * as DefaultServices from "effect/DefaultServices"
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import * as FiberRef from "effect/FiberRef"
-import * as HashSet from "effect/HashSet"
 import * as Logger from "effect/Logger"
+import * as Metric from "effect/Metric"
 import * as EffectRandom from "effect/Random"
-import * as Runtime from "effect/Runtime"
-import { PriorityBuckets, type Scheduler } from "effect/Scheduler"
+import * as References from "effect/References"
+import * as Scheduler from "effect/Scheduler"
 import * as Tracer from "effect/Tracer"
 import { FiberCount } from "../../support/FiberCount.js"
+import * as Random from "./Random.js"
 
-/** Tasks of fibers, in the same order as in Effect's own schedulers. */
+/** Tasks of fibers, ordered by priority, and then by arrival. */
 export class ReadyTasks {
-  private tasks = new PriorityBuckets()
-  readonly scheduler: Scheduler = {
-    shouldYield: (fiber) => (fiber.currentOpCount > 2048 ? 0 : false),
+  private tasks = new Map<number, Array<() => void>>()
+  private readonly dispatcher: Scheduler.SchedulerDispatcher = {
     scheduleTask: (task, priority) => {
-      this.tasks.scheduleTask(task, priority)
+      const others = this.tasks.get(priority)
+      if (others === undefined) this.tasks.set(priority, [task])
+      else others.push(task)
+    },
+    flush: () => {
+      while (!this.isEmpty) this.run()
     }
+  }
+  readonly scheduler: Scheduler.Scheduler = {
+    executionMode: "async",
+    shouldYield: (fiber) => fiber.currentOpCount >= 2048,
+    makeDispatcher: () => this.dispatcher
   }
 
   get isEmpty(): boolean {
-    return this.tasks.buckets.length === 0
+    return this.tasks.size === 0
   }
 
   /** Runs the tasks that are ready now, but not those that they create. Returns how many priorities they had. */
   run(): number {
-    const buckets = this.tasks.buckets
-    this.tasks.buckets = []
-    for (const [, tasks] of buckets) for (const task of tasks) task()
-    return buckets.length
+    const ready = [...this.tasks].sort(([a], [b]) => a - b)
+    this.tasks = new Map()
+    for (const [, tasks] of ready) for (const task of tasks) task()
+    return ready.length
   }
 }
 
@@ -51,7 +59,7 @@ export interface FibersOptions {
 
 /** The fibers of a process. */
 export interface Fibers {
-  readonly fork: <A, E>(effect: Effect.Effect<A, E>) => Fiber.RuntimeFiber<A, E>
+  readonly fork: <A, E>(effect: Effect.Effect<A, E>) => Fiber.Fiber<A, E>
   /** Runs a synchronous effect. */
   readonly runSync: <A>(effect: Effect.Effect<A>) => A
   /** The number of fibers that have not ended. */
@@ -61,23 +69,32 @@ export interface Fibers {
 /** Creates the fibers of a process, none of which runs yet. */
 export const make = ({ clock, log, seed, tasks, tracer }: FibersOptions): Fibers => {
   const count = new FiberCount()
-  const logger = Logger.make(({ annotations, logLevel, message }) =>
-    log?.(`${logLevel.label} ${String(message)} ${JSON.stringify(Object.fromEntries(annotations))}`)
+  const logger = Logger.make(({ fiber, logLevel, message }) =>
+    log?.(
+      `${logLevel.toUpperCase()} ${String(message)} ${JSON.stringify(fiber.getRef(References.CurrentLogAnnotations))}`
+    )
   )
-  const services = DefaultServices.liveServices.pipe(
+  const random = Random.make(0, seed)
+  const context = Context.empty().pipe(
     Context.add(Clock.Clock, clock),
-    Context.add(EffectRandom.Random, EffectRandom.make(seed)),
-    (services) => (tracer === undefined ? services : Context.add(services, Tracer.Tracer, tracer))
+    Context.add(EffectRandom.Random, {
+      nextDoubleUnsafe: random.next,
+      nextIntUnsafe: () => random.int(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
+    }),
+    Context.add(Scheduler.Scheduler, tasks.scheduler),
+    Context.add(Logger.CurrentLoggers, new Set(log === undefined ? [] : [logger])),
+    Context.add(Metric.FiberRuntimeMetrics, count),
+    (context) => (tracer === undefined ? context : Context.add(context, Tracer.Tracer, tracer))
   )
-  const runtime = Runtime.defaultRuntime.pipe(
-    Runtime.setFiberRef(DefaultServices.currentServices, services),
-    Runtime.setFiberRef(FiberRef.currentScheduler, tasks.scheduler),
-    Runtime.setFiberRef(FiberRef.currentLoggers, log === undefined ? HashSet.empty() : HashSet.make(logger)),
-    Runtime.setFiberRef(FiberRef.currentSupervisor, count)
-  )
+  const fork = Effect.runForkWith(context)
   return {
-    fork: (effect) => Runtime.runFork(runtime, effect),
-    runSync: (effect) => Runtime.runSync(runtime, effect),
+    fork: (effect) => fork(effect),
+    // Not `Effect.runSync`, which has its own scheduler: a queue keeps the scheduler of the fiber that makes it.
+    runSync: (effect) => {
+      const exit = fork(effect).pollUnsafe()
+      if (exit?._tag !== "Success") throw new Error("an effect that does not end at once")
+      return exit.value
+    },
     alive: () => count.alive
   }
 }

@@ -75,7 +75,7 @@ export class Process {
   }
 
   /** Starts an effect. */
-  fork<A, E>(effect: Effect.Effect<A, E>): Fiber.RuntimeFiber<A, E> {
+  fork<A, E>(effect: Effect.Effect<A, E>): Fiber.Fiber<A, E> {
     return this.fibers.fork(effect)
   }
 
@@ -109,7 +109,7 @@ export class Process {
       wall: () => Math.floor(epoch + this.time.now + this.wallOffset),
       monotonic: () => BigInt(Math.floor(this.time.now * 1e6)),
       sleep: (duration) =>
-        Effect.async<void>((resume) => {
+        Effect.callback<void>((resume) => {
           // Rounded as `setTimeout` does.
           const length = Math.max(1, Math.trunc(Duration.toMillis(duration)))
           this.sleeping++

@@ -3,7 +3,7 @@
  * connection in order, and the connections in turn.
  */
 import { Buffer } from "node:buffer"
-import type * as Clock from "effect/Clock"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { CacheNode, type Dialect, type RaftGroup } from "effect-ghostdb"
 import { holdTime } from "../../../src/server/node/RecentWrites.js"
@@ -202,17 +202,17 @@ export class SimulatedNode {
     // The nodes have entries when the world begins, so they began earlier. Otherwise one that ends at once could not
     // tell the others' starts from restarts during its absence.
     const earlier = Clocks.make({
-      wall: () => clock.unsafeCurrentTimeMillis() - 1000,
-      monotonic: () => clock.unsafeCurrentTimeNanos(),
+      wall: () => clock.currentTimeMillisUnsafe() - 1000,
+      monotonic: () => clock.monotonicTimeNanosUnsafe(),
       sleep: (duration) => clock.sleep(duration)
     })
-    const cache = Effect.runSync(Effect.withClock(make, earlier))
+    const cache = Effect.runSync(Effect.provideService(make, Clock.Clock, earlier))
     return new SimulatedNode(address, time, random, clock, raftGroup, executed, cache)
   }
 
   /** Runs a synchronous effect of the node. */
   private run<A>(effect: Effect.Effect<A>): A {
-    return Effect.runSync(Effect.withClock(effect, this.clock))
+    return Effect.runSync(Effect.provideService(effect, Clock.Clock, this.clock))
   }
 
   get dialect(): Dialect {
@@ -262,7 +262,7 @@ export class SimulatedNode {
   private handle(command: string, Key: string, Fence?: string): Document {
     const pair = { Key, Value: "1", TTL: -1 }
     const body = JSON.stringify({ ...(this.dialect === "v1" ? pair : { Gobj: pair }), Fence })
-    return read(this.cache.unsafeHandle(command, body, this.clock.unsafeCurrentTimeMillis()).body)
+    return read(this.cache.unsafeHandle(command, body, this.clock.currentTimeMillisUnsafe()).body)
   }
 
   store(key: string): void {
@@ -286,12 +286,12 @@ export class SimulatedNode {
   // Faults
 
   freeze(): void {
-    if (this.frozen++ === 0) this.frozenAt = this.clock.unsafeCurrentTimeMillis()
+    if (this.frozen++ === 0) this.frozenAt = this.clock.currentTimeMillisUnsafe()
   }
 
   /** It notices the pause, as a node for production does. */
   thaw(): void {
-    const now = this.clock.unsafeCurrentTimeMillis()
+    const now = this.clock.currentTimeMillisUnsafe()
     if (--this.frozen === 0 && this.up && now - this.frozenAt >= shortestPause)
       this.cache.unsafePaused(this.frozenAt, now)
   }
@@ -364,7 +364,7 @@ export class SimulatedNode {
       return
     }
     const { Key: key, Value: value } = read(body)
-    const reply = this.cache.unsafeHandle(command, body, this.clock.unsafeCurrentTimeMillis())
+    const reply = this.cache.unsafeHandle(command, body, this.clock.currentTimeMillisUnsafe())
     const { Message: message, Returned: returned, Value: answer } = read(reply.body)
     this.executed({
       time: this.time.now,

@@ -1,13 +1,12 @@
 /** Runs a scenario in virtual time, and records a history: what clients asked, what they got, and what really happened. */
 import * as Cause from "effect/Cause"
-import type * as Clock from "effect/Clock"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import * as FiberId from "effect/FiberId"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
@@ -17,6 +16,7 @@ import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type * as Tracer from "effect/Tracer"
+import * as Lacking from "../../../src/core/runtime/Lacking.js"
 import {
   Client,
   GhostDB,
@@ -197,10 +197,10 @@ class Member {
       content: textOf(world.scenario.nodes.map(({ address }) => address)),
       readings: Effect.succeed({
         triggers: Stream.fromQueue(this.fileEvents),
-        read: Effect.sync(() => Either.right(world.nodesFile))
+        read: Effect.sync(() => Result.succeed(world.nodesFile))
       })
     })
-    const client = Layer.unwrapEffect(Effect.map(file, (watched) => Client.layer({ ...options, ...watched }))).pipe(
+    const client = Layer.unwrap(Effect.map(file, (watched) => Client.layer({ ...options, ...watched }))).pipe(
       Layer.provide(SocketTransport.layer),
       Layer.orDie
     )
@@ -296,14 +296,14 @@ class World {
     this.clock = Clocks.make({
       wall: () => Math.floor(epoch + this.time.now),
       monotonic: () => BigInt(Math.floor(this.time.now * 1e6)),
-      sleep: () => Effect.dieMessage("a node that sleeps")
+      sleep: () => Effect.die(new Error("a node that sleeps"))
     })
     this.raftGroup = this.runSync(RaftGroup.make(Record.map(scenario.raft, Duration.millis)))
   }
 
   /** Runs a node's synchronous effect with the world's clock. */
   private readonly runSync = <A, E>(effect: Effect.Effect<A, E>): A =>
-    Effect.runSync(Effect.withClock(effect, this.clock))
+    Effect.runSync(Effect.provideService(effect, Clock.Clock, this.clock))
 
   readonly enter = (process: Process): void => {
     this.current = process
@@ -441,13 +441,13 @@ class World {
     process.after(operation.interruptAfter, phase.io, () => this.interrupt(entries, fiber))
   }
 
-  private interrupt(entries: ReadonlyArray<Entry>, fiber: Fiber.RuntimeFiber<unknown, unknown>): void {
+  private interrupt(entries: ReadonlyArray<Entry>, fiber: Fiber.Fiber<unknown, unknown>): void {
     for (const entry of entries) {
       if (entry.ended !== undefined) return
       entry.interrupted = this.time.now
       this.trace(entry.operation.client, () => `#${entry.operation.id} is given up`)
     }
-    fiber.unsafeInterruptAsFork(FiberId.none)
+    Lacking.interruptLater(fiber)
   }
 
   private effectOf(db: GhostDBService, member: Member, command: Command): Effect.Effect<unknown, unknown> {
@@ -526,11 +526,11 @@ class World {
         // Each load reads the source at some moment of it.
         const before = takes * this.random.next()
         return Effect.sleep(before).pipe(
-          Effect.zipRight(Effect.sync(() => this.versions[key] ?? 0)),
-          Effect.zipLeft(Effect.sleep(takes - before))
+          Effect.andThen(Effect.sync(() => this.versions[key] ?? 0)),
+          Effect.tap(() => Effect.sleep(takes - before))
         )
       })
-    const read = familyOf(of).reads[way]?.(of, load) ?? Effect.dieMessage(`no way ${way}`)
+    const read = familyOf(of).reads[way]?.(of, load) ?? Effect.die(new Error(`no way ${way}`))
     return Effect.map(Effect.option(read), (found) => {
       const version = Option.getOrUndefined(found)
       if (version !== undefined) this.seen.reads.push([of, version, way, now, plan.name])
@@ -544,7 +544,7 @@ class World {
     this.changing.add(of)
     const version = (this.versions[of] ?? 0) + 1
     this.versions[of] = version
-    const write = familyOf(of).writes[way]?.(of, version) ?? Effect.dieMessage(`no way ${way}`)
+    const write = familyOf(of).writes[way]?.(of, version) ?? Effect.die(new Error(`no way ${way}`))
     return Effect.onExit(Effect.option(write), (exit) =>
       Effect.sync(() => {
         const isDone = Exit.isSuccess(exit) && Option.isSome(exit.value)
@@ -561,7 +561,7 @@ class World {
       const { fails, takes } = loading
       this.runs.push(...entries.map(([key, value]) => ({ client: process.name, key, value, began: this.time.now })))
       this.trace(process.name, () => `computes ${entries.map(([key]) => key).join(" ")}`)
-      return Effect.zipRight(Effect.sleep(takes), fails ? Effect.fail(new RunFailed()) : Effect.succeed(entries))
+      return Effect.andThen(Effect.sleep(takes), fails ? Effect.fail(new RunFailed()) : Effect.succeed(entries))
     })
   }
 
@@ -673,7 +673,7 @@ class World {
     let delay = 0
     for (const { endedAt, fileEvents, process } of this.members.values()) {
       delay += 20
-      if (endedAt === undefined) process.after(delay, phase.io, () => Queue.unsafeOffer(fileEvents, undefined))
+      if (endedAt === undefined) process.after(delay, phase.io, () => Queue.offerUnsafe(fileEvents, undefined))
     }
   }
 
@@ -780,9 +780,9 @@ const inRegion = ({ region }: Operation, effect: Effect.Effect<unknown, unknown>
 
 const outcomeOf = (exit: Exit.Exit<unknown, unknown>): Outcome => {
   if (Exit.isSuccess(exit)) return { _tag: "ok", answer: exit.value }
-  const failure = Cause.failureOption(exit.cause)
+  const failure = Cause.findErrorOption(exit.cause)
   if (Option.isSome(failure)) return { _tag: "fail", error: failure.value }
-  return Cause.isInterruptedOnly(exit.cause)
+  return Cause.hasInterruptsOnly(exit.cause)
     ? { _tag: "interrupted" }
     : { _tag: "defect", defect: Cause.pretty(exit.cause) }
 }
@@ -813,9 +813,9 @@ const outcomeOfPart = (exit: Exit.Exit<unknown, unknown>, key: string): Outcome 
   const result = exit.value instanceof Map ? exit.value.get(key) : undefined
   // From a lookup, which succeeds or fails as a whole.
   if (typeof result === "string") return { _tag: "ok", answer: result }
-  if (!Either.isEither(result)) return { _tag: "defect", defect: `no result of ${key}` }
-  if (Either.isLeft(result)) return { _tag: "fail", error: result.left }
-  return { _tag: "ok", answer: Option.isOption(result.right) ? Option.getOrNull(result.right) : result.right }
+  if (!Result.isResult(result)) return { _tag: "defect", defect: `no result of ${key}` }
+  if (Result.isFailure(result)) return { _tag: "fail", error: result.failure }
+  return { _tag: "ok", answer: Option.isOption(result.success) ? Option.getOrNull(result.success) : result.success }
 }
 
 /** A command in one line. */

@@ -5,8 +5,8 @@
 import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { fileURLToPath } from "node:url"
-import { NodeRuntime } from "@effect/platform-node"
-import { Console, Context, Effect, Layer, Logger, LogLevel, Option, Schedule } from "effect"
+import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import { Console, Context, Effect, Layer, Option, Schedule, References } from "effect"
 import { Client, GhostDB, Invalidations, NearCache, SocketTransport } from "effect-ghostdb"
 
 const serve = (...args: ReadonlyArray<string>) =>
@@ -63,8 +63,8 @@ const own = Effect.gen(function* () {
 
 const published = Effect.flatMap(serve("quirks"), ({ write }) => row("nodes that cannot tell", 30, write))
 
-Effect.zipRight(Effect.scoped(own), Effect.scoped(published)).pipe(
+Effect.andThen(Effect.scoped(own), Effect.scoped(published)).pipe(
   Effect.provide(SocketTransport.layer),
-  Logger.withMinimumLogLevel(LogLevel.Error),
+  Effect.provideService(References.MinimumLogLevel, "Error"),
   NodeRuntime.runMain
 )

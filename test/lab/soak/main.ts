@@ -11,8 +11,8 @@ import { once } from "node:events"
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import { getHeapCodeStatistics } from "node:v8"
-import { NodeRuntime } from "@effect/platform-node"
-import { Array as Arr, Console, Effect, Layer, Logger, LogLevel, Option, Random, Schedule, Schema } from "effect"
+import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import { Array as Arr, Console, Effect, Layer, Option, Random, Schedule, Schema, References } from "effect"
 import { Client, GhostDB, Invalidations, NearCache, SocketTransport } from "effect-ghostdb"
 import { topologyNow } from "../../support/clients.js"
 import { overTls } from "../../support/tls.js"
@@ -68,15 +68,15 @@ const command = (index: number, dice: number): Effect.Effect<unknown, unknown, G
 
 const batch = Effect.gen(function* () {
   counts.commands++
-  const chosen = command(yield* Random.nextIntBetween(0, keyCount), yield* Random.nextIntBetween(0, 100))
-  yield* Effect.catchAll(chosen, () => Effect.sync(() => counts.failures++))
+  const chosen = command(yield* Random.nextIntBetween(0, keyCount, { halfOpen: true }), yield* Random.nextIntBetween(0, 100, { halfOpen: true }))
+  yield* Effect.catch(chosen, () => Effect.sync(() => counts.failures++))
 }).pipe(Effect.replicateEffect(commandsPerBatch, { concurrency: fibers, discard: true }))
 
 /** Sends batches until the client counts a node as dead, or none. The limit only catches a hang. */
 const untilDead = (isDead: boolean) =>
-  Effect.zipRight(batch, topologyNow).pipe(
+  Effect.andThen(batch, topologyNow).pipe(
     Effect.repeat({ until: ({ dead }) => dead.length > 0 === isDead }),
-    Effect.timeoutFail({ duration: "5 minutes", onTimeout: () => `no node has ${isDead ? "died" : "come back"}` })
+    Effect.timeoutOrElse({ duration: "5 minutes", orElse: () => Effect.fail(`no node has ${isDead ? "died" : "come back"}`) })
   )
 
 const program = Effect.gen(function* () {
@@ -119,4 +119,4 @@ const program = Effect.gen(function* () {
   yield* Console.error(`FAILED: ${problems.join(", ")}`)
 })
 
-program.pipe(Effect.scoped, Logger.withMinimumLogLevel(LogLevel.Error), NodeRuntime.runMain)
+program.pipe(Effect.scoped, Effect.provideService(References.MinimumLogLevel, "Error"), NodeRuntime.runMain)

@@ -2,7 +2,7 @@
  * The nodes of the soak test, in their own process: started and stopped by messages `[command, index]`. The argument
  * `tls` makes them use TLS, and `quirks` behave as the published servers.
  */
-import { NodeRuntime } from "@effect/platform-node"
+import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Effect, Queue } from "effect"
 import { NodeServer } from "effect-ghostdb"
 import { serverTls } from "../../support/tls.js"
@@ -14,7 +14,7 @@ const program = Effect.gen(function* () {
     ...(process.argv[2] === "tls" ? { tls: serverTls } : {})
   })
   const messages = yield* Queue.unbounded<readonly ["start" | "stop", number]>()
-  process.on("message", (message: readonly ["start" | "stop", number]) => messages.unsafeOffer(message))
+  process.on("message", (message: readonly ["start" | "stop", number]) => Queue.offerUnsafe(messages, message))
   process.on("disconnect", () => process.exit(0))
   process.send?.(servers.map(({ address }) => address))
   return yield* Queue.take(messages).pipe(

@@ -43,11 +43,7 @@ const read = (round: number, row: string) =>
 
 /** Reads the invalidated entries without replacing them. That also makes them outlive their versions under LRU. */
 const expectNone = (round: number) =>
-  Effect.filterOrDieMessage(
-    orders.getSomes(idsOf(round).filter((_, at) => at % 100 === 0)),
-    ({ size }) => size === 0,
-    `an entry of round ${round} is back`
-  )
+  Effect.filterOrElse(orders.getSomes(idsOf(round).filter((_, at) => at % 100 === 0)), ({ size }) => size === 0, () => Effect.die(new Error(`an entry of round ${round} is back`)))
 
 const program = Effect.gen(function* () {
   const { client, port } = yield* start(yield* freePort, "--maxmemory", "32mb", "--maxmemory-policy", args.policy)
@@ -65,11 +61,11 @@ const program = Effect.gen(function* () {
       `${round * batch} tags, ${megabytes.at(-1)?.toFixed(1)} MB, ${yield* info("evicted_keys")} evicted`
     )
   })
-  const schedule = Schedule.intersect(Schedule.fixed(evicts ? 0 : 1000), Schedule.recurs(rounds - 1))
+  const schedule = Schedule.max([Schedule.fixed(evicts ? 0 : 1000), Schedule.recurs(rounds - 1)])
   const layer = Redis.layer({ url: `redis://127.0.0.1:${port}`, attemptTimeout: "1 minute", deadline: "2 minutes" })
   yield* Effect.provide(Effect.repeat(step, schedule), layer)
   const [before = 0, last = 0] = [megabytes.at(-4), megabytes.at(-1)]
-  if (!evicts && last > 1.1 * before) return yield* Effect.dieMessage("the memory has not levelled off")
+  if (!evicts && last > 1.1 * before) return yield* Effect.die(new Error("the memory has not levelled off"))
   yield* Console.log("no failed write, and no old value")
 })
 

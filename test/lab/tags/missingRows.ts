@@ -56,7 +56,7 @@ const program = Effect.gen(function* () {
   yield* Effect.provide(reads, ofNode)
   yield* held("after the reads")
   yield* Effect.sleep(Number(args.minutes) * 60_000)
-  if ((yield* held(`${args.minutes} minutes later`)) > 0) yield* Effect.dieMessage("reads have left keys that last")
+  if ((yield* held(`${args.minutes} minutes later`)) > 0) yield* Effect.die(new Error("reads have left keys that last"))
 })
 
 NodeRuntime.runMain(Effect.scoped(program))

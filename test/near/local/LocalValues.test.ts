@@ -46,7 +46,7 @@ const setUp = Effect.gen(function* () {
   }
 })
 
-type Scene = Effect.Effect.Success<typeof setUp>
+type Scene = Effect.Success<typeof setUp>
 
 describe("a read without a confirmation", () => {
   const reset =

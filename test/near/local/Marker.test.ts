@@ -1,6 +1,6 @@
 /** When the marker of local values counts as present. The test plays the channel. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber } from "effect"
+import { Effect, Fiber, Latch } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as TagVersions from "../../../src/cache/tags/TagVersions.js"
 import { localMarker } from "../../../src/core/backend/ReservedKeys.js"
@@ -54,14 +54,14 @@ describe("the marker is made again, so that later flushes are heard,", () => {
     Effect.gen(function* () {
       const { ensure, exists, inFlight, reportedFlush } = yield* setUp
       const { finish } = yield* inFlight(ensure())
-      expect([yield* Effect.zipRight(reportedFlush, finish), yield* exists]).toEqual([true, true])
+      expect([yield* Effect.andThen(reportedFlush, finish), yield* exists]).toEqual([true, true])
     })
   )
 
   it.scoped("if it is gone before a read has found it", () =>
     Effect.gen(function* () {
       const { ensure, exists, flush } = yield* setUp
-      expect([yield* Effect.zipRight(flush, ensure(flush)), yield* exists]).toEqual([true, true])
+      expect([yield* Effect.andThen(flush, ensure(flush)), yield* exists]).toEqual([true, true])
     })
   )
 })
@@ -92,7 +92,7 @@ describe("no value is local while the marker", () => {
     Effect.gen(function* () {
       const { during, ensure, flush, time } = yield* setUp
       const refusing = onWrites(() => noAnswer)
-      const results = [yield* Effect.zipRight(flush, during(refusing, ensure()))]
+      const results = [yield* Effect.andThen(flush, during(refusing, ensure()))]
       for (time.now of [999, 1000]) results.push(yield* ensure())
       expect(results).toEqual([false, false, true])
     })
@@ -102,9 +102,9 @@ describe("no value is local while the marker", () => {
 it.scoped("a slow caller takes the marker that another caller has found since the last report", () =>
   Effect.gen(function* () {
     const { ensure, marker, readsOf, reportedFlush } = yield* setUp
-    const gate = yield* Effect.makeLatch()
+    const gate = yield* Latch.make()
     const slow = yield* start(ensure(gate.await))
     yield* Effect.all([reportedFlush, ensure()])
-    expect([yield* readsOf(Effect.zipRight(gate.open, Fiber.join(slow))), marker.isThere]).toEqual([0, true])
+    expect([yield* readsOf(Effect.andThen(gate.open, Fiber.join(slow))), marker.isThere]).toEqual([0, true])
   })
 )

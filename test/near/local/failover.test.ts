@@ -1,6 +1,7 @@
 /** Local queries in two processes that disagree on whether a node is dead. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Option, Queue, Schedule, Stream, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Option, Queue, Schedule, Stream } from "effect"
 import {
   Client,
   GhostDB,
@@ -21,7 +22,7 @@ import { counted, options, watch, write } from "./todos.js"
 /** Each node owns the tags of some of these rows. */
 const ids = Array.from({ length: 30 }, (_, at) => at * 7919)
 
-const twoSeconds = Effect.repeatN(Effect.zipRight(TestClock.adjust(100), settle), 19)
+const twoSeconds = Effect.repeat(Effect.andThen(TestClock.adjust(100), settle), { times: 19 })
 
 /** Such a process does not look for a dead node by itself. */
 const late = { revive: Schedule.spaced("1 hour") }
@@ -54,7 +55,7 @@ const withDeadNode = Effect.fnUntraced(function* (reader: GhostDBService, ofWrit
     return Option.isNone(yield* writer(GhostDB.get("todos:0")))
   })
   yield* Effect.all([change, cluster.stop("node-2"), twoSeconds, change])
-  return { change, isLocal, restart: Effect.zipRight(cluster.start("node-2", { keep: true }), twoSeconds) }
+  return { change, isLocal, restart: Effect.andThen(cluster.start("node-2", { keep: true }), twoSeconds) }
 })
 
 describe("a local query", () => {
@@ -90,7 +91,7 @@ describe("a local query", () => {
   it.scoped("shares its values until a dead node returns", () =>
     Effect.gen(function* () {
       const { isLocal, restart } = yield* withDeadNode(yield* GhostDB)
-      expect([yield* isLocal, yield* Effect.zipRight(restart, isLocal)]).toEqual([false, true])
+      expect([yield* isLocal, yield* Effect.andThen(restart, isLocal)]).toEqual([false, true])
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
@@ -103,10 +104,10 @@ describe("a local query", () => {
       yield* watch(near.db)
       const { read } = yield* counted(near.db)
       let id = 0
-      const entry = Effect.suspend(() => Effect.zipRight(read(++id), client.get(`todos:${id}`)))
+      const entry = Effect.suspend(() => Effect.andThen(read(++id), client.get(`todos:${id}`)))
       yield* dead.stop
       yield* until(Effect.map(entry, Option.isSome))
-      yield* until(Effect.map(Effect.zipRight(read(0), near.stats), ({ hits }) => hits > 0))
+      yield* until(Effect.map(Effect.andThen(read(0), near.stats), ({ hits }) => hits > 0))
       expect(Option.isSome(yield* entry)).toBe(true)
       yield* Queue.offer(lists, [live.address])
       yield* until(Effect.map(Effect.replicateEffect(entry, 5), (all) => all.every(Option.isNone)))

@@ -10,7 +10,7 @@ import type { nearCacheOn } from "../processes.js"
 import { counted, options, tagOf, todos, watch, write } from "./todos.js"
 
 export interface Processes {
-  readonly near: Effect.Effect.Success<ReturnType<typeof nearCacheOn>>
+  readonly near: Effect.Success<ReturnType<typeof nearCacheOn>>
   readonly writer: ReturnType<typeof inProcess>
 }
 
@@ -32,10 +32,10 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     const made = yield* setUp
     const { near, read, source } = made
     yield* source.close
-    const first = yield* Effect.fork(read(1))
+    const first = yield* Effect.forkChild(read(1))
     yield* until(() => source.state.runs === 1)
     const misses = Effect.map(near.run(GhostDB.storeStats), ([stats]) => stats?.misses)
-    const join = Effect.zipLeft(Effect.fork(read(1)), until(Effect.map(misses, (count) => count === 2)))
+    const join = Effect.tap(Effect.forkChild(read(1)), () => until(Effect.map(misses, (count) => count === 2)))
     return { ...made, first, join }
   })
 
@@ -106,7 +106,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     Effect.gen(function* () {
       const { first, join, read, source } = yield* loading
       const late = yield* join
-      yield* Effect.all([settle, Fiber.interrupt(first), source.open])
+      yield* Effect.all([settle, Effect.andThen(Fiber.interrupt(first), Fiber.await(first)), source.open])
       expect(yield* Effect.all([Fiber.join(late), read(1)])).toEqual([2, 2])
     })
   )
@@ -116,7 +116,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
       const { near, source, writer } = yield* setUp
       const inner = GhostDB.store("inner", Schema.Number, { ttl: "1 hour", clearable: true })
       const warm = inner.getOrElse("one", Effect.succeed(0))
-      const query = Outbox.query("outer", () => Effect.zipRight(warm, source.effect), options)
+      const query = Outbox.query("outer", () => Effect.andThen(warm, source.effect), options)
       const forBoth = <A>(read: Effect.Effect<A, never, GhostDB>) =>
         near.run(Effect.forEach(["a", "b"], (tenant) => GhostDB.withNamespace(read, tenant)))
       yield* forBoth(warm)

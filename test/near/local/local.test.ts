@@ -1,6 +1,7 @@
 /** Local queries on a node whose long polls never return, so that only confirmations report writes. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Exit, Fiber, Option, Schema, TestClock } from "effect"
+import * as TestClock from "../../support/TestClock.js"
+import { Effect, Exit, Fiber, Option, Schema } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { vi } from "vitest"
@@ -34,7 +35,7 @@ describe("a local query", () => {
     Effect.gen(function* () {
       const { read, reader, writer } = yield* setUp({ ttl: "10 seconds", staleFor: "10 seconds" }, { ttl: "1 second" })
       const after = (seconds: number) =>
-        Effect.zipRight(TestClock.adjust(1000 * seconds), Effect.zipLeft(read(1), settle))
+        Effect.andThen(TestClock.adjust(1000 * seconds), Effect.tap(read(1), () => settle))
       expect(yield* Effect.forEach([0, 9, 2, 0, 21], after)).toEqual([1, 1, 1, 2, 3])
       yield* writer(write(1))
       expect(yield* read(1)).toBe(4)
@@ -57,7 +58,7 @@ describe("a local query", () => {
       const failure = { schema: Schema.Number, ttl: "1 minute" } as const
       const query = Outbox.query("failing", () => Effect.flip(source.effect), { ...options, failure })
       const read = reader(Effect.flip(query(1)))
-      expect(yield* Effect.all([read, read, Effect.zipRight(writer(write(1)), read)])).toEqual([1, 1, 2])
+      expect(yield* Effect.all([read, read, Effect.andThen(writer(write(1)), read)])).toEqual([1, 1, 2])
     })
   )
 
@@ -121,10 +122,10 @@ describe("a local query", () => {
       }
       yield* Effect.acquireUseRelease(
         Effect.sync(() => DriverTransactions.open.add(committed)),
-        () => Effect.zipRight(read(1), reader(GhostDB.awaitIdle)),
+        () => Effect.andThen(read(1), reader(GhostDB.awaitIdle)),
         (open) => Effect.sync(() => open.delete(committed))
       )
-      yield* Effect.zipRight(writer(write(1)), read(2))
+      yield* Effect.andThen(writer(write(1)), read(2))
       // A watch that has ended hears of no write, and one that ran on would collect all tags for ever.
       const [first] = watches.mock.results
       expect(first?.value.isUnwritten([ReservedKeys.tag(tagOf(1))])).toBe(true)
@@ -136,7 +137,7 @@ describe("a local query", () => {
       const { reader } = yield* setUp()
       const rows = [1]
       // This schema encodes a value as itself.
-      const schema = Schema.Any as Schema.Schema<ReadonlyArray<number>>
+      const schema = Schema.Any as Schema.Codec<ReadonlyArray<number>>
       const read = reader(Outbox.query("any", () => Effect.succeed(rows), { ...options, schema })(1))
       yield* read
       Reflect.set(rows, 0, 2)

@@ -40,7 +40,7 @@ export const options = {
 /** A query that gives the number of its load. It names the row `id + 100` only after it has passed the gate. */
 export const counted = Effect.fnUntraced(function* (client: GhostDBService, own: object = {}) {
   const source = yield* counter
-  const load = (id: number) => Effect.zipLeft(source.effect, Outbox.reads(todos.where({ id: id + 100 })))
+  const load = (id: number) => Effect.tap(source.effect, () => Outbox.reads(todos.where({ id: id + 100 })))
   const query = Outbox.query("todos", load, { ...options, ...own })
   return { query, read: (id: number) => inProcess(client)(query(id)), source }
 })

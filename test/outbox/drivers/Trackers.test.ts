@@ -27,7 +27,7 @@ it.live("a load's queries are still followed after another audited load has ende
     const load = { isRunning: true }
     const query = Effect.promise(() => turns().then(Callers.loads))
     Callers.enable()
-    const body = Effect.zipRight(Callers.observe(Effect.void, Effect.void), query)
+    const body = Effect.andThen(Callers.observe(Effect.void, Effect.void), query)
     expect(yield* EnclosingLoads.within([load], Callers.observe(body, Effect.void))).toEqual([load])
   })
 )

@@ -2,7 +2,7 @@
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { AsyncResource } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
-import { Cause, Effect, Exit, Schema } from "effect"
+import { Cause, Effect, Exit, Schema, Latch } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../support/postgres.js"
@@ -36,7 +36,7 @@ const start = (connect, setUp = secondPool) =>
 const load = (name: string, declared: ReadonlyArray<Outbox.Rows>, query: () => PromiseLike<unknown>) =>
   GhostDB.store(name, Schema.String, { ttl: "1 hour" }).getOrElse(
     "key",
-    Effect.as(Effect.zipRight(Outbox.reads(...declared), promised(query)), "value")
+    Effect.as(Effect.andThen(Outbox.reads(...declared), promised(query)), "value")
   )
 
 /** The findings of a test, each as a store and its missing table. */
@@ -65,7 +65,7 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
           const read = (name, filter, options = {}, key = "key") =>
             GhostDB.store(name, Schema.Number, { ttl: "1 hour", ...options }).getOrElse(
               key,
-              Effect.zipRight(
+              Effect.andThen(
                 Outbox.reads(items.all),
                 promised(async () => (await db.query(`select id from items where ${filter}`)).rowCount)
               )
@@ -125,7 +125,7 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
               load("first", [items.all], inSteps("owners", "items")),
               load("none", [], () => db.run("select id from items")),
               ...["items", "owners"].map((table) =>
-                Effect.forEach([1, 2, 3], () => Effect.zipRight(Effect.yieldNow(), promised(inSteps(table, table))))
+                Effect.forEach([1, 2, 3], () => Effect.andThen(Effect.yieldNow, promised(inSteps(table, table))))
               )
             ]
             assert.deepStrictEqual(yield* findings(Effect.all(all, { concurrency: "unbounded" })), [
@@ -143,7 +143,7 @@ describe.skipIf(!Postgres.isInstalled)("an audit with Outbox.driver", () => {
       audited(() =>
         Effect.gen(function* () {
           const pool = Outbox.driver(yield* start(drivers["a Pool of pg"]))
-          const [isLoading, hasRead] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+          const [isLoading, hasRead] = [yield* Latch.make(), yield* Latch.make()]
           const query = (table: string) => promised(() => later().then(() => pool.query(`select from ${table}`)))
           const waking = GhostDB.store("waking", Schema.String, { ttl: "1 hour" }).getOrElse(
             "key",

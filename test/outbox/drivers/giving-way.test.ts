@@ -50,7 +50,7 @@ describe.skipIf(!Postgres.isInstalled)("a waiting writer", () => {
               yield* Effect.gen(function* () {
                 yield* setLimits({ stall: brief })
                 yield* stall(own)
-                const writer = yield* Effect.fork(promised(() => db.run("delete from items where false")))
+                const writer = yield* Effect.forkChild(promised(() => db.run("delete from items where false")))
                 assert.isTrue(yield* isStillWaiting(writer))
                 yield* Effect.all([promised(() => db.run("select")), Fiber.join(writer), gaveWay(log)])
               }).pipe(Effect.scoped)
@@ -78,7 +78,7 @@ describe.skipIf(!Postgres.isInstalled)("a waiting writer", () => {
                 const raw = yield* open(yield* database, { max: 3 })
                 const driver = Outbox.driver(raw)
                 yield* migrate(raw)
-                yield* Effect.zipRight(startGated(yield* secondPool(raw)), hang)
+                yield* Effect.andThen(startGated(yield* secondPool(raw)), hang)
                 yield* promised(() => libraries[name][outer](driver).transaction(() => write(driver)))
                 yield* gaveWay(log)
                 assert.match(log.join(), /a transaction/)
@@ -94,7 +94,7 @@ describe.skipIf(!Postgres.isInstalled)("a waiting writer", () => {
             const raw = yield* open(yield* database, { max: 4 })
             const driver = Outbox.driver(raw)
             yield* migrate(raw)
-            yield* Effect.zipRight(startGated(yield* secondPool(raw)), hang)
+            yield* Effect.andThen(startGated(yield* secondPool(raw)), hang)
             const other = yield* checkOut(driver)
             yield* promised(async () => {
               await exec(other, "begin")
@@ -102,7 +102,7 @@ describe.skipIf(!Postgres.isInstalled)("a waiting writer", () => {
               await exec(other, "begin isolation level none").catch(String)
             })
             const writers = Object.values(nested).map((write) => write(driver))
-            assert.isTrue(yield* isStillWaiting(yield* Effect.fork(promised(() => Promise.race(writers)))))
+            assert.isTrue(yield* isStillWaiting(yield* Effect.forkChild(promised(() => Promise.race(writers)))))
           })
         )
       )
@@ -115,9 +115,9 @@ describe.skipIf(!Postgres.isInstalled)("a waiting writer", () => {
             const db = libraries[name].Drizzle(Outbox.driver(raw))
             yield* migrate(raw)
             const { answers } = yield* startGated(yield* secondPool(raw))
-            const writer = yield* Effect.fork(promised(() => db.transaction(() => db.run(rename(2)))))
+            const writer = yield* Effect.forkChild(promised(() => db.transaction(() => db.run(rename(2)))))
             assert.isTrue(yield* isStillWaiting(writer))
-            yield* Effect.zipRight(answers.open, Fiber.join(writer))
+            yield* Effect.andThen(answers.open, Fiber.join(writer))
           })
         )
       )
@@ -156,7 +156,7 @@ describe.skipIf(!Postgres.isInstalled)("a waiting writer", () => {
           }).pipe(Effect.scoped)
 
           const writers = Promise.all([1, 2, 3].map((id) => db.transaction((tx) => tx.run(rename(id)))))
-          yield* Effect.zipRight(
+          yield* Effect.andThen(
             promised(() => db.transaction((tx) => tx.run("select"))),
             gaveWay(log)
           )

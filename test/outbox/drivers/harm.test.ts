@@ -3,9 +3,9 @@
 import { Readable } from "node:stream"
 import { pipeline } from "node:stream/promises"
 import { mock } from "node:test"
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Fiber, Layer, Latch } from "effect"
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Effect, Fiber, Layer } from "effect"
 import { TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -76,8 +76,8 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
               yield* migrate(raw)
               const { answers, isAsked } = yield* startGated(yield* setUp(raw))
               yield* fill(1)
-              const writer = yield* Effect.fork(promised(() => db.transaction((tx) => tx.run(rename(1)))))
-              const { heal } = yield* Effect.zipRight(isAsked, hang)
+              const writer = yield* Effect.forkChild(promised(() => db.transaction((tx) => tx.run(rename(1)))))
+              const { heal } = yield* Effect.andThen(isAsked, hang)
               assert.isTrue(yield* isStillWaiting(writer))
 
               const rows = yield* promised(() => db.run("select name from items where id = 1"))
@@ -98,11 +98,11 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             const db = libraries[name].Drizzle(Outbox.driver(raw))
             yield* migrate(raw)
             const { isAsked } = yield* startGated(yield* secondPool(raw))
-            const alone = yield* Effect.fork(promised(() => db.run(rename(1))))
+            const alone = yield* Effect.forkChild(promised(() => db.run(rename(1))))
             yield* isAsked
 
             // Two transactions fill the pool, and one of them ends only when a third has got a connection.
-            const nested = yield* Effect.fork(promised(() => db.transaction(() => db.run(rename(2)))))
+            const nested = yield* Effect.forkChild(promised(() => db.transaction(() => db.run(rename(2)))))
             yield* until(promised(async () => (await db.run("select from items where name = 'new'")).length === 2))
             yield* hang
             yield* promised(() => db.transaction(() => db.transaction((tx) => tx.run("select"))))
@@ -122,9 +122,9 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             const { answers, isAsked } = yield* startGated(yield* secondPool(raw))
             yield* fill(1)
             const write = promised(() => db.run(rename(1)))
-            const writer = yield* Effect.fork(Effect.zipRight(write, isCached(1)))
+            const writer = yield* Effect.forkChild(Effect.andThen(write, isCached(1)))
             yield* isAsked
-            const reader = yield* Effect.fork(promised(() => db.run("select")))
+            const reader = yield* Effect.forkChild(promised(() => db.run("select")))
             assert.isTrue(yield* isStillWaiting(writer))
             yield* answers.open
             assert.isFalse(yield* Fiber.join(writer))
@@ -170,7 +170,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           Effect.gen(function* () {
             const raw = yield* open(yield* database)
             yield* migrate(raw)
-            yield* Effect.zipRight(startGated(yield* secondPool(raw)), hang)
+            yield* Effect.andThen(startGated(yield* secondPool(raw)), hang)
             const one = yield* promised(() => Outbox.driver(raw)[name === "postgres.js" ? "reserve" : "connect"]())
             const [write, failure] = yield* promised(() =>
               Promise.allSettled([exec(one, rename(1)), exec(one, "select 1 / 0")])
@@ -186,14 +186,14 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
         withCache(() =>
           Effect.gen(function* () {
             const url = yield* database
-            const [closed, admin] = [yield* Effect.makeLatch(), yield* pgClient(url)]
+            const [closed, admin] = [yield* Latch.make(), yield* pgClient(url)]
             const onclose = () => Effect.runSync(closed.open)
             const raw = yield* open(`${url}?application_name=app`, { max: 1, onclose })
             raw.on?.("connect", (client) => client.once("end", onclose))
             const db = libraries[name].Kysely(Outbox.driver(raw))
             yield* migrate(raw)
             const { answers, isAsked } = yield* startGated(yield* open(url))
-            const writer = yield* Effect.fork(promised(() => db.run(rename(1))))
+            const writer = yield* Effect.forkChild(promised(() => db.run(rename(1))))
             yield* isAsked
             yield* terminate(admin, "application_name = 'app'")
             // postgres.js 3 loses a query that it gets between a socket's error and its close, also without the hook.
@@ -254,7 +254,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           const raw = yield* pgPool(yield* database, { max: 1 })
           const db = libraries["a Pool of pg"].Kysely(Outbox.driver(raw))
           yield* migrate(raw)
-          yield* Effect.zipRight(startIdle({ driver: yield* secondPool(raw) }), hang)
+          yield* Effect.andThen(startIdle({ driver: yield* secondPool(raw) }), hang)
           const lease = "update ghostdb.ghostdb_outbox set due = 'infinity'"
           const writer = db.transaction((tx) => tx.run(rename(1)).then(() => tx.run(lease)))
           yield* promised(() => Promise.all([writer, db.run("select")]))
@@ -271,14 +271,14 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
             const raw = yield* pgPool(yield* database, { max: 1 })
             const db = libraries["a Pool of pg"].Kysely(Outbox.driver(raw))
             yield* migrate(raw)
-            yield* Effect.zipRight(startIdle({ driver: yield* secondPool(raw) }), fill(1))
+            yield* Effect.andThen(startIdle({ driver: yield* secondPool(raw) }), fill(1))
             yield* setLimits({ cache: brief })
             yield* RedisServers.call(redis, "client", "pause", 600_000, "write")
             // The first write blocks its connection for reads too, until the client replaces that connection.
             for (const end = Date.now() + 3000; Date.now() < end; ) {
               yield* promised(() => Promise.all([db.run(rename(1)), db.run("select")]))
             }
-            yield* Effect.zipRight(RedisServers.call(redis, "client", "unpause"), gaveWay(log))
+            yield* Effect.andThen(RedisServers.call(redis, "client", "unpause"), gaveWay(log))
             yield* until(Effect.isSuccess(Outbox.awaitApplied))
             assert.isFalse(yield* isCached(1))
           })
@@ -295,7 +295,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           yield* migrate(other)
           yield* startIdle({ driver: yield* pgPool(url) })
           for (const id of [1, 2]) {
-            yield* Effect.zipRight(
+            yield* Effect.andThen(
               fill(id),
               promised(() => pool.query(rename(id)))
             )
@@ -348,7 +348,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           const sql = Outbox.driver(raw)
           yield* migrate(raw)
           const { isAsked } = yield* startGated(yield* secondPool(raw))
-          const writer = yield* Effect.fork(promised(() => libraries["postgres.js"].Kysely(sql).run(rename(1))))
+          const writer = yield* Effect.forkChild(promised(() => libraries["postgres.js"].Kysely(sql).run(rename(1))))
           const call = () => (member === "notify" ? sql.notify("a", "b") : sql.largeObject().then((one) => one.close()))
           yield* Effect.all([isAsked, hang, promised(call), Fiber.join(writer), gaveWay(log)])
         })
@@ -360,12 +360,12 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
         Effect.gen(function* () {
           const url = yield* database
           const [pool, admin] = [Outbox.driver(yield* pgPool(`${url}?application_name=app`)), yield* pgClient(url)]
-          const [{ connect }, closed] = [pool, yield* Effect.makeLatch()]
+          const [{ connect }, closed] = [pool, yield* Latch.make()]
           pool.connect = (callback) => connect(callback)
           pool.on("connect", (client) => client.once("end", () => Effect.runSync(closed.open)))
           yield* migrate(admin)
           const { answers, isAsked } = yield* startGated(yield* pgPool(url))
-          const writer = yield* Effect.fork(promised(() => pool.query(rename(1))))
+          const writer = yield* Effect.forkChild(promised(() => pool.query(rename(1))))
           yield* Effect.all([isAsked, terminate(admin, "application_name = 'app'"), closed.await, answers.open])
           assert.strictEqual((yield* Fiber.join(writer)).rowCount, 1)
         })
@@ -402,10 +402,10 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           yield* Effect.gen(function* () {
             const { answers, isAsked } = yield* startGated(ofLayer.removeAllListeners("error"))
             const client = Outbox.driver(ofWriter.removeAllListeners("error"))
-            const writer = yield* Effect.fork(promised(() => client.query(rename(1))))
+            const writer = yield* Effect.forkChild(promised(() => client.query(rename(1))))
             yield* isAsked
             lose(ofWriter)
-            yield* Effect.zipRight(answers.open, Fiber.join(writer))
+            yield* Effect.andThen(answers.open, Fiber.join(writer))
           }).pipe(Effect.scoped)
           for (const client of [ofWriter, ofLayer]) lose(client)
 
@@ -458,7 +458,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           const { isBlocked, unlock } = yield* lockNotes(url)
           // Only in pipeline mode does a timeout close the connection. Elsewhere it could end the layer's attempt early.
           if (raw.pipeline) raw.connectionParameters.query_timeout = 1
-          const waiting = yield* Effect.fork(Effect.ignore(Outbox.awaitApplied))
+          const waiting = yield* Effect.forkChild(Effect.ignore(Outbox.awaitApplied))
           yield* isBlocked
           raw.connectionParameters.query_timeout = 0
           const write = driver.query("insert into log values (1)").catch(String)
@@ -512,10 +512,10 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
               const url = yield* database
               const sql = Outbox.driver(yield* postgresJs(url, { max: 1 }))
               yield* migrate(sql)
-              yield* Effect.zipRight(startIdle({ driver: sql }), fill(1))
+              yield* Effect.andThen(startIdle({ driver: sql }), fill(1))
               const reserved = yield* promised(() => sql.reserve())
               const { isBlocked, unlock } = yield* lockNotes(url)
-              const first = yield* Effect.fork(promised(() => reserved`create table log (id int)`))
+              const first = yield* Effect.forkChild(promised(() => reserved`create table log (id int)`))
               yield* isBlocked
               const write = (on) => on.unsafe(`${rename(1)} returning id`).then((rows) => [...rows])
               const held = isBroken ? undefined : write(reserved)
@@ -525,7 +525,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
                   "select pg_terminate_backend(pid) from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()"
                 yield* promised(() => admin.query(end))
               }
-              yield* Effect.zipRight(unlock, Fiber.join(first))
+              yield* Effect.andThen(unlock, Fiber.join(first))
               if (isBroken) reserved.release()
               assert.deepStrictEqual(
                 [yield* promised(() => held ?? write(sql)), yield* isCached(1)],
@@ -547,7 +547,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
           // The lock keeps the COPY from starting while the layer wants to send a query.
           yield* promised(() => other.query("begin; lock owners"))
           const copy = sql`copy owners from stdin`.writable().then((rows) => pipeline(Readable.from(["2\n"]), rows))
-          const waiting = yield* Effect.fork(Outbox.awaitApplied)
+          const waiting = yield* Effect.forkChild(Outbox.awaitApplied)
           yield* promised(() => other.query("select pg_sleep(0.1); commit").then(() => copy))
           yield* Fiber.join(waiting)
           assert.lengthOf(yield* promised(() => sql`select from owners`), 2)
@@ -598,7 +598,7 @@ describe.skipIf(!Postgres.isInstalled)("the application's database", () => {
       () =>
         Effect.gen(function* () {
           const url = yield* database
-          const closed = yield* Effect.makeLatch()
+          const closed = yield* Latch.make()
           const raw = yield* postgresJs(`${url}?application_name=app`, { onclose: () => Effect.runSync(closed.open) })
           const sql = yield* promised(() => Outbox.driver(raw).reserve())
           const failureOf = (run) => promised(() => run().then(ignore, (error) => error))

@@ -60,7 +60,7 @@ export const outcomeOf = (run: () => unknown) =>
 /** Makes the tables, the outbox, and the function that one of the kinds calls. */
 export const install = (raw) => {
   const rename = "update items set name = 'new' where id = $1 returning id"
-  return Effect.zipRight(
+  return Effect.andThen(
     migrate(raw),
     promised(() => exec(raw, `create function "Rename"(int) returns int language sql as $$${rename}$$`))
   )

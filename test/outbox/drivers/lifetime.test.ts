@@ -2,9 +2,9 @@
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 
 import { AsyncLocalStorage } from "node:async_hooks"
-import { SqlClient } from "@effect/sql"
-import { assert, describe, it, layer } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Effect, Exit, Fiber, Layer, Scope } from "effect"
+import { assert, describe, it, layer } from "@effect/vitest"
 import * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
 import * as Postgres from "../../support/postgres.js"
@@ -65,7 +65,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
             const client = yield* promised(() => pool.connect())
             yield* promised(() => client.query(`begin; ${rename(2)}`))
             const scope = yield* Scope.make()
-            yield* Scope.extend(startIdle({ driver: pool }), scope)
+            yield* Scope.provide(startIdle({ driver: pool }), scope)
             yield* fill(2)
             yield* promised(() => client.query("commit").finally(() => client.release()))
             assert.deepStrictEqual([yield* isCached(2), yield* notesOn(pool)], [false, 0])
@@ -144,7 +144,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
             yield* startIdle({ driver })
 
             yield* promised(() => exec(driver, `begin; ${rename(1)}`))
-            const waiting = yield* Effect.fork(Outbox.awaitApplied)
+            const waiting = yield* Effect.forkChild(Outbox.awaitApplied)
             yield* promised(() => exec(driver, "select pg_sleep(0.02)").then(() => exec(driver, "rollback")))
             yield* Fiber.join(waiting)
             assert.isEmpty(unawaited(log))
@@ -172,7 +172,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
             for (const id of [1, 2, 3]) {
               yield* fill(id)
               yield* promised(() => other.query(`${rename(id)}; commit; begin; lock ghostdb.ghostdb_outbox`))
-              const waiting = yield* Effect.fork(Outbox.awaitApplied)
+              const waiting = yield* Effect.forkChild(Outbox.awaitApplied)
               const end =
                 "select pg_terminate_backend(pid) from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()"
               yield* until(promised(async () => (await admin.query(end)).rows.length > 0))
@@ -199,7 +199,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
               [2, "commit"]
             ] as const) {
               yield* promised(() => exec(driver, "begin").then(() => exec(driver, rename(id))))
-              const waiting = yield* Effect.fork(Outbox.awaitApplied)
+              const waiting = yield* Effect.forkChild(Outbox.awaitApplied)
               yield* promised(() => exec(driver, "select pg_sleep(0.05)").then(() => exec(driver, end)))
               yield* Fiber.await(waiting)
             }

@@ -1,7 +1,7 @@
 /** A layer says so if a wrapped pool writes to another database than its own. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
-import { Duration, Effect, Layer } from "effect"
+import { Duration, Effect, Layer, Clock } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Writers from "../../../src/cache/transactions/Writers.js"
 import * as Clocks from "../../support/Clocks.js"
@@ -18,7 +18,7 @@ const rule = Outbox.rule({ name: "elsewhere", table: "items", columns: {}, tags:
 const migrated = Effect.tap(database, (url) =>
   Effect.scoped(
     Effect.flatMap(pgPool(url), (pool) =>
-      Effect.zipRight(
+      Effect.andThen(
         migrate(pool),
         promised(() => pool.query(Outbox.migration([rule])))
       )
@@ -38,7 +38,7 @@ const writeUntil = (driver, condition: () => boolean) =>
  */
 const start = (url: string) =>
   Effect.gen(function* () {
-    const [real, own, counts] = [yield* Effect.clock, yield* pgPool(url), { checks: 0, searches: 0 }]
+    const [real, own, counts] = [yield* Clock.Clock, yield* pgPool(url), { checks: 0, searches: 0 }]
     const searching = new Set()
     own.on("release", (_, client) => searching.delete(client) && counts.searches++)
     own.on("connect", (client) => {
@@ -54,7 +54,7 @@ const start = (url: string) =>
       monotonic: () => 0n,
       sleep: (time) => real.sleep(Duration.millis(Math.max(5, Duration.toMillis(time) / 100)))
     })
-    yield* Effect.withClock(Layer.build(Outbox.layer([rule], { driver: own })), clock)
+    yield* Effect.provideService(Layer.build(Outbox.layer([rule], { driver: own })), Clock.Clock, clock)
     /** Writes for longer than a warning takes. */
     const keepWriting = (driver) =>
       Effect.suspend(() => {
@@ -94,7 +94,7 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool on another database than 
 
           raw.options.connectionString = right
           yield* promised(() => pool.connect().then((client) => client.release(true)))
-          yield* Effect.zipRight(
+          yield* Effect.andThen(
             promised(() => pool.query("select")),
             becomesHealthy("elsewhere")
           )
@@ -169,7 +169,7 @@ describe.skipIf(!Postgres.isInstalled)("a wrapped pool on another database than 
           for (const url of [right, replica.options.connectionString])
             yield* Effect.flatMap(pgPool(url), (pool) => promised(() => pool.query(create)))
           const { keepWriting } = yield* start(right)
-          yield* Effect.zipRight(
+          yield* Effect.andThen(
             promised(() => replica.query("select one()")),
             keepWriting(primary)
           )

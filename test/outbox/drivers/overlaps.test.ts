@@ -3,10 +3,10 @@
  * only for the transactions from its own on. The layer never polls.
  */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Context, Effect, Fiber, Layer } from "effect"
 import { PgClient } from "@effect/sql-pg"
 import { assert, describe, layer } from "@effect/vitest"
-import { Context, Effect, Fiber, Layer } from "effect"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../support/postgres.js"
@@ -97,7 +97,7 @@ const [statement, transaction] = [kinds[0], kinds[4]]
 
 /** Makes a write, and tells whether no old entry of its item is left at the moment when it returns. */
 const write = (db: Library, [, changes, run]: (typeof kinds)[number], id: number) =>
-  Effect.zipRight(
+  Effect.andThen(
     outcomeOf(() => run(db, id)),
     Effect.map(isCached(id), (is) => !(is && changes))
   )
@@ -126,7 +126,7 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
                     if (!is) wrong.push(`${what}: ${first[0]} of ${whose}, then ${second[0]}; ${order}`)
                   })
                 // A write that commits meanwhile shows the layer a later transaction than those that are open.
-                const pass = check("a later write", Effect.zipRight(fill(passing), write(db, statement, passing)))
+                const pass = check("a later write", Effect.andThen(fill(passing), write(db, statement, passing)))
 
                 yield* fill(older, younger, untouched)
                 const one = yield* begin(
@@ -149,7 +149,7 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
                     yield* promised(() => new Promise(setImmediate))
                   }
                   for (const { result } of both) yield* result
-                } else for (const { letThrough, result } of both) yield* Effect.zipRight(letThrough, result)
+                } else for (const { letThrough, result } of both) yield* Effect.andThen(letThrough, result)
 
                 if (!isOwn) yield* pass
                 yield* Outbox.awaitApplied
@@ -198,7 +198,7 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
                 yield* Effect.all([write(db, statement, passing), fill(...ends), before])
                 let waiter: Fiber.Fiber<unknown>
                 const start = Effect.map(
-                  Effect.forkScoped(Effect.zipRight(wait, Effect.filter(ends, isCached))),
+                  Effect.forkScoped(Effect.andThen(wait, Effect.filter(ends, isCached))),
                   (fiber) => {
                     waiter = fiber
                     return Fiber.join(fiber)
@@ -213,12 +213,12 @@ describe.skipIf(!Postgres.isInstalled)("transactions that overlap", () => {
                   open.result,
                   promised(() => other.run(block(repeated(later, younger))))
                 ])
-                const isFound = Effect.zipRight(
+                const isFound = Effect.andThen(
                   Outbox.awaitApplied,
                   Effect.filter([older, younger, untouched], isCached)
                 )
                 // This call comes too late to share the wait that is under way.
-                const late = name === "awaitApplied" ? Fiber.join(yield* Effect.fork(isFound)) : isFound
+                const late = name === "awaitApplied" ? Fiber.join(yield* Effect.forkChild(isFound)) : isFound
                 yield* promised(() => new Promise(setImmediate))
                 deliver?.()
                 const where = `${name} with ${size}, after ${passed} replies`

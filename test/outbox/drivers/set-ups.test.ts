@@ -3,10 +3,10 @@
  * pools. An `error` event without a listener fails the run, as it would end a service.
  */
 import { readFileSync } from "node:fs"
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Exit, Layer, Schedule, Schema, type Scope } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
 import type { NodePgDatabase } from "drizzle-orm/node-postgres"
-import { Effect, Exit, Layer, Schedule, Schema, type Scope } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type pg from "pg"
@@ -147,7 +147,7 @@ describe.skipIf(!Postgres.isInstalled)("the taught set-up", () => {
           })
           const others = Array.from({ length: 10 }, (_, at) => setUp.countTodos(at + 3))
           const reads = Effect.all([...others, lengths.getOrElse("2", load)], { concurrency: "unbounded" })
-          const exit = yield* Effect.zipRight(readsOwnWrite, reads).pipe(
+          const exit = yield* Effect.andThen(readsOwnWrite, reads).pipe(
             GhostDB.auditAll,
             Effect.provide(Layer.provide(setUp.Live, GhostDB.audited(GhostDBTest))),
             Effect.exit

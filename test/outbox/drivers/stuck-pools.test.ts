@@ -22,7 +22,7 @@ const withTimer = (one, test) =>
 /** Starts a read, and returns when its load has begun. */
 const lead = async ({ run }, load, reader = sharingReaders.getOrElse) => {
   const begun = gate()
-  const result = run(reader(Effect.zipRight(Effect.sync(begun.open), load)))
+  const result = run(reader(Effect.andThen(Effect.sync(begun.open), load)))
   await Promise.race([begun.opened, result])
   return { result }
 }
@@ -53,7 +53,7 @@ const assertNoDeadlock = async (service, transactions, reader = sharingReaders.g
 /** Whether a caller still waits for another's load after `meanwhile`. Neither of them needs the pool. */
 const keepsWaiting = async (service, meanwhile) => {
   const done = gate()
-  const failure = Effect.zipRight(
+  const failure = Effect.andThen(
     promised(() => done.opened),
     Effect.fail("shared")
   )

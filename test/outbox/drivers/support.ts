@@ -7,7 +7,7 @@ import { sql as drizzleSql } from "drizzle-orm"
 import { drizzle as onPg } from "drizzle-orm/node-postgres"
 import { drizzle as onPGlite } from "drizzle-orm/pglite"
 import { drizzle as onPostgresJs } from "drizzle-orm/postgres-js"
-import { Effect, Layer, Logger, Option, Schema } from "effect"
+import { Effect, Layer, Logger, Option, Schema, Latch, Clock } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { Kysely, sql as kyselySql, PostgresDialect } from "kysely"
@@ -244,10 +244,10 @@ export const startIdle = (
   rules: ReadonlyArray<Outbox.Rule> = [items, owners]
 ) =>
   Effect.gen(function* () {
-    const polled = yield* Effect.makeLatch()
+    const polled = yield* Latch.make()
     const clock = yield* withoutPeriods((millis) => (millis === 3_600_000 ? polled.open : Effect.void))
-    yield* Effect.withClock(Layer.build(Outbox.layer(rules, { ...noPolls, ...options })), clock)
-    yield* Effect.zipRight(polled.await, isStarted)
+    yield* Effect.provideService(Layer.build(Outbox.layer(rules, { ...noPolls, ...options })), Clock.Clock, clock)
+    yield* Effect.andThen(polled.await, isStarted)
   })
 
 export const names = GhostDB.store("item", Schema.String, { key: Schema.Number, ttl: "1 hour" })
@@ -268,12 +268,9 @@ export const withCache = <A, E, R>(
 ) =>
   Effect.suspend(() => {
     const [log, ofSharing] = [[], []]
-    const logger = Logger.replace(
-      Logger.defaultLogger,
-      Logger.make(
+    const logger = Logger.layer([Logger.make(
         ({ message }) => void (/shares the application's/.test(message) ? ofSharing : log).push(String(message))
-      )
-    )
+      )])
     return Effect.provide(Effect.scoped(test(log, ofSharing)), Layer.provideMerge(cache, logger))
   })
 

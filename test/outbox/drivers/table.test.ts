@@ -1,7 +1,7 @@
 /** Each kind of write, through each library on each driver. The layer never polls. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Fiber } from "effect"
+import { Effect, Fiber, Latch } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Postgres from "../../support/postgres.js"
 import { until } from "../../support/until.js"
@@ -106,7 +106,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
                 const ids = [2, 3, 4, 5, 6, 7, 8, 9]
                 yield* fill(...ids)
                 const write = (id: number) =>
-                  Effect.zipRight(
+                  Effect.andThen(
                     promised(() => db.transaction((tx) => tx.run(rename(id)))),
                     isCached(id)
                   )
@@ -115,12 +115,12 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
                 assert.notInclude(yield* Effect.forEach(ids, write, { concurrency }), true)
 
                 yield* fill(10)
-                const hasWritten = yield* Effect.makeLatch()
+                const hasWritten = yield* Latch.make()
                 let commit = () => {}
                 const mayCommit = new Promise<void>((resolve) => {
                   commit = resolve
                 })
-                const caller = yield* Effect.fork(
+                const caller = yield* Effect.forkChild(
                   promised(() =>
                     db.transaction(async (tx) => {
                       await tx.run(rename(10))
@@ -129,7 +129,7 @@ describe.skipIf(!Postgres.isInstalled)("Outbox.driver", () => {
                     })
                   )
                 )
-                yield* Effect.zipRight(hasWritten.await, Fiber.interrupt(caller))
+                yield* Effect.andThen(hasWritten.await, Effect.andThen(Fiber.interrupt(caller), Fiber.await(caller)))
                 commit()
                 yield* until(Effect.map(isCached(10), (is) => !is))
                 yield* Outbox.awaitApplied

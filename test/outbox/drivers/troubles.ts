@@ -1,7 +1,7 @@
 /** The troubles that the cache, the layer and the database can be put in while a write waits. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert } from "@effect/vitest"
-import { Effect, Fiber } from "effect"
+import { Effect, Fiber, Latch } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import { until } from "../../support/until.js"
 import { setLimits } from "../timeLimits.js"
@@ -16,13 +16,13 @@ export const pools = { "a Pool of pg": pgPool, "postgres.js": postgresJs }
  */
 export const startGated = (driver) =>
   Effect.gen(function* () {
-    const [client, answers] = [yield* GhostDB, yield* Effect.makeLatch(true)]
+    const [client, answers] = [yield* GhostDB, yield* Latch.make(true)]
     const gate = { answers, asked: 0 }
     const put = (...parts) =>
       Effect.suspend(() => {
         gate.asked++
         return Effect.ensuring(
-          Effect.zipRight(answers.await, client.put(...parts)),
+          Effect.andThen(answers.await, client.put(...parts)),
           Effect.sync(() => gate.asked--)
         )
       })

@@ -1,7 +1,7 @@
 /** Loads in and beside transactions that the application runs by itself on a wrapped driver. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
-import { Duration, Effect, Layer, Schema } from "effect"
+import { Duration, Effect, Layer, Schema, Clock } from "effect"
 import { GhostDB, GhostDBTest, NearCache, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Clocks from "../../support/Clocks.js"
@@ -166,7 +166,7 @@ describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", (
         const helper = Transactions.fromCallback((body) => turn.opened.then(() => db.transaction(body)))
         const ended = run(
           helper(() =>
-            Effect.zipRight(
+            Effect.andThen(
               Effect.sync(begun.open),
               promised(() => done.opened)
             )
@@ -230,7 +230,7 @@ describe.skipIf(!Postgres.isInstalled)("uncommitted rows on a wrapped driver", (
         const clock = Clocks.make({ wall: Date.now, monotonic: process.hrtime.bigint, sleep })
         await db.transaction(async (tx) => {
           await tx.run(rename(9))
-          await run(Effect.withClock(names.getOrElse(1, load(tx, 1)), clock))
+          await run(Effect.provideService(names.getOrElse(1, load(tx, 1)), Clock.Clock, clock))
           await run(GhostDB.awaitIdle)
         })
         assert.isFalse(await settled(isCached(1)))

@@ -2,7 +2,8 @@
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { sql } from "drizzle-orm"
 import { drizzle as onPg } from "drizzle-orm/node-postgres"
-import { Effect, Request, RequestResolver, Runtime, Schema } from "effect"
+import * as Requests from "../../support/Requests.js"
+import { Effect, Request, Schema, Clock } from "effect"
 import { GhostDB, Resolver, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { until } from "../../support/until.js"
@@ -22,7 +23,7 @@ export const gate = () => {
 
 /** The load of an item's name through `on`, which is a library or one of its transactions. */
 export const load = (on, id: number, text = select(id)) =>
-  Effect.zipRight(
+  Effect.andThen(
     Outbox.reads(items.where({ id })),
     promised(async () => (await on.run(text))[0].name)
   )
@@ -34,7 +35,7 @@ export const paused = async ({ run }, on, id) => {
     asked.open()
     return done.opened
   })
-  const result = run(names.getOrElse(id, Effect.zipLeft(load(on, id), pause)))
+  const result = run(names.getOrElse(id, Effect.tap(load(on, id), () => pause)))
   await Promise.race([asked.opened, result])
   return () => {
     done.open()
@@ -50,9 +51,9 @@ export const withService = ({ connect, use }, test, cache = undefined) =>
         const raw = yield* connect
         yield* migrate(raw)
         yield* startIdle({ driver: yield* secondPool(raw) })
-        const [driver, runtime, clock] = [Outbox.driver(raw), yield* Effect.runtime(), yield* withoutPeriods()]
-        const run = (effect) => Runtime.runPromise(runtime)(Effect.withClock(effect, clock))
-        const settled = (effect) => run(Effect.zipRight(GhostDB.awaitIdle, effect))
+        const [driver, runtime, clock] = [Outbox.driver(raw), yield* Effect.context(), yield* withoutPeriods()]
+        const run = (effect) => Effect.runPromiseWith(runtime)(Effect.provideService(effect, Clock.Clock, clock))
+        const settled = (effect) => run(Effect.andThen(GhostDB.awaitIdle, effect))
         const read = (on, id, text) => run(names.getOrElse(id, load(on, id, text)))
         yield* promised(() => test({ db: use(driver), driver, log, raw, read, run, settled }))
       }),
@@ -128,7 +129,7 @@ export const tracked = [
 const storeWith = (name: string, options = {}) =>
   GhostDB.store(name, Schema.String, { key: Schema.Number, ttl: "1 hour", ...options })
 
-class NameOf extends Request.TaggedClass("NameOf")<string, never, { readonly id: number }> {}
+class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: number }, string, never> {}
 
 let outerKeys = 0
 
@@ -142,13 +143,13 @@ export const sharingReaders = {
     ),
   memoize: (load) =>
     GhostDB.memoize("memoized", (_id) => load, {
-      args: Schema.Tuple(Schema.Number),
+      args: Schema.Tuple([Schema.Number]),
       schema: Schema.String,
       ttl: "1 hour"
     })(1),
   "a batched traversal": (load) =>
     Effect.map(
-      Effect.forEach([1, 1], (id) => names.getOrElse(id, load), { batching: true }),
+      Effect.forEach([1, 1], (id) => names.getOrElse(id, load), { concurrency: "unbounded" }),
       ([name]) => name
     ),
   "an outer load": (load) => storeWith("outer").getOrElse(0, names.getOrElse(1, load)),
@@ -160,7 +161,7 @@ export const sharingReaders = {
 const resolvedIn = (store) => (load) =>
   Effect.flatMap(
     Resolver.cached(
-      RequestResolver.fromEffect(() => load),
+      Requests.fromEffect(() => load),
       { store, key: ({ id }) => id }
     ),
     (resolver) => Effect.request(new NameOf({ id: 1 }), resolver)

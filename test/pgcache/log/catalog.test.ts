@@ -99,7 +99,7 @@ suite("the catalog's stamps", (test) => {
     const { process, sql } = yield* world
     const one = yield* process()
     yield* Effect.all([one.warm(1), sql.bump(2), sql("vacuum (freeze, analyze)"), sql(createItems("other"))])
-    yield* Effect.zipRight(sql(PgCache.migration([PgCache.table("other")])), passSecond)
+    yield* Effect.andThen(sql(PgCache.migration([PgCache.table("other")])), passSecond)
     assert.isTrue(yield* one.isHit(1))
   })
 

@@ -1,7 +1,7 @@
 /** What a layer needs of its connections, and that it leaves them as they were. */
-import { SqlClient } from "@effect/sql"
-import { assert } from "@effect/vitest"
+import { SqlClient } from "effect/sql"
 import { Effect, Schema } from "effect"
+import { assert } from "@effect/vitest"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as PgBouncer from "../../support/pgBouncer.js"
 import { until } from "../../support/until.js"
@@ -40,20 +40,20 @@ suite("a layer", (test) => {
 
   for (const level of ["read committed", "repeatable read", "serializable"]) {
     test(`shares one connection under ${level} without a deadlock, prunes, and changes no setting`, function* () {
-      const w = yield* Effect.zipRight(lower({ period: 50 }), world)
+      const w = yield* Effect.andThen(lower({ period: 50 }), world)
       yield* w.sql(`alter database ${w.database} set default_transaction_isolation = '${level}'`)
       const { on, sql } = yield* client(w)
       const all = on(run("select name, setting from pg_settings where source <> 'override' or name ^@ 'transaction_'"))
-      const before = yield* Effect.zipRight(on(run("do 'begin end'")), all)
+      const before = yield* Effect.andThen(on(run("do 'begin end'")), all)
       const inProcess = yield* on(start(PgCache.layer([items], { timeout: "1 hour" })))
       const read = (grp: number) => on(inProcess(sumOf(grp)))
-      const write = on(sql.withTransaction(Effect.zipRight(run("update items set n = n + 1 where grp = 1"), read(1))))
+      const write = on(sql.withTransaction(Effect.andThen(run("update items set n = n + 1 where grp = 1"), read(1))))
       yield* Effect.all([
         read(2),
         w.sql.burn(60),
         Effect.all([write, read(1), write, read(3), write], { concurrency: 5 })
       ])
-      yield* until(Effect.zipRight(read(2), isPruned(w)))
+      yield* until(Effect.andThen(read(2), isPruned(w)))
       const { hits } = yield* inProcess(PgCache.stats)
       assert.deepStrictEqual([yield* read(2), (yield* inProcess(PgCache.stats)).hits, yield* read(1)], [0, hits + 1, 3])
       assert.deepStrictEqual([yield* all, yield* w.sql.count("pg_db_role_setting where setrole <> 0")], [before, 0])
@@ -74,24 +74,21 @@ suite("a layer", (test) => {
   test(
     "works behind PgBouncer's transaction mode, as does the migration",
     function* () {
-      const direct = yield* Effect.zipRight(lower({ period: 50 }), world)
+      const direct = yield* Effect.andThen(lower({ period: 50 }), world)
       yield* direct.sql(`alter database ${direct.database} set default_transaction_isolation = serializable`)
       const w = yield* attach((yield* PgBouncer.before(yield* Server)).port, direct.database)
-      yield* Effect.zipRight(w.sql(PgCache.removal(items)), w.sql(PgCache.migration([items])))
+      yield* Effect.andThen(w.sql(PgCache.removal(items)), w.sql(PgCache.migration([items])))
       const all = yield* Effect.replicateEffect(w.process(), 4)
       const each = <A, E>(f: (one: (typeof all)[number]) => Effect.Effect<A, E>) =>
         Effect.forEach(all, f, { concurrency: "unbounded" })
-      yield* Effect.zipRight(
+      yield* Effect.andThen(
         each((one) => one.warm(2)),
         direct.sql.burn(60)
       )
-      yield* Effect.repeatN(
-        Effect.zipRight(
+      yield* Effect.repeat(Effect.andThen(
           w.sql.bump(1),
           each((one) => one.warm(1))
-        ),
-        3
-      )
+        ), { times: 3 })
       yield* until(isPruned(direct))
       assert.deepStrictEqual(yield* each((one) => one.isHit(2)), [true, true, true, true])
       assert.deepStrictEqual(
@@ -103,7 +100,7 @@ suite("a layer", (test) => {
   )
 
   test("needs only the right to two functions, which nobody else has", function* () {
-    const w = yield* Effect.zipRight(lower({ period: 50 }), world)
+    const w = yield* Effect.andThen(lower({ period: 50 }), world)
     const [user, stranger] = [yield* w.role("reader"), yield* w.role("stranger")]
     yield* w.sql(`grant execute on function ${log}_confirm, ${log}_prune to ${user}`)
     const one = yield* w.process({ user })

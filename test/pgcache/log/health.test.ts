@@ -5,7 +5,7 @@ import * as PgCache from "effect-ghostdb/PgCache"
 import * as Series from "../../support/Series.js"
 import { bare, items, log, migrate, passSecond, suite, type World, world } from "./world.js"
 
-type Process = Effect.Effect.Success<ReturnType<World["process"]>>
+type Process = Effect.Success<ReturnType<World["process"]>>
 
 const gauge = Effect.map(
   Series.all,
@@ -15,7 +15,7 @@ const gauge = Effect.map(
 /** Shows that a process serves no hit now, has warned once, and recovers after the remedy. */
 const isMendedBy = (w: World, one: Process, warning: RegExp, remedy: Effect.Effect<unknown, unknown>) =>
   Effect.gen(function* () {
-    for (let turn = 0; turn < 3; turn++) assert.isFalse(yield* Effect.zipRight(w.sql.bump(1), one.check(1)))
+    for (let turn = 0; turn < 3; turn++) assert.isFalse(yield* Effect.andThen(w.sql.bump(1), one.check(1)))
     assert.strictEqual(yield* gauge, 0)
     yield* Effect.all([remedy, one.warm(1), w.sql.bump(1), one.warm(1)])
     assert.strictEqual(yield* gauge, 1)

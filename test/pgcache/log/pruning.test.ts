@@ -6,13 +6,13 @@ import { log, lower, suite, type World, world } from "./world.js"
 
 const period = 50
 
-const small = Effect.zipRight(lower({ period, unpruned: 400 }), world)
+const small = Effect.andThen(lower({ period, unpruned: 400 }), world)
 
 const prune = `select ${log}_prune()`
 
 /** Another process prunes after each period, in which the group 9 changes. */
 const rotate = ({ sql }: World, periods: number) =>
-  Effect.repeatN(Effect.all([sql.bump(9), sql.burn(period + 10), sql(prune)]), periods - 1)
+  Effect.repeat(Effect.all([sql.bump(9), sql.burn(period + 10), sql(prune)]), { times: periods - 1 })
 
 /** So many transactions, each of which changes the group 9. */
 const writes = (count: number) =>
@@ -21,14 +21,14 @@ const writes = (count: number) =>
 /** A process whose role may confirm, but not prune. */
 const withoutPruning = ({ process, role, sql }: World) =>
   Effect.flatMap(role("reader"), (user) =>
-    Effect.zipRight(sql(`grant execute on function ${log}_confirm to ${user}`), process({ user }))
+    Effect.andThen(sql(`grant execute on function ${log}_confirm to ${user}`), process({ user }))
   )
 
 /** Reads until the log has been pruned within the last period. Only a confirmation after a transaction asks for that. */
 const isPruned = ({ sql }: World, read: Effect.Effect<unknown, unknown>) =>
   until(
     "the log is pruned",
-    Effect.zipRight(read, sql.value(`select abs(txid_current() - last_value) < ${period} from ${log}_last_prune`))
+    Effect.andThen(read, sql.value(`select abs(txid_current() - last_value) < ${period} from ${log}_last_prune`))
   )
 
 suite("pruning", (test) => {
@@ -52,11 +52,11 @@ suite("pruning", (test) => {
     const [one, long] = [yield* w.process(), yield* w.session()]
     yield* Effect.all([one.warm(1), one.warm(2), long("begin"), long.bump(1)])
     for (let turn = 0; turn < 10; turn++) {
-      yield* Effect.zipRight(w.sql(writes(period + 10)), isPruned(w, one.read(2)))
+      yield* Effect.andThen(w.sql(writes(period + 10)), isPruned(w, one.read(2)))
       assert.isTrue(yield* one.isHit(1))
     }
     yield* until(Effect.map(w.sql.count(log), (notes) => notes <= 2 * period))
-    yield* Effect.zipRight(long("commit"), one.check(1))
+    yield* Effect.andThen(long("commit"), one.check(1))
     assert.deepStrictEqual([yield* one.isHit(2), one.state.loads], [true, 3])
   })
 
@@ -64,7 +64,7 @@ suite("pruning", (test) => {
     const w = yield* small
     const one = yield* w.process()
     yield* one.warm(1)
-    yield* Effect.repeatN(Effect.zipRight(w.sql.burn(period + 10), w.sql(prune)), 3)
+    yield* Effect.repeat(Effect.andThen(w.sql.burn(period + 10), w.sql(prune)), { times: 3 })
     assert.isTrue(yield* one.isHit(1))
   })
 
@@ -72,7 +72,7 @@ suite("pruning", (test) => {
     const w = yield* small
     const all = yield* Effect.replicateEffect(w.process(), 6)
     const check = Effect.forEach(all, (one) => one.check(9), { concurrency: "unbounded" })
-    yield* Effect.repeatN(Effect.zipRight(w.sql(writes(period + 10)), isPruned(w, check)), 4)
+    yield* Effect.repeat(Effect.andThen(w.sql(writes(period + 10)), isPruned(w, check)), { times: 4 })
     yield* until(Effect.map(w.sql.count(log), (notes) => notes <= 3 * period))
     assert.deepStrictEqual([yield* w.sql.count(`${log}_pruned`), all.flatMap((one) => one.warnings())], [1, []])
   })
@@ -101,13 +101,13 @@ suite("pruning", (test) => {
     const [one, late] = [yield* w.process(), yield* w.session()]
     yield* Effect.all([one.warm(1), w.sql.burn(500), w.sql.bump(1), late("begin"), late.bump(3), one.check(1)])
     yield* Effect.all([isPruned(w, one.read(1)), one.warm(3), one.warm(4), late.bump(4), late("commit")])
-    yield* Effect.zipRight(one.check(3), one.check(4))
+    yield* Effect.andThen(one.check(3), one.check(4))
   })
 
   test("resumes the notes at once if its sequence is that of another cluster, as after a restore of data", function* () {
     const w = yield* small
     const one = yield* w.process()
-    yield* Effect.zipRight(one.warm(1), w.sql(`select setval('${log}_last_prune', txid_current() + 1000000)`))
+    yield* Effect.andThen(one.warm(1), w.sql(`select setval('${log}_last_prune', txid_current() + 1000000)`))
     yield* Effect.all([isPruned(w, one.check(1)), one.warm(1), w.sql.bump(2)])
     assert.isTrue(yield* one.isHit(1))
   })
@@ -125,7 +125,7 @@ suite("pruning", (test) => {
     const w = yield* small
     yield* w.sql(`create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(3600); return old; end';
       create trigger slow before delete on ${log} for each row execute function slow()`)
-    yield* Effect.zipRight(rotate(w, 1), w.sql.burn(period + 10))
+    yield* Effect.andThen(rotate(w, 1), w.sql.burn(period + 10))
     const one = yield* w.process({ timeout: "500 millis" })
     const warnings = () => one.warnings().filter((line) => line.includes("is not pruned"))
     yield* until(Effect.map(one.check(1), () => warnings().length > 0))

@@ -1,7 +1,7 @@
 /** Each test here fails without the rule of `src/pgcache/README.md` that it names. Pruning has a file of its own. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Effect, Fiber, Schema, Latch } from "effect"
 import { assert } from "@effect/vitest"
-import { Effect, Fiber, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { until } from "../../support/until.js"
@@ -18,9 +18,9 @@ suite("the rules", (test) => {
   test("1: a read does not join a confirmation that is under way", function* () {
     const { one, sql } = yield* warmed
     one.line.hold()
-    const first = yield* Effect.fork(one.read(1))
-    yield* Effect.zipRight(one.line.holdsAnswer, sql.bump(1))
-    const second = yield* Effect.fork(one.read(1))
+    const first = yield* Effect.forkChild(one.read(1))
+    yield* Effect.andThen(one.line.holdsAnswer, sql.bump(1))
+    const second = yield* Effect.forkChild(one.read(1))
     // The second read begins during this round trip.
     yield* sql("select")
     one.line.release()
@@ -32,14 +32,14 @@ suite("the rules", (test) => {
     const slow = yield* session()
     yield* Effect.all([slow("begin; savepoint a"), slow.bump(1), sql.bump(2)])
     assert.isTrue(yield* one.isHit(1))
-    yield* Effect.zipRight(slow("commit"), one.check(1))
+    yield* Effect.andThen(slow("commit"), one.check(1))
   })
 
   test("2: a commit during a confirmation is seen by the next", function* () {
     const { inConfirmations, one, sql } = yield* warmed
     yield* inConfirmations("while not pg_try_advisory_xact_lock_shared(1) loop perform pg_sleep(0.01); end loop")
     yield* sql("select pg_advisory_lock(1)")
-    const during = yield* Effect.fork(one.read(1))
+    const during = yield* Effect.forkChild(one.read(1))
     yield* until(Effect.map(sql.count("pg_stat_activity where wait_event = 'PgSleep'"), Boolean))
     yield* Effect.all([sql.bump(1), sql("select pg_advisory_unlock(1)"), Fiber.join(during), one.check(1)])
   })
@@ -50,7 +50,7 @@ suite("the rules", (test) => {
     const inserts = (count: number) => "insert into items (grp) values (100);".repeat(count)
     yield* sql(inserts(20))
     assert.isTrue(yield* one.isHit(1))
-    yield* Effect.zipRight(sql(`${inserts(30)} update items set n = 5 where grp = 1`), one.check(1))
+    yield* Effect.andThen(sql(`${inserts(30)} update items set n = 5 where grp = 1`), one.check(1))
   })
 
   test("3: a note beyond the bytes that a confirmation takes stands for its table", function* () {
@@ -99,7 +99,7 @@ suite("the rules", (test) => {
   test("5: a load that a write has overtaken is not stored", function* () {
     const { one, sql } = yield* warmed
     const { finish, loaded } = yield* one.slowLoad()
-    const slow = yield* Effect.fork(one.read(2))
+    const slow = yield* Effect.forkChild(one.read(2))
     yield* Effect.all([loaded, sql.bump(2), one.read(1), finish, Fiber.join(slow), one.check(2)])
   })
 
@@ -110,18 +110,18 @@ suite("the rules", (test) => {
     test(`6: a read after a write does not take the ${outcome} of an earlier load`, function* () {
       const { one, sql } = yield* warmed
       const { finish, loaded } = yield* one.slowLoad(end)
-      yield* Effect.all([Effect.fork(Effect.exit(one.read(2))), loaded, sql.bump(2)])
+      yield* Effect.all([Effect.forkChild(Effect.exit(one.read(2))), loaded, sql.bump(2)])
       const { confirmations } = yield* one.stats
-      const second = yield* Effect.fork(one.read(2))
-      yield* Effect.zipRight(one.hasConfirmed(confirmations + 1), finish)
+      const second = yield* Effect.forkChild(one.read(2))
+      yield* Effect.andThen(one.hasConfirmed(confirmations + 1), finish)
       assert.strictEqual(yield* Fiber.join(second), 1)
     })
   }
 
   test("6: nor that of a load which began after the read, but uses an inner hit", function* () {
     const { one, sql } = yield* warmed
-    const finished = yield* Effect.makeLatch()
-    const outer = PgCache.query("outer", (grp: number) => Effect.zipLeft(one.sumOf(grp), finished.await), {
+    const finished = yield* Latch.make()
+    const outer = PgCache.query("outer", (grp: number) => Effect.tap(one.sumOf(grp), () => finished.await), {
       args: Schema.Number,
       schema: Schema.Number,
       ttl: "1 hour",
@@ -129,12 +129,12 @@ suite("the rules", (test) => {
     })
     const { confirmations } = yield* one.stats
     one.line.hold()
-    const first = yield* Effect.fork(one.inside(outer(1)))
-    yield* Effect.zipRight(one.line.holdsAnswer, sql.bump(1))
-    const second = yield* Effect.fork(one.inside(outer(1)))
+    const first = yield* Effect.forkChild(one.inside(outer(1)))
+    yield* Effect.andThen(one.line.holdsAnswer, sql.bump(1))
+    const second = yield* Effect.forkChild(one.inside(outer(1)))
     yield* sql("select")
     one.line.release()
-    yield* Effect.zipRight(one.hasConfirmed(confirmations + 2), finished.open)
+    yield* Effect.andThen(one.hasConfirmed(confirmations + 2), finished.open)
     assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], [0, 1])
   })
 
@@ -150,20 +150,20 @@ suite("the rules", (test) => {
     const one = yield* process({ driver: Object.assign(driver, { connect }) })
     yield* one.warm(2)
     const outerOf = (name: string, before: Effect.Effect<unknown>) =>
-      PgCache.query(name, (grp: number) => Effect.zipRight(before, one.sumOf(grp)), {
+      PgCache.query(name, (grp: number) => Effect.andThen(before, one.sumOf(grp)), {
         args: Schema.Number,
         schema: Schema.Number,
         ttl: "1 hour",
         reads: () => [items.where({ grp: 9 })]
       })
-    const [began, goOn, connects] = [yield* Effect.makeLatch(), yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+    const [began, goOn, connects] = [yield* Latch.make(), yield* Latch.make(), yield* Latch.make()]
     gate.opened = () => Promise.reject(new Error("refused"))
-    const unconfirmed = yield* Effect.fork(one.inside(outerOf("a", Effect.zipRight(began.open, goOn.await))(1)))
+    const unconfirmed = yield* Effect.forkChild(one.inside(outerOf("a", Effect.andThen(began.open, goOn.await))(1)))
     yield* began.await
 
     gate.opened = () => Effect.runPromise(connects.await)
     const [{ asked }, { confirmations }, readOuter] = [gate, yield* one.stats, one.inside(outerOf("b", Effect.void)(1))]
-    const confirmed = yield* Effect.fork(readOuter)
+    const confirmed = yield* Effect.forkChild(readOuter)
     yield* until("the confirmation has its ticket", () => gate.asked > asked)
     const slow = yield* one.slowLoad()
     yield* Effect.all([goOn.open, slow.loaded, sql.bump(1), connects.open, one.hasConfirmed(confirmations + 1)])
@@ -180,7 +180,7 @@ suite("the rules", (test) => {
     yield* one.warm(2)
     gate.isOpen = false
     const slow = yield* one.slowLoad()
-    yield* Effect.zipRight(Effect.fork(one.inside(one.sumOf(1))), slow.loaded)
+    yield* Effect.andThen(Effect.forkChild(one.inside(one.sumOf(1))), slow.loaded)
     gate.isOpen = true
     assert.strictEqual(yield* one.inside(one.sumOf(1)), 0)
     yield* slow.finish
@@ -209,12 +209,12 @@ suite("the rules", (test) => {
 
   test("8: an outage serves no hit, and keeps the entries", function* () {
     const { one, sql } = yield* warmed
-    yield* Effect.zipRight(one.warm(2), one.warm(3))
+    yield* Effect.andThen(one.warm(2), one.warm(3))
     one.line.refuse()
     yield* sql.bump(1)
     assert.deepStrictEqual([yield* one.isHit(1), yield* one.isHit(2)], [false, false])
     one.line.admit()
-    yield* Effect.zipRight(one.warm(4), one.check(1))
+    yield* Effect.andThen(one.warm(4), one.check(1))
     assert.deepStrictEqual([yield* one.isHit(2), yield* one.isHit(3)], [true, true])
   })
 
@@ -222,13 +222,13 @@ suite("the rules", (test) => {
     const { one } = yield* warmed
     one.line.refuse()
     const [{ loads }, slow] = [one.state, yield* one.slowLoad()]
-    const first = yield* Effect.fork(one.read(1))
+    const first = yield* Effect.forkChild(one.read(1))
     yield* slow.loaded
-    const others = yield* Effect.forEach(Array.from({ length: 20 }), () => Effect.fork(one.read(1)))
+    const others = yield* Effect.forEach(Array.from({ length: 20 }), () => Effect.forkChild(one.read(1)))
     // A read of another key that has begun later gets the same refusal, and its load takes a round trip.
-    yield* Effect.zipRight(Effect.yieldNow(), one.read(2))
+    yield* Effect.andThen(Effect.yieldNow, one.read(2))
     assert.strictEqual(one.state.loads - loads, 2)
-    yield* Effect.zipRight(slow.finish, Effect.forEach([first, ...others], Fiber.join))
+    yield* Effect.andThen(slow.finish, Effect.forEach([first, ...others], Fiber.join))
     assert.strictEqual(one.state.loads - loads, 3)
   })
 
@@ -246,7 +246,7 @@ suite("the rules", (test) => {
     const one = yield* Effect.tap(process({ timeout: "400 millis" }), ({ warm }) => warm(1))
     yield* sql("create sequence begun")
     yield* inConfirmations("perform nextval('public.begun'); perform pg_sleep(3600)")
-    yield* until(Effect.zipRight(one.isHit(1), sql.value("select last_value >= 3 from begun")))
+    yield* until(Effect.andThen(one.isHit(1), sql.value("select last_value >= 3 from begun")))
     const sleeping = "pg_stat_activity where wait_event = 'PgSleep'"
     yield* until(Effect.map(sql.count(sleeping), (backends) => backends <= 1))
     yield* sql(`select pg_terminate_backend(pid) from ${sleeping}`)
@@ -255,7 +255,7 @@ suite("the rules", (test) => {
 
   test("a connection that is cut between two reads costs no entry and no warning", function* () {
     const { one, sql } = yield* warmed
-    yield* Effect.zipRight(one.warm(2), sql.bump(1))
+    yield* Effect.andThen(one.warm(2), sql.bump(1))
     one.line.cut()
     yield* one.check(1)
     assert.deepStrictEqual([yield* one.isHit(2), one.warnings()], [true, []])
@@ -274,20 +274,20 @@ suite("the rules", (test) => {
   const two = Effect.gen(function* () {
     const w = yield* world
     const [one, other] = [yield* w.process({ isShared: true }), yield* w.process({ isShared: true })]
-    return { ...w, one, other, share: (grp: number) => Effect.zipRight(one.read(grp), GhostDB.awaitIdle) }
+    return { ...w, one, other, share: (grp: number) => Effect.andThen(one.read(grp), GhostDB.awaitIdle) }
   })
 
   test("a shared entry has the snapshot from before its load", function* () {
     const { one, other, share, sql } = yield* two
     const { finish, loaded } = yield* one.slowLoad()
-    const slow = yield* Effect.fork(share(1))
+    const slow = yield* Effect.forkChild(share(1))
     yield* Effect.all([loaded, sql.bump(1), finish, Fiber.join(slow), other.check(1), share(2)])
     assert.isTrue(yield* other.isHit(2))
   })
 
   test("a shared entry from before a process began is not used", function* () {
     const { process, share, sql } = yield* two
-    yield* Effect.zipRight(share(1), sql.bump(1))
+    yield* Effect.andThen(share(1), sql.bump(1))
     yield* (yield* process({ isShared: true })).check(1)
   })
 

@@ -18,7 +18,7 @@ const serve = (folder: string, port: number, more: object = {}, signal: "SIGINT"
   Effect.gen(function* () {
     const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
     const served = Postgres.serve(folder, { ...settings, port: String(port), ...more }, signal)
-    return { ...(yield* Scope.extend(served, scope)), stop: Scope.close(scope, Exit.void) }
+    return { ...(yield* Scope.provide(served, scope)), stop: Scope.close(scope, Exit.void) }
   })
 
 const answers = ({ sql }: World) => until("the server answers", Effect.isSuccess(sql("select")))
@@ -70,7 +70,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL, no value is old after",
   test("the start of an old copy of the data directory", function* () {
     const { cacheDoomed, first, folder, judge, port, ...w } = yield* begin()
     const copy = yield* Postgres.temporaryFolder
-    yield* Effect.zipRight(first.stop, shell("cp", "-Rp", join(folder, "data"), copy))
+    yield* Effect.andThen(first.stop, shell("cp", "-Rp", join(folder, "data"), copy))
     const second = yield* serve(folder, port)
     yield* Effect.all([answers({ ...w, port }), w.sql(prune), cacheDoomed(), second.stop, serve(copy, port), judge])
   })
@@ -99,14 +99,14 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL, no value is old after",
     const w = yield* begin({}, "SIGQUIT")
     const standby = yield* backUp(w.first, "--write-recovery-conf")
     yield* Effect.all([w.cacheDoomed(), w.first.stop, serve(standby, w.port, { primary_conninfo: "" }), answers(w)])
-    yield* Effect.zipRight(w.sql("select pg_promote()"), w.judge)
+    yield* Effect.andThen(w.sql("select pg_promote()"), w.judge)
   })
 
   test("a crash that erases the note of a prepared transaction", function* () {
     const w = yield* begin({}, "SIGQUIT")
     yield* w.sql("begin; update items set n = 5 where grp = 1; prepare transaction 'late'")
     yield* Effect.all([w.one.warm(1), w.first.stop, serve(w.folder, w.port), answers(w), w.sql(prune), w.one.warm(1)])
-    yield* Effect.zipRight(w.sql("commit prepared 'late'"), w.one.check(1))
+    yield* Effect.andThen(w.sql("commit prepared 'late'"), w.one.check(1))
   })
 
   test("a clone takes the database's name", function* () {
@@ -118,7 +118,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL, no value is old after",
         admin(text),
         answers(w)
       ])
-    yield* Effect.zipRight(alone(`create database clone template ${w.database}`), w.cacheDoomed())
+    yield* Effect.andThen(alone(`create database clone template ${w.database}`), w.cacheDoomed())
     yield* alone(`alter database ${w.database} rename to former; alter database clone rename to ${w.database}`)
     yield* w.judge
   })
@@ -127,16 +127,16 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL, no value is old after",
     const w = yield* begin()
     const [whole, data] = [yield* dump(w.url), yield* dump(w.url, "--data-only")]
     yield* Effect.all([w.cacheDoomed(), Postgres.client("pg_restore", "--clean", "-d", w.url, whole), w.judge])
-    yield* Effect.zipRight(w.cacheDoomed(), w.sql("alter table items disable trigger user; delete from items"))
+    yield* Effect.andThen(w.cacheDoomed(), w.sql("alter table items disable trigger user; delete from items"))
     yield* Postgres.client("pg_restore", "--data-only", "--disable-triggers", "-d", w.url, data)
-    yield* Effect.zipRight(passSecond, w.judge)
+    yield* Effect.andThen(passSecond, w.judge)
   })
 
   test("a dump is restored into a younger cluster, whose log then has no note from the future", function* () {
     const w = yield* begin()
-    yield* Effect.zipRight(w.sql.burn(2000), w.sql.bump(2))
+    yield* Effect.andThen(w.sql.burn(2000), w.sql.bump(2))
     const file = yield* dump(w.url)
-    yield* Effect.zipRight(w.cacheDoomed(), w.first.stop)
+    yield* Effect.andThen(w.cacheDoomed(), w.first.stop)
     const young = yield* serve(yield* Postgres.copied, w.port)
     yield* Effect.all([Postgres.client("pg_restore", "--create", "-d", young.url, file), answers(w), w.one.warm(1)])
     yield* until(Effect.map(w.sql.count(`${log} where xid > txid_current()`), (notes) => notes === 0))
@@ -150,7 +150,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL, no value is old after",
     yield* w.sql("select pg_reload_conf()")
     const [writer, waiting] = [yield* w.session(), "pg_stat_activity where wait_event = 'SyncRep'"]
     // The setting reaches the commits a moment after it reaches the sessions.
-    const writing = yield* Effect.fork(Effect.repeat(writer.bump(1), { until: () => writer.notices.length > 0 }))
+    const writing = yield* Effect.forkChild(Effect.repeat(writer.bump(1), { until: () => writer.notices.length > 0 }))
     yield* until(Effect.map(w.sql.count(waiting), Boolean))
     const next = w.sql.value(`select next::text from ${log}_pruned`)
     const before = yield* next
@@ -175,7 +175,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL, no value is old after",
       arrives(1)
     ])
     assert.isFalse(yield* one.check(1))
-    yield* Effect.zipRight(there.sql("select pg_promote()"), one.warm(1))
+    yield* Effect.andThen(there.sql("select pg_promote()"), one.warm(1))
     assert.lengthOf(one.warnings(), 1)
     assert.match(one.warnings().join(), /all reads run their loads, because the server is a standby.*to the primary/)
   })

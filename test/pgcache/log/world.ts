@@ -1,6 +1,6 @@
 /** A database with the table `items`, sessions that write to it, and processes that cache the sum of each group. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Layer, Schema, type Scope } from "effect"
+import { Effect, Layer, Schema, type Scope, Latch } from "effect"
 import { type GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import pg from "pg"
@@ -128,12 +128,12 @@ export const attach = (port: number, database: string) =>
           /** Reads a group until that is a hit. No value on the way may be old. */
           warm: (grp: number) => until(`the group ${grp} of ${name} is a hit`, isHit(grp)),
           /** Reads a group twice, and fails if a value is old. */
-          check: (grp: number) => Effect.zipRight(isHit(grp), isHit(grp)),
+          check: (grp: number) => Effect.andThen(isHit(grp), isHit(grp)),
           warnings: () => lines.map(({ annotations, text }) => `${text} ${annotations.reason}`),
           hasConfirmed: (count: number) => until(Effect.map(stats, ({ confirmations }) => confirmations >= count)),
           /** Makes the next load wait, after its query, for the effect `finish`. It may fail then. */
           slowLoad: (end: Effect.Effect<void, Error> = Effect.void) =>
-            Effect.map(Effect.all([Effect.makeLatch(), Effect.makeLatch()]), ([loaded, finished]) => {
+            Effect.map(Effect.all([Latch.make(), Latch.make()]), ([loaded, finished]) => {
               state.afterLoad = Effect.suspend(() => {
                 state.afterLoad = Effect.void
                 return Effect.all([loaded.open, finished.await, end], { discard: true })
@@ -160,7 +160,7 @@ export const attach = (port: number, database: string) =>
     }
   })
 
-export type World = Effect.Effect.Success<ReturnType<typeof attach>>
+export type World = Effect.Success<ReturnType<typeof attach>>
 
 let databases = 0
 
@@ -188,7 +188,7 @@ export type Body = () => Generator<any, void, never>
 /** Tests on one server, each with a scope and a shared tier of its own. */
 export const suite = (name: string, tests: (test: (name: string, body: Body, isPossible?: boolean) => void) => void) =>
   describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
-    layer(Layer.scoped(Server, Postgres.startCopy(settings)), { excludeTestServices: true })(name, (it) =>
+    layer(Layer.effect(Server, Postgres.startCopy(settings)), { excludeTestServices: true })(name, (it) =>
       tests((title, body, isPossible = true) =>
         it.effect.skipIf(!isPossible)(title, () => {
           const test = Effect.gen(body) as Effect.Effect<void, unknown, GhostDB | Scope.Scope | Server>

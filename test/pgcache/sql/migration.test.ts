@@ -28,7 +28,7 @@ it("migration.sql is the statement of PgCache.migration", () =>
 suite("the log's migration", (test) => {
   test("names each object ghostdb_, and the removal leaves none of them", function* () {
     const w = yield* bare
-    const before = yield* Effect.zipRight(w.sql(createParts), names(w))
+    const before = yield* Effect.andThen(w.sql(createParts), names(w))
     yield* w.sql(PgCache.migration([items, parts]))
     const made = (yield* names(w)).filter((name) => !before.includes(name))
     assert.isAbove(made.length, 15)
@@ -39,7 +39,7 @@ suite("the log's migration", (test) => {
     const one = yield* w.process()
     yield* Effect.all([one.warm(1), w.sql(PgCache.removal(parts.name)), passSecond])
     assert.isTrue(yield* one.isHit(1))
-    yield* Effect.repeatN(w.sql(PgCache.removal([items, parts])), 1)
+    yield* Effect.repeat(w.sql(PgCache.removal([items, parts])), { times: 1 })
     assert.deepStrictEqual(yield* names(w), before)
     yield* Effect.all([w.sql.bump(1), one.check(1), migrate(w), one.warm(1)])
   })
@@ -47,7 +47,7 @@ suite("the log's migration", (test) => {
   test("changes nothing in a second run, which waits for no writer and drops no entry", function* () {
     const w = yield* bare
     const run = w.sql(PgCache.migration([items, parts]))
-    yield* Effect.zipRight(w.sql(createParts), run)
+    yield* Effect.andThen(w.sql(createParts), run)
     const [one, writer, before] = [yield* w.process(), yield* w.session(), yield* objects(w)]
     yield* Effect.all([one.warm(1), writer("begin; insert into parts values (1)"), writer.bump(2), run, passSecond])
     assert.deepStrictEqual([yield* objects(w), yield* one.isHit(1)], [before, true])
@@ -83,8 +83,8 @@ suite("the log's migration", (test) => {
     const w = yield* bare
     const [long, migrator] = [yield* w.session(), yield* w.session()]
     for (const text of [PgCache.migration([items]), PgCache.removal(items)]) {
-      yield* Effect.zipRight(long("begin"), long.bump(1))
-      const running = yield* Effect.fork(migrator(text))
+      yield* Effect.andThen(long("begin"), long.bump(1))
+      const running = yield* Effect.forkChild(migrator(text))
       yield* until(Effect.map(w.sql.count("pg_stat_activity where wait_event in ('relation', 'PgSleep')"), Boolean))
       yield* Effect.all([w.sql.bump(2), w.sql.bump(2), long("commit"), Fiber.join(running)])
       assert.strictEqual(yield* w.sql.count("pg_trigger"), text.includes("create trigger") ? 5 : 0)
@@ -125,7 +125,7 @@ suite("the log's migration", (test) => {
 
   test("keeps two logs and the outbox apart on one table", function* () {
     const w = yield* world
-    yield* Effect.zipRight(w.sql(PgCache.migration([items], { schema: "public" })), w.sql(Outbox.migration([items])))
+    yield* Effect.andThen(w.sql(PgCache.migration([items], { schema: "public" })), w.sql(Outbox.migration([items])))
     yield* w.sql("delete from ghostdb.ghostdb_outbox")
     const [usual, other] = [yield* w.process(), yield* w.process({ schema: "public" })]
     yield* Effect.all([usual.warm(1), other.warm(1), w.sql.bump(1), usual.warm(1), other.warm(1)])
@@ -153,7 +153,7 @@ suite("the log's migration", (test) => {
       assert.isTrue(yield* one.isHit(2))
     }
     yield* Effect.all([w.sql(PgCache.removal(items)), w.sql.bump(1), Effect.forEach(rest, (one) => one.warm(1))])
-    yield* Effect.zipRight(passSecond, first.check(1))
+    yield* Effect.andThen(passSecond, first.check(1))
   })
 
   test("needs only the table's owner, and refuses one whose triggers could not use the log", function* () {

@@ -71,7 +71,7 @@ suite("the log's triggers", (test) => {
 
   test("cover partitions, also later ones, and rows that move between them", function* () {
     const w = yield* bare
-    yield* Effect.zipRight(w.sql(partitioned), w.sql(PgCache.migration([items])))
+    yield* Effect.andThen(w.sql(partitioned), w.sql(PgCache.migration([items])))
     const hasMerge = Number(yield* w.sql.value("current_setting('server_version_num')")) >= 150_000
     const merge = "merge into items using (values (1)) as given (id) on grp = id when matched then update set grp = 4"
     for (const move of ["update items set grp = 4", ...(hasMerge ? [merge] : [])]) {
@@ -103,7 +103,7 @@ suite("the log's triggers", (test) => {
       yield* sql(`create schema ${quoted}; create table ${quoted}.${quoted}
         (grp int, n int, ${quoted} text, ${pg.escapeIdentifier(`${odd}!`)} int) partition by list (grp);
         create table ${quoted}.rest partition of ${quoted}.${quoted} default`)
-      yield* Effect.zipRight(
+      yield* Effect.andThen(
         sql("set standard_conforming_strings = off"),
         sql(PgCache.migration([table], { schema: home }))
       )
@@ -188,14 +188,14 @@ suite("the log's triggers", (test) => {
     const w = yield* world
     const [first, second, before] = [yield* w.session(), yield* w.session(), yield* lastLoss(w)]
     const [begin, insert] = ["begin isolation level serializable", "insert into items (grp) values (1)"]
-    for (const text of [begin, insert, insert, "commit"]) yield* Effect.zipRight(first(text), second(text))
+    for (const text of [begin, insert, insert, "commit"]) yield* Effect.andThen(first(text), second(text))
     yield* w.sql(createItems("other"))
     yield* Effect.forEach([first, second], (on) => on(`${begin}; select * from other`))
     yield* Effect.all([first("update other set n = 1 where grp = 1"), second("update other set n = 1 where grp = 2")])
     // The second is doomed between its write and its trigger.
     yield* first("select pg_advisory_xact_lock(1)")
     const held = `with written as (${insert} returning 1) select pg_advisory_xact_lock(1) from written`
-    const doomed = yield* Effect.fork(Effect.flip(second(held)))
+    const doomed = yield* Effect.forkChild(Effect.flip(second(held)))
     yield* until(Effect.map(w.sql.count("pg_stat_activity where wait_event = 'advisory'"), Boolean))
     yield* first("commit")
     assert.strictEqual((yield* Fiber.join(doomed)).code, "40001")
@@ -214,7 +214,7 @@ suite("the log's triggers", (test) => {
       sql.bump(3)
     ])
     assert.isTrue(yield* one.isHit(1))
-    yield* Effect.zipRight(sql("commit prepared 'late'"), one.check(1))
+    yield* Effect.andThen(sql("commit prepared 'late'"), one.check(1))
     assert.isTrue(yield* one.isHit(2))
   })
 

@@ -44,7 +44,7 @@ const maxUnanswered = 12
 const send = (child: ChildProcess, message: ParentMessage): void => void child.send(message, () => {})
 
 const ended = (child: ChildProcess): Effect.Effect<string> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const end = () => resume(Effect.succeed(child.signalCode ?? `exit code ${child.exitCode}`))
     if (child.exitCode !== null || child.signalCode !== null) end()
     else child.once("exit", end)
@@ -98,7 +98,7 @@ interface Launched {
 }
 
 const launch = (settings: NodeSettings, isLogJson: boolean): Effect.Effect<Launched, ServeError> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const { host, port } = settings
     const child = fork(program, [], { execArgv: [], stdio: ["ignore", "ignore", "inherit", "ipc"] })
     const fail = (cause: string) => resume(Effect.fail(new ServeError({ host, port, cause: new Error(cause) })))

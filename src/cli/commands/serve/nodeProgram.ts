@@ -25,7 +25,7 @@ export type NodeMessage =
 /** Sends a message to the parent, and ignores the error if the parent has ended. */
 const send = (message: NodeMessage): void => void process.send?.(message, undefined, undefined, () => {})
 
-const ended = Effect.async<void>((resume) => {
+const ended = Effect.callback<void>((resume) => {
   const end = () => resume(Effect.void)
   process.on("disconnect", end)
   process.on("SIGTERM", end)
@@ -66,7 +66,7 @@ process.on("message", (message: ParentMessage) => {
       Effect.runCallback(serve(message.settings, message.isLogJson), { onExit: () => process.exit() })
       break
     case "Renew":
-      Queue.unsafeOffer(renewals, message.credentials)
+      Queue.offerUnsafe(renewals, message.credentials)
       break
     case "Ask":
       send({ _tag: "Here" })

@@ -1,7 +1,7 @@
 /** The nodes file that `ghostdb serve` writes, and removes when it ends. */
 
 import { randomUUID } from "node:crypto"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import { maxFileBytes } from "../../../client/discovery/SizeLimit.js"
 import { type NodeList, replicasLine } from "../../../core/model/NodeList.js"
@@ -60,7 +60,7 @@ export const nodesFile = (file: string, addresses: NodeList, force: boolean) =>
       // The content is written to a temporary file and renamed into place, so that clients that watch the nodes file
       // never read half of it. The flag `wx` requires a new file, so nothing that is already there, such as a link to
       // another file, is written to.
-      Effect.zipRight(fs.writeFileString(whole, content, { flag: "wx" }), fs.rename(whole, file)).pipe(
+      Effect.andThen(fs.writeFileString(whole, content, { flag: "wx" }), fs.rename(whole, file)).pipe(
         Effect.tapError(() => Effect.ignore(fs.remove(whole)))
       ),
       () =>

@@ -36,10 +36,10 @@ export const make: Effect.Effect<Signals, never, Scope.Scope> = Effect.gen(funct
   const reloads = yield* Queue.sliding<void>(1)
   let isEnding = false
   const onSignal = (name: NodeJS.Signals) => {
-    if (name === "SIGHUP" && !hasLostTerminal()) Queue.unsafeOffer(reloads, undefined)
+    if (name === "SIGHUP" && !hasLostTerminal()) Queue.offerUnsafe(reloads, undefined)
     else {
       isEnding = true
-      Queue.unsafeOffer(ends, name)
+      Queue.offerUnsafe(ends, name)
     }
   }
   yield* Effect.acquireRelease(
@@ -77,7 +77,7 @@ export const renewing = (
     yield* Certificates.warn(credentials.tls)
     yield* Effect.logInfo("read the tokens and certificates again")
   }).pipe(
-    Effect.catchAll((error) =>
+    Effect.catch((error) =>
       Effect.logError(
         `the tokens and certificates stay as they were: ${error instanceof Error ? error.message : String(error)}`
       )

@@ -30,7 +30,7 @@ export interface Size {
 const number = (known: Known): number => known ?? Number.NaN
 
 const clock = (at: number): string =>
-  DateTime.formatLocal(DateTime.unsafeMake(at), { timeStyle: "medium", locale: "en-GB" })
+  DateTime.formatLocal(DateTime.makeUnsafe(at), { timeStyle: "medium", locale: "en-GB" })
 
 const descending = (key: (node: NodeSnapshot) => Known) => (a: NodeSnapshot, b: NodeSnapshot) =>
   (key(b) ?? -1) - (key(a) ?? -1)

@@ -4,7 +4,7 @@
  * that it has found, and puts them back after a flush or an eviction, for the layers that start later.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Sha256 from "../../../cache/keys/Sha256.js"
 import * as TagIds from "../../../cache/tags/TagIds.js"
 import type { Backend } from "../../../core/backend/Backend.js"
@@ -58,7 +58,7 @@ export const make = (backend: Backend): CacheIds => {
     const reads = yield* backend.getMany(keys, { fresh: true })
     const answers = Batch.zip(
       keys,
-      reads.map((read) => (Either.isRight(read) ? read.right._tag : undefined))
+      reads.map((read) => (Result.isSuccess(read) ? read.success._tag : undefined))
     )
     for (const one of ids.filter((one) => known.get(one) !== true)) {
       const copies = keysOf(one).map((key) => answers.get(key))

@@ -6,6 +6,10 @@
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
+import * as Clock from "effect/Clock"
+import * as Latch from "effect/Latch"
+import * as Lacking from "../../../core/runtime/Lacking.js"
+import * as Semaphore from "effect/Semaphore"
 import * as TagIds from "../../../cache/tags/TagIds.js"
 import type { Backend } from "../../../core/backend/Backend.js"
 import * as Fibers from "../../../core/runtime/Fibers.js"
@@ -54,7 +58,7 @@ export interface Negotiator {
 
 /** Waits for some work for a moment, and lets it go on. Neither a start nor a stop may hang with a server. */
 const briefly = <E>(work: Effect.Effect<unknown, E>, millis: number) =>
-  Effect.flatMap(Effect.forkDaemon(Effect.exit(Effect.interruptible(work))), (fiber) =>
+  Effect.flatMap(Effect.forkDetach(Effect.exit(Effect.interruptible(work))), (fiber) =>
     RealTime.joinWithin(fiber, Math.max(Math.ceil(millis), 0))
   )
 
@@ -68,8 +72,8 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
   Effect.gen(function* () {
     const { backend, health, pollInterval, query, rules } = settings
     const tables = rules.filter(({ kinds }) => kinds !== undefined)
-    const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Effect.clock]
-    const [isDecided, isUndecided] = [yield* Effect.makeLatch(false), yield* Effect.makeLatch(false)]
+    const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]
+    const [isDecided, isUndecided] = [yield* Latch.make(false), yield* Latch.make(false)]
     let state = ClaimState.initial(ids)
     /** Where and when the layer last said that it holds claims. It is undefined after a failure. */
     let reported: { readonly schema: string; readonly at: number } | undefined
@@ -121,9 +125,9 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
     const conclude = (schema: string, agreed: ClaimState.ClaimState) => {
       state = agreed
       const guests = ClaimState.certainGuests(state)
-      isUndecided.unsafeClose()
+      isUndecided.closeUnsafe()
       const latch = guests.length < state.standing.guests.length ? isUndecided : isDecided
-      latch.unsafeOpen()
+      Lacking.openLater(latch)
       if (guests.length === 0) return Effect.void
       const subjects = describe(...tables.filter(({ name }) => guests.includes(Names.queue(name))))
       return health.warn(
@@ -132,7 +136,7 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
       )
     }
 
-    const mutex = Effect.unsafeMakeSemaphore(1)
+    const mutex = Semaphore.makeUnsafe(1)
     const update: Negotiator["update"] = Effect.fnUntraced(function* (installation, taken) {
       let waited = 0
       // An update waits for the cache only as long as a start may.
@@ -157,7 +161,7 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
 
     const pause = Effect.race(
       Effect.sleep(checkInterval),
-      Effect.zipRight(isUndecided.await, RealTime.sleep(retryDelay))
+      Effect.andThen(isUndecided.await, RealTime.sleep(retryDelay))
     )
     const run: Negotiator["run"] = (check) =>
       Effect.gen(function* () {
@@ -166,7 +170,7 @@ export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope
         yield* ids.exchange(state.standing.guests.length > 0 ? named : named.filter(ids.owns))
         if (ClaimState.isOutdated(state)) yield* check
       }).pipe(
-        Effect.catchAllCause((cause) => health.failed("its claims cannot be checked", cause)),
+        Effect.catchCause((cause) => health.failed("its claims cannot be checked", cause)),
         Effect.forever
       )
 

@@ -43,7 +43,7 @@ export const onChange = (
   { ringChanges, snapshotRestarts }: ClientContext,
   tell: (haveKeysMoved: boolean) => void
 ): Effect.Effect<unknown, never, Scope.Scope> =>
-  Effect.zipRight(
+  Effect.andThen(
     listen(snapshotRestarts?.listeners, () => tell(false)),
     listen(ringChanges?.listeners, (change) => tell(change !== "first"))
   )

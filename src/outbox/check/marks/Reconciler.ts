@@ -7,8 +7,11 @@
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import * as Latch from "effect/Latch"
+import * as Lacking from "../../../core/runtime/Lacking.js"
+import * as Semaphore from "effect/Semaphore"
 import * as PendingRemovals from "../../../cache/flight/PendingRemovals.js"
 import * as TagVersions from "../../../cache/tags/TagVersions.js"
 import type { Backend } from "../../../core/backend/Backend.js"
@@ -129,9 +132,9 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
       })
     )
     let phase: "starting" | "running" | "closed" = "starting"
-    const isCompared = yield* Effect.makeLatch(false)
+    const isCompared = yield* Latch.make(false)
     const publish = () => {
-      if (tables.every(isSettled)) isCompared.unsafeOpen()
+      if (tables.every(isSettled)) Lacking.openLater(isCompared)
       for (const table of tables) {
         const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable || table.isGuest
         for (const key of table.tableState.tags) unsent[mayBeStale && phase !== "closed" ? "add" : "delete"](key, table)
@@ -148,7 +151,7 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
     const read = (marks: ReadonlyArray<Mark>) =>
       Effect.gen(function* () {
         const keys = [...new Set(marks.map(({ key }) => key))]
-        const reads = yield* fromEither(Either.all(yield* backend.getMany(keys, { fresh: true })))
+        const reads = yield* fromEither(Result.all(yield* backend.getMany(keys, { fresh: true })))
         return Batch.zip(
           keys,
           reads.map((read) => (read._tag === "Hit" ? read.value : undefined))
@@ -157,7 +160,7 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
 
     const write = (marks: ReadonlyArray<Mark>) => {
       const entries = new Map(marks.map((mark) => [mark.key, { ...mark, ttl: ttlForServer(lifetime) }]))
-      return Effect.flatMap(backend.put([...entries.values()]), (answers) => fromEither(Either.all(answers)))
+      return Effect.flatMap(backend.put([...entries.values()]), (answers) => fromEither(Result.all(answers)))
     }
 
     const restartMarksOf = ({ tags: [tag = ""] }: TableState) => CacheMarks.ofRestarts(backend.context, tag)
@@ -166,7 +169,7 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
       some.flatMap((one) => [...one.marks, ...restartMarksOf(one), ...ringMarksOf(one)])
     const tagsOf = (some: ReadonlyArray<TableState>) => [...new Set(some.flatMap(({ tags }) => tags))]
 
-    const isUnfinished = yield* Effect.makeLatch(false)
+    const isUnfinished = yield* Latch.make(false)
     let hasUnloggedMove = false
     yield* CacheMarks.onChange(backend.context, (haveKeysMoved) => {
       hasUnloggedMove ||= haveKeysMoved
@@ -176,7 +179,7 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
         table.step = haveKeysMoved || table.step === "invalidate" ? "invalidate" : "compare"
       }
       publish()
-      isUnfinished.unsafeOpen()
+      Lacking.openLater(isUnfinished)
     })
 
     /**
@@ -223,7 +226,7 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
       (some) => {
         const logged = hasUnloggedMove ? Effect.logInfo(ringMessage) : Effect.void
         hasUnloggedMove = false
-        return Effect.zipRight(logged, TagVersions.expire(backend, tagsOf(some)))
+        return Effect.andThen(logged, TagVersions.expire(backend, tagsOf(some)))
       },
       () => "record"
     )
@@ -233,15 +236,15 @@ export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<
       () => "done"
     )
 
-    const mutex = Effect.unsafeMakeSemaphore(1)
+    const mutex = Semaphore.makeUnsafe(1)
     const warn = (cause: Cause.Cause<unknown>) =>
       health.warn(
         "the cache cannot be compared with the database, so values that read a table may miss",
         Cause.pretty(cause)
       )
     const settle = mutex.withPermits(1)(
-      Effect.catchAllCause(Effect.asVoid(Effect.all([compare, invalidate, record])), (cause) =>
-        Effect.zipRight(warn(cause), isUnfinished.open)
+      Effect.catchCause(Effect.asVoid(Effect.all([compare, invalidate, record])), (cause) =>
+        Effect.andThen(warn(cause), isUnfinished.open)
       )
     )
 

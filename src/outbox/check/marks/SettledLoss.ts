@@ -3,7 +3,7 @@
  * database remembers a loss for good, so each start would otherwise suspect whichever transactions are open just then.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import type { Backend } from "../../../core/backend/Backend.js"
@@ -34,7 +34,7 @@ export const make = Effect.fnUntraced(function* (
     (reads) =>
       [...values.values()].some((value, at) => {
         const read = reads[at]
-        return read !== undefined && Either.isRight(read) && read.right._tag === "Hit" && read.right.value === value
+        return read !== undefined && Result.isSuccess(read) && read.success._tag === "Hit" && read.success.value === value
       })
   )
   const isSettled =

@@ -49,7 +49,7 @@ const start = Effect.fnUntraced(function* (name: string, from: string, task: Tas
   return { name, micros, run, time }
 })
 
-type Running = Effect.Effect.Success<ReturnType<typeof start>>
+type Running = Effect.Success<ReturnType<typeof start>>
 
 const timesOf = (uncached: Running, { micros, name }: Running) =>
   table([

@@ -92,6 +92,6 @@ export const cached = async (place: Place) => {
   const db = drizzle(Outbox.driver(postgres(urlOfDatabase(place))))
   const store = GhostDB.store("user", Users, { ttl: "1 hour", readTimeout: "10 seconds" })
   const read = (db: Db, id: number) =>
-    store.getOrElse(String(id), Effect.zipRight(Outbox.reads(declaredUsers.where({ id })), load(db, id)))
+    store.getOrElse(String(id), Effect.andThen(Outbox.reads(declaredUsers.where({ id })), load(db, id)))
   return callersOf(runtime, db, read, Transactions.drizzle(db))
 }

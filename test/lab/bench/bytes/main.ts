@@ -8,7 +8,7 @@
  */
 import { resolve } from "node:path"
 import { parseArgs } from "node:util"
-import { NodeRuntime } from "@effect/platform-node"
+import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect } from "effect"
 import * as Postgres from "../../../support/postgres.js"
 import { previous } from "../../../support/releasedCode.js"
@@ -44,7 +44,7 @@ const linesOf = Effect.fnUntraced(function* (effect: 3 | 4, checkout: string) {
   const [own, other] = [yield* prepared(root), yield* prepared(checkout)]
   const database = yield* onPostgres
   const lines = yield* Effect.forEach(parts, ([name, measure]) =>
-    Effect.zipRight(progress(`${name}, on Effect ${effect}`), Effect.scoped(measure(database, own, other)))
+    Effect.andThen(progress(`${name}, on Effect ${effect}`), Effect.scoped(measure(database, own, other)))
   )
   return lines.flat().map((line) => ({ ...line, label: `Effect ${effect}, ${line.label}` }))
 }, Effect.scoped)

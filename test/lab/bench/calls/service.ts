@@ -1,9 +1,9 @@
 /** The layers of a service with Effect SQL, as the guide's page on PostgreSQL builds them. */
-import * as SqlClient from "@effect/sql/SqlClient"
-import * as PgClient from "@effect/sql-pg/PgClient"
+import * as SqlClient from "effect/sql/SqlClient"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
+import * as PgClient from "@effect/sql-pg/PgClient"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { type Place, urlOfDatabase } from "./Place.js"

@@ -1,5 +1,5 @@
 /** The table of what `Outbox.driver` adds to a plain read. */
-import { Array as Arr, Effect } from "effect"
+import { Effect } from "effect"
 import type { Task } from "../calls/driverReader.js"
 import { type DriverRow, driverRows } from "../calls/rows.js"
 import { scriptIn } from "../compile.js"

@@ -63,7 +63,7 @@ export const warmUpCallsOf = ({ warmUpMillis }: Options): number => 16 * warmUpM
 /** Nearly all the time of a list goes into code that runs for each of its 100 records, so it needs fewer calls. */
 const warmUpShareOf = ({ row }: Calls) => ("shape" in row && row.shape === "list" ? 0.1 : 1)
 
-const ask = <A>(from: Script, message: Message, answer: Schema.Schema<A>) =>
+const ask = <A>(from: Script, message: Message, answer: Schema.Codec<A>) =>
   Effect.map(from.ask(message), Schema.decodeUnknownSync(answer))
 
 /** The turns of so many rounds. The order alternates, so that no process always runs after the same other one. */
@@ -116,7 +116,7 @@ const generation = Effect.fnUntraced(function* (
   return yield* Effect.forEach(running, ({ calls, name, process, samples }) =>
     Effect.gen(function* () {
       const latency = "reader" in calls ? [yield* ask(process, "latency", Schema.Number)] : []
-      const [delayed, trips] = yield* ask(process, "delayed", Schema.Tuple(Schema.Number, Schema.Number))
+      const [delayed, trips] = yield* ask(process, "delayed", Schema.Tuple([Schema.Number, Schema.Number]))
       return [name, { ...samples, latency, delayed: [delayed], trips: [trips] }] as const
     })
   )

@@ -59,7 +59,7 @@ const measure = Effect.fnUntraced(function* (row: WriteRow, database: Database, 
     yield* Effect.sleep(millis / 5)
     yield* sample(Effect.sleep(millis), millis / 1000)
   } else {
-    const turn = Effect.forEach(running, ({ process }) => Effect.zipRight(process.ask("write"), Effect.sleep(pause)))
+    const turn = Effect.forEach(running, ({ process }) => Effect.andThen(process.ask("write"), Effect.sleep(pause)))
     // PostgreSQL plans a prepared statement anew for its first five runs.
     yield* Effect.replicateEffect(turn, 2 * writesOfRound)
     yield* Effect.replicateEffect(sample(Effect.replicateEffect(turn, writesOfRound), writesOfRound), rounds)

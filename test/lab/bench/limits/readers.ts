@@ -10,7 +10,7 @@ import { host, optionsOfRedis } from "../calls/Place.js"
 import { taught } from "../service/caches/taught.js"
 
 const Posts = Schema.Array(
-  Schema.Struct({ id: Schema.Int, title: Schema.String, author: Schema.String, written: Schema.Date })
+  Schema.Struct({ id: Schema.Int, title: Schema.String, author: Schema.String, written: Schema.DateFromString })
 )
 
 export type Posts = typeof Posts.Type

@@ -1,7 +1,7 @@
 /** Effect's SQL client, which the layer always shares. */
-import { SqlClient } from "@effect/sql"
+import { SqlClient } from "effect/sql"
+import { Cause, Effect, Exit, Layer, ManagedRuntime, Redacted, Stream } from "effect"
 import { PgClient } from "@effect/sql-pg"
-import { Cause, Effect, Exit, Layer, ManagedRuntime, Redacted, Runtime, Stream } from "effect"
 import { declared, type Open, optionsOf, type Sql } from "./Application.js"
 
 type Run = <A, E>(effect: Effect.Effect<A, E>) => Promise<Exit.Exit<A, E>>
@@ -11,9 +11,9 @@ const settled = <A, E>(exit: Exit.Exit<A, E>): Promise<A> =>
 
 /** Runs a body of promises inside an effect. Its `run` has that effect's context, and so its transaction. */
 const inside = (body: (run: Run) => Promise<void>) =>
-  Effect.flatMap(Effect.runtime<never>(), (runtime) =>
+  Effect.flatMap(Effect.context<never>(), (runtime) =>
     Effect.tryPromise({
-      try: () => body((effect) => Runtime.runPromise(runtime)(Effect.exit(effect))),
+      try: () => body((effect) => Effect.runPromiseWith(runtime)(Effect.exit(effect))),
       catch: (error) => error
     })
   )

@@ -11,17 +11,17 @@ export const disturbancesOf = (readers: ReadonlyArray<ChildProcess>, random: Ran
   const signal = (name: NodeJS.Signals) => all((reader) => reader.kill(name))
   const wait = (least: number, most: number) => Effect.suspend(() => Effect.sleep(random.between(least, most)))
   const held = (meanwhile: Effect.Effect<void>) =>
-    Effect.ensuring(Effect.zipRight(order("hold"), meanwhile), order("release"))
+    Effect.ensuring(Effect.andThen(order("hold"), meanwhile), order("release"))
   // A near cache empties itself after a pause of about a second, so most pauses are shorter.
   const pause = () => random.between(50, random.pick([400, 400, 400, 1500]))
   return {
     calm: wait(1000, 1000),
-    "slow channel": Effect.zipRight(held(wait(20, 100)), wait(5, 10)),
-    "held channel": Effect.zipRight(held(wait(300, 1500)), wait(400, 800)),
-    "cut channel": Effect.zipRight(held(Effect.zipRight(wait(0, 150), order("cut"))), wait(500, 1500)),
-    SIGSTOP: Effect.zipRight(
+    "slow channel": Effect.andThen(held(wait(20, 100)), wait(5, 10)),
+    "held channel": Effect.andThen(held(wait(300, 1500)), wait(400, 800)),
+    "cut channel": Effect.andThen(held(Effect.andThen(wait(0, 150), order("cut"))), wait(500, 1500)),
+    SIGSTOP: Effect.andThen(
       Effect.ensuring(
-        Effect.zipRight(
+        Effect.andThen(
           signal("SIGSTOP"),
           Effect.suspend(() => Effect.sleep(pause()))
         ),
@@ -31,7 +31,7 @@ export const disturbancesOf = (readers: ReadonlyArray<ChildProcess>, random: Ran
     ),
     "blocked loop": Effect.suspend(() => {
       const millis = pause()
-      return Effect.zipRight(order(millis), wait(millis + 300, millis + 600))
+      return Effect.andThen(order(millis), wait(millis + 300, millis + 600))
     })
   }
 }

@@ -4,7 +4,7 @@
  * row began. Its argument is a {@link Work}.
  */
 import { createSocket } from "node:dgram"
-import { Effect, Fiber, Layer, Logger, LogLevel, Option, Runtime } from "effect"
+import { Effect, Fiber, Layer, Option, References } from "effect"
 import * as Package from "effect-ghostdb"
 import { type GhostDB, Invalidations, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
@@ -58,10 +58,7 @@ const nothing = () => ({ from: now(), reads: 0, old: Array.of<OldRead>(), errors
 let seen = nothing()
 
 const load = (key: number) =>
-  Effect.zipLeft(
-    Effect.sync(() => source.read(key)),
-    Effect.sleep(random.between(0, 5))
-  )
+  Effect.tap(Effect.sync(() => source.read(key)), () => Effect.sleep(random.between(0, 5)))
 
 /** Without `told`, a read must see all that is known when it begins. */
 const read = (way: string, key: number, told?: ReadonlyArray<News>) =>
@@ -82,7 +79,7 @@ const request = (key: number) =>
       for (const one of [key, key, random.pick(keys), random.pick(keys)]) yield* inside(one)
       yield* Effect.sleep(random.between(0, 40))
       const [latest] = known.reduce((one, other) => (one[2] > other[2] ? one : other))
-      const fork = yield* Effect.fork(read("in a fork", latest))
+      const fork = yield* Effect.forkChild(read("in a fork", latest))
       yield* read("together, after a wait", latest)
       yield* Fiber.join(fork)
     })
@@ -93,7 +90,7 @@ const alone = (key: number) =>
   Effect.forEach([key, key, random.pick(keys), random.pick(keys)], (key) => read("alone", key))
 
 const program = Effect.gen(function* () {
-  const runFork = Runtime.runFork(yield* Effect.runtime<GhostDB>())
+  const runFork = Effect.runForkWith(yield* Effect.context<GhostDB>())
   const near = yield* Effect.serviceOption(NearCache)
   let running = 0
   const socket = createSocket("udp4", (message, writer) => {
@@ -103,7 +100,7 @@ const program = Effect.gen(function* () {
     if (running >= maxRequests) return
     running++
     const reads: Effect.Effect<unknown, unknown, GhostDB> = random.chance(0.5) ? request(key) : alone(key)
-    const noted = Effect.catchAllCause(reads, (cause) => Effect.sync(() => seen.errors.push(String(cause))))
+    const noted = Effect.catchCause(reads, (cause) => Effect.sync(() => seen.errors.push(String(cause))))
     runFork(noted).addObserver(() => {
       running--
       socket.send(message, writer.port, writer.address)
@@ -136,6 +133,6 @@ process.on("message", (order: Order) => {
 })
 await program.pipe(
   Effect.provide(kind === "none" ? client : Layer.provide(nearCache, client)),
-  Logger.withMinimumLogLevel(LogLevel.Error),
+  Effect.provideService(References.MinimumLogLevel, "Error"),
   Effect.runPromise
 )

@@ -113,8 +113,8 @@ const on = Effect.fnUntraced(function* (
   type Disturbance = keyof typeof disturbances
   /** Gives the times at which the work began and ended. */
   const during = Effect.fnUntraced(function* (disturbance: Disturbance, work: Episode["run"]) {
-    const [from, fiber] = [now(), yield* Effect.fork(Effect.forever(disturbances[disturbance]))]
-    yield* Effect.zipRight(work, Fiber.interrupt(fiber))
+    const [from, fiber] = [now(), yield* Effect.forkChild(Effect.forever(disturbances[disturbance]))]
+    yield* Effect.andThen(work, Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
     return { from, until: now() }
   })
   const disturb = Effect.fnUntraced(function* (name: Disturbance) {
@@ -126,7 +126,7 @@ const on = Effect.fnUntraced(function* (
     yield* Effect.sleep("3 seconds")
     const times = yield* during(
       round % 2 === 0 ? "calm" : "slow channel",
-      Effect.zipRight(run, Effect.sleep(aftermath))
+      Effect.andThen(run, Effect.sleep(aftermath))
     )
     const excusesUntil = excused === undefined ? times.from : times.until - aftermath + excused
     verdict.phases.push({ name: `failover (${episode})`, ...times, excusesUntil })
@@ -159,6 +159,6 @@ export const run = (options: Options): Effect.Effect<void, unknown> =>
   Effect.gen(function* () {
     const names = options.only ?? Object.keys(servers)
     if (names.some((name) => !(name in servers)))
-      return yield* Effect.dieMessage(`--only takes ${Object.keys(servers).join(", ")}`)
+      return yield* Effect.die(new Error(`--only takes ${Object.keys(servers).join(", ")}`))
     for (const name of names) if (!(yield* Effect.scoped(on(name, options)))) process.exitCode = 1
   })

@@ -1,6 +1,6 @@
 /** A process that changes its keys, and tells the readers as soon as a write has returned. Its argument is a {@link Work}. */
 import { createSocket } from "node:dgram"
-import { Effect, Logger, LogLevel } from "effect"
+import { Effect, References } from "effect"
 import * as Package from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as Random from "../../simulation/Random.js"
@@ -40,7 +40,7 @@ const patience = 300
 
 /** Tells the readers, and ends when all have read. */
 const tell = (news: string) =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     let open = work.readers.length
     socket.removeAllListeners("message").on("message", (answer) => {
       if (answer.toString() === news && --open === 0) resume(Effect.void)
@@ -62,6 +62,6 @@ process.on("disconnect", () => process.exit(0))
 await new Promise<void>((resolve) => socket.bind(0, "127.0.0.1", resolve))
 await Effect.forever(change).pipe(
   Effect.provide(clientOf(code, work.cache)),
-  Logger.withMinimumLogLevel(LogLevel.Error),
+  Effect.provideService(References.MinimumLogLevel, "Error"),
   Effect.runPromise
 )

@@ -1,6 +1,6 @@
 /** Makes the calls of a program, and records them. */
-import { SqlClient } from "@effect/sql"
-import { Effect, Either, Option } from "effect"
+import { SqlClient } from "effect/sql"
+import { Effect, Result, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import type { Database } from "./Database.js"
 import * as Driver from "./driver.js"
@@ -88,7 +88,7 @@ const read = (scene: Scene, { failure, isMisdeclared, ...call }: Plan.Read): Run
     const declare = (sources: ReadonlyArray<Source>, keys: ReadonlyArray<number>) => {
       const rowsOf = (source: Source) => keys.map((key) => service.rowsOf(source, key))
       const tags = sources.flatMap((source) => (source.rule === "tags" ? keys.map((key) => tagOf(source, key)) : []))
-      return Effect.zipRight(
+      return Effect.andThen(
         Outbox.reads(...sources.filter(({ rule }) => !rule).flatMap(rowsOf)),
         tags.length > 0 ? GhostDB.dependsOn(tags) : Effect.void
       )
@@ -115,7 +115,7 @@ const read = (scene: Scene, { failure, isMisdeclared, ...call }: Plan.Read): Run
           const selections = batch.map((key) => selectionOf(source, key, namespace))
           const rows = yield* send(Sql.query(source.table, selections))
           for (const [at, one] of selections.entries()) texts[at]!.push(textOf(rows.filter(isSelected(one))))
-          if (timeOf(place) === "after") yield* Effect.zipRight(pause(call.takes), declare([source], batch))
+          if (timeOf(place) === "after") yield* Effect.andThen(pause(call.takes), declare([source], batch))
         }
         if (plan.hasPart)
           parts.push(...(yield* read({ ...scene, isInLoad: true }, { ...call, store: at + 1, keys: batch })))
@@ -149,7 +149,7 @@ const read = (scene: Scene, { failure, isMisdeclared, ...call }: Plan.Read): Run
         )
       const get = (key: number): Run<Value> =>
         query
-          ? Effect.catchAll(Effect.provideService(query(key), Loader, loadOne), rowsOfFailure)
+          ? Effect.catch(Effect.provideService(query(key), Loader, loadOne), rowsOfFailure)
           : store.getOrElse(key, loadOne(key))
       const one = (key: number) => Effect.map(get(key), (value) => answer(key, value))
       yield* Effect.forEach(keys, one, { concurrency: "unbounded" })
@@ -184,10 +184,10 @@ const transaction = (scene: Scene, plan: Plan.Transaction) =>
         if (until > scene.moment()) yield* pause(until - scene.moment())
         if (rollsBack) yield* Effect.fail("it rolls back")
       })
-      const result = yield* Effect.either(inTransaction(scene, plan, body))
-      if (Either.isRight(result)) return
+      const result = yield* Effect.result(inTransaction(scene, plan, body))
+      if (Result.isSuccess(result)) return
       // A transaction goes on after the rollback of a savepoint.
-      if (scene.mark === undefined) yield* Effect.fail(result.left)
+      if (scene.mark === undefined) yield* Effect.fail(result.failure)
       scene.say("rolls back to the savepoint")
     })
   )
@@ -210,7 +210,7 @@ const awaitApplied = ({ history, mark, moment, process, say }: Scene) =>
   Effect.gen(function* () {
     if (process === undefined || process.service.rules.length === 0) return
     const began = moment()
-    const hasSucceeded = Either.isRight(yield* Effect.either(process.service.code.Outbox.awaitApplied))
+    const hasSucceeded = Result.isSuccess(yield* Effect.result(process.service.code.Outbox.awaitApplied))
     if (mark === undefined) history.waits.push({ process: process.life.process, began, ended: moment(), hasSucceeded })
     say(`awaitApplied has ${hasSucceeded ? "succeeded" : "failed"}`)
   })

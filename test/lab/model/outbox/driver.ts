@@ -17,7 +17,7 @@ export const poolsOf = (wrap: typeof Outbox.driver, stream: () => Duplex, hasOwn
 }
 
 /** The pool, or in a transaction its client. */
-export class Driver extends Context.Tag("model/Driver")<Driver, pg.Pool | pg.PoolClient>() {}
+export class Driver extends Context.Service<Driver, pg.Pool | pg.PoolClient>()("model/Driver") {}
 
 export const layer = (pool: pg.Pool) => Layer.succeed(Driver, pool)
 

@@ -1,6 +1,6 @@
 /** Runs a program: makes its database, starts its processes, and lets its steps and troubles happen at their times. */
 import { hrtime } from "node:process"
-import type { SqlClient } from "@effect/sql"
+import type { SqlClient } from "effect/sql"
 import { Cause, type Context, Effect, Exit, Fiber, Layer, Predicate, Scope } from "effect"
 import { type GhostDB, GhostDBOff } from "effect-ghostdb"
 import { perProcess } from "../../../../src/core/model/perProcess.js"
@@ -36,7 +36,7 @@ interface Running {
   readonly own: Calls.Scene["process"]
   readonly scope: Parameters<typeof Scope.close>[0]
   /** The calls that are under way, each with the function that lets its step go on. */
-  readonly calls: Map<Fiber.RuntimeFiber<unknown, unknown>, () => void>
+  readonly calls: Map<Fiber.Fiber<unknown, unknown>, () => void>
   /** It has none until its layers are built. */
   context?: Context.Context<GhostDB | SqlClient.SqlClient>
 }
@@ -69,9 +69,9 @@ class Run {
     calls.set(fiber, then)
     fiber.addObserver((exit) => {
       if (Exit.isFailure(exit)) {
-        const cause = Cause.pretty(exit.cause, { renderErrorCause: true })
+        const cause = Cause.pretty(exit.cause)
         const isBroken = Predicate.isTagged(Cause.squash(exit.cause), "SqlError")
-        if (Cause.isDie(exit.cause) && !isBroken) this.history.mishaps.push(`${process.name} has a defect: ${cause}`)
+        if (Cause.hasDies(exit.cause) && !isBroken) this.history.mishaps.push(`${process.name} has a defect: ${cause}`)
         this.say(own?.life.process, `fails: ${[...cause.matchAll(/error: (.*)/gi)].at(-1)?.[1] ?? "it is interrupted"}`)
       }
       if (calls.delete(fiber)) then()
@@ -99,7 +99,7 @@ class Run {
       if (is === "cut" && whom === at && loop.time.now < from + lasts)
         loop.at(from, () => loop.at(from + lasts, servers.cut(process, undefined)))
     }
-    const build = Effect.map(Scope.extend(Layer.build(layer), one.scope), (context) => {
+    const build = Effect.map(Scope.provide(Layer.build(layer), one.scope), (context) => {
       one.context = context
       life.started = loop.moment()
       this.say(at, "has started")
@@ -125,7 +125,7 @@ class Run {
       for (const next of [...waiting, then]) next()
     }
     if (how === "crash") return void end()
-    const close = Effect.zipRight(
+    const close = Effect.andThen(
       Effect.suspend(() => Fiber.interruptAll([...calls.keys()])),
       Scope.close(scope, Exit.void)
     )
@@ -140,7 +140,7 @@ class Run {
     const say = (line: string) => this.say(at, line)
     const scene = { history, database, say, process: one.own, moment: () => loop.moment(), stamp: () => ++this.stamps }
     // The call begins in an event of its process, which may be paused.
-    this.fork(one, Effect.zipRight(Effect.sleep(1), Effect.provide(Calls.run(scene, call), context)), then)
+    this.fork(one, Effect.andThen(Effect.sleep(1), Effect.provide(Calls.run(scene, call), context)), then)
   }
 
   /** Runs actions in their order. */

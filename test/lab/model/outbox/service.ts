@@ -1,8 +1,8 @@
 /** The code of a process, as the guide has it written: its declared tables, rules, stores and layers. */
 import type { Duplex } from "node:stream"
-import { SqlClient } from "@effect/sql"
-import { PgClient } from "@effect/sql-pg"
+import { SqlClient } from "effect/sql"
 import { Context, Duration, Effect, Layer, Redacted, Schema } from "effect"
+import { PgClient } from "@effect/sql-pg"
 import * as Package from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
@@ -39,7 +39,7 @@ export type Value = typeof Value.Type
 /** Only this failure fits the option `failure`. */
 const Gone = Schema.Struct({ failure: Schema.Literal("Gone"), value: Value })
 
-export const isFailure = Schema.is(Schema.Struct({ failure: Schema.Literal("Gone", "Down"), value: Value }))
+export const isFailure = Schema.is(Schema.Struct({ failure: Schema.Literals(["Gone", "Down"]), value: Value }))
 
 const optionsForReloads = ({ failureTtl = 0, replacesStale, ...limit }: ReloadPlan) => ({
   ...limit,
@@ -49,10 +49,7 @@ const optionsForReloads = ({ failureTtl = 0, replacesStale, ...limit }: ReloadPl
 })
 
 /** The load of a query. Its caller provides it, since the history records each load with its read. */
-export class Loader extends Context.Tag("model/Loader")<
-  Loader,
-  (key: number) => Effect.Effect<Value, unknown, Package.GhostDB | SqlClient.SqlClient>
->() {}
+export class Loader extends Context.Service<Loader, (key: number) => Effect.Effect<Value, unknown, Package.GhostDB | SqlClient.SqlClient>>()("model/Loader") {}
 
 export const tagOf = (source: Source, key: unknown): string => `${source.table}.${columnOfRule(source)}:${key}`
 
@@ -146,7 +143,7 @@ export const layer = (plan: ProcessPlan, service: Service, cache: Cache, stream:
   const { code, rules, trustRestarts } = service
   const { GhostDB, GhostDBMemory, NearCache, Outbox, Transactions } = code
   const { failOpen, isNeighbour, lacksSingleWrites, near, ownClient, pollInterval } = plan
-  const client = Layer.scoped(GhostDB, cache.client(code, { layers: [], ...(failOpen && { failOpen }) }))
+  const client = Layer.effect(GhostDB, cache.client(code, { layers: [], ...(failOpen && { failOpen }) }))
   const nearCache = NearCache.layer({
     capacity: 100,
     ttl: near?.listens ? "1 hour" : `${nearTtl} millis`,

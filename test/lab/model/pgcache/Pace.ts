@@ -12,7 +12,7 @@ export class Pace {
 
   /** Waits for so many further reads, or for the end of the run. */
   after(reads: number): Effect.Effect<void> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       if (!this.isRunning) resume(Effect.void)
       else this.#waiting.push({ until: this.#reads + reads, resume: () => setImmediate(resume, Effect.void) })
     })

@@ -1,6 +1,7 @@
 /** The queries of one process, and its callers. */
-import { SqlClient } from "@effect/sql"
-import { Cause, Context, Data, Effect, Request, RequestResolver, Schema } from "effect"
+import * as Requests from "../../../support/Requests.js"
+import { SqlClient } from "effect/sql"
+import { Cause, Context, Data, Effect, Request, Schema, Latch } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import type { Random } from "../../simulation/Random.js"
@@ -13,11 +14,11 @@ type Place = Pick<Read, "from" | "isInTransaction"> & { readonly namespace: stri
 type Services = PgCache.PgCache | SqlClient.SqlClient
 
 /** The read whose load is running, and where it was called. */
-class Calling extends Context.Tag("test/model/pgcache/Calling")<Calling, { read: Read; place: Place }>() {}
+class Calling extends Context.Service<Calling, { read: Read; place: Place }>()("test/model/pgcache/Calling") {}
 
 class Failed extends Data.TaggedError("Failed")<{ readonly value: Value }> {}
 
-class PartOf extends Request.TaggedClass("PartOf")<Part, never, { readonly org: number }> {}
+class PartOf extends Request.TaggedClass("PartOf")<{ readonly org: number }, Part, never> {}
 
 const names = ["plain", "local", "late", "whole", "batched", "page", "book"] as const
 type Name = (typeof names)[number]
@@ -41,20 +42,19 @@ export const make = (
     Effect.map(select([org]), (cells) => ({ cells, declared: [declared] }))
 
   const resolver = Resolver.forCallers(
-    RequestResolver.makeBatched((batch: ReadonlyArray<PartOf>) =>
+    Requests.makeBatched((batch: ReadonlyArray<PartOf>) =>
       Effect.gen(function* () {
         const declared = batch.map(({ org }) => org)
         const cells = yield* Effect.provideService(select(declared), SqlClient.SqlClient, sql)
         yield* PgCache.reads(items.where({ org: declared }))
         for (const request of batch)
-          yield* Request.succeed(request, { cells: cells.filter(({ org }) => org === request.org), declared })
-      })
-    )
+          yield* Requests.succeed(request, { cells: cells.filter(({ org }) => org === request.org), declared })
+      }))
   )
-  const gathered = Effect.unsafeMakeLatch()
+  const gathered = Latch.makeUnsafe()
   const batched = (org: number) =>
     Effect.gen(function* () {
-      yield* Effect.forkDaemon(Effect.delay(gathered.release, 5))
+      yield* Effect.forkDetach(Effect.delay(gathered.release, 5))
       yield* gathered.await
       return yield* Effect.request(new PartOf({ org }), resolver)
     })
@@ -62,7 +62,7 @@ export const make = (
   /** Reads other queries, in turn or at once. It goes on after their failures, and so depends on those rows too. */
   const nested = (place: Place, org: number, inner: ReadonlyArray<Name>) => {
     const parts = inner.map((name, at) =>
-      Effect.zipLeft(read(name, orgs[(org + at) % orgs.length]!, place), sometimesSlow)
+      Effect.tap(read(name, orgs[(org + at) % orgs.length]!, place), () => sometimesSlow)
     )
     return Effect.map(Effect.all(parts, { concurrency: place.isInTransaction ? 1 : pick([1, 1, 2]) }), (values) => ({
       cells: values.flatMap(({ cells }) => cells),
@@ -83,7 +83,7 @@ export const make = (
         const end = Effect.sync(() => {
           load.ended = history.now()
         })
-        const part = yield* Effect.ensuring(Effect.zipLeft(partOf(org, place), sometimesSlow), end)
+        const part = yield* Effect.ensuring(Effect.tap(partOf(org, place), () => sometimesSlow), end)
         const value: Value = { load: index, ...part }
         return chance(0.05) ? yield* Effect.fail(new Failed({ value })) : value
       })
@@ -102,7 +102,7 @@ export const make = (
     plain: queryOf("plain", own, (org) => direct(org)),
     local: queryOf("local", own, (org) => direct(org)),
     late: queryOf("late", none, (org) =>
-      direct(org).pipe(Effect.zipLeft(sometimesSlow), Effect.zipLeft(PgCache.reads(...own(org))))
+      direct(org).pipe(Effect.tap(() => sometimesSlow), Effect.tap(() => PgCache.reads(...own(org))))
     ),
     whole: queryOf(
       "whole",
@@ -123,7 +123,7 @@ export const make = (
       history.pace.onRead()
       return queries[name](org).pipe(
         Effect.provideService(Calling, { read, place }),
-        Effect.catchAll(({ value }) => {
+        Effect.catch(({ value }) => {
           read.hasFailed = true
           return Effect.succeed(value)
         }),
@@ -175,7 +175,7 @@ export const make = (
       const namespace = chance(0.15) ? "tenant" : ""
       const request = Effect.suspend(weighted(requests(namespace)))
       return namespace === "" ? request : GhostDB.withNamespace(request, namespace)
-    }).pipe(Effect.catchAllCause((cause) => Effect.sync(() => history.surprises.push(Cause.pretty(cause))))),
+    }).pipe(Effect.catchCause((cause) => Effect.sync(() => history.surprises.push(Cause.pretty(cause))))),
     /** Reads one key, and says whether that has needed no load. */
     isHit: Effect.suspend(() => {
       const loads = history.loads.length

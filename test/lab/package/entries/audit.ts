@@ -6,7 +6,7 @@ import { deepStrictEqual } from "node:assert/strict"
 import { test } from "node:test"
 import { PGlite } from "@electric-sql/pglite"
 import { drizzle } from "drizzle-orm/pglite"
-import { Cause, Effect, Exit, Layer, Schema } from "effect"
+import { Cause, Effect, Exit, Layer, Schema, Latch } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 
@@ -34,7 +34,7 @@ const [ofTodos, ofUsers] = [query("select from todos where org_id = 7"), query("
 const load = (name: string, rows: Outbox.Rows, body: Effect.Effect<unknown, never, GhostDB>) =>
   GhostDB.store(name, Schema.String, { ttl: "1 hour" }).getOrElse(
     "key",
-    Effect.as(Effect.zipRight(Outbox.reads(rows), body), "value")
+    Effect.as(Effect.andThen(Outbox.reads(rows), body), "value")
   )
 
 /** Adds a test that expects these findings, each as a store and a table. */
@@ -55,11 +55,11 @@ finds(
   ["forgetful: users"],
   Effect.all(
     [
-      load("todos", own, Effect.zipRight(ofTodos, ofTodos)),
+      load("todos", own, Effect.andThen(ofTodos, ofTodos)),
       load("users", users.all, Effect.all([ofUsers, ofUsers], { concurrency: 2 })),
-      load("forgetful", own, Effect.zipRight(ofTodos, ofUsers)),
-      load("outer", own, Effect.zipRight(load("inner", users.all, ofUsers), ofTodos)),
-      Effect.forEach([1, 2, 3], () => Effect.zipRight(Effect.yieldNow(), ofUsers))
+      load("forgetful", own, Effect.andThen(ofTodos, ofUsers)),
+      load("outer", own, Effect.andThen(load("inner", users.all, ofUsers), ofTodos)),
+      Effect.forEach([1, 2, 3], () => Effect.andThen(Effect.yieldNow, ofUsers))
     ],
     { concurrency: "unbounded" }
   )
@@ -69,7 +69,7 @@ finds(
   "a fiber that a load has woken is no part of it",
   [],
   Effect.gen(function* () {
-    const [isLoading, hasRead] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+    const [isLoading, hasRead] = [yield* Latch.make(), yield* Latch.make()]
     const waking = load("waking", own, Effect.all([ofTodos, isLoading.open, hasRead.await]))
     yield* Effect.all([Effect.all([isLoading.await, ofUsers, hasRead.open]), waking], { concurrency: 2 })
   })

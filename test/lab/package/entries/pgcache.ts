@@ -35,19 +35,19 @@ const rename = (name: string) => Effect.promise(() => driver.query("update users
 
 const program = Effect.gen(function* () {
   const alone = yield* start(PgCache.layer([users], { driver }))
-  deepStrictEqual(yield* Effect.zipRight(alone, alone), ["Ada", 1])
-  deepStrictEqual(yield* Effect.zipRight(rename("Ann"), alone), ["Ann", 2])
+  deepStrictEqual(yield* Effect.andThen(alone, alone), ["Ada", 1])
+  deepStrictEqual(yield* Effect.andThen(rename("Ann"), alone), ["Ann", 2])
 
   const one = yield* start(PgCache.layerShared([users], { driver }))
   const other = yield* start(PgCache.layerShared([users], { driver }))
-  yield* Effect.zipRight(one, GhostDB.awaitIdle)
+  yield* Effect.andThen(one, GhostDB.awaitIdle)
   deepStrictEqual(yield* other, ["Ann", 3])
-  deepStrictEqual(yield* Effect.zipRight(rename("Bea"), other), ["Bea", 4])
+  deepStrictEqual(yield* Effect.andThen(rename("Bea"), other), ["Bea", 4])
 
   // An audit follows a driver's promises only from Node.js 20.16 on.
   if (process.version.startsWith("v20.15.")) return
   const audited = Effect.provide(PgCache.layer([users], { driver, audit: true }))
-  deepStrictEqual(yield* audited(Effect.zipRight(nameOf(1), nameOf(1))), "Bea")
+  deepStrictEqual(yield* audited(Effect.andThen(nameOf(1), nameOf(1))), "Bea")
   const exit = yield* Effect.exit(audited(wrong(1)))
   ok(Exit.isFailure(exit))
   match(Cause.pretty(exit.cause), /query "wrong" reads rows of the table users/)

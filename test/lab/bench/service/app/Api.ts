@@ -1,8 +1,9 @@
 /** The service's nine reading and four writing routes. */
-import * as HttpApi from "@effect/platform/HttpApi"
-import * as HttpApiEndpoint from "@effect/platform/HttpApiEndpoint"
-import * as HttpApiGroup from "@effect/platform/HttpApiGroup"
+import * as HttpApi from "effect/http-api/HttpApi"
+import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"
+import * as HttpApiGroup from "effect/http-api/HttpApiGroup"
 import * as Schema from "effect/Schema"
+import * as HttpApiSchema from "effect/http-api/HttpApiSchema"
 import * as Row from "./rows.js"
 
 /** The caller may not do this, or what the path names does not exist. */
@@ -25,109 +26,114 @@ const Statistics = Schema.Array(Row.Statistic)
 export const Api = HttpApi.make("clubs").add(
   HttpApiGroup.make("club")
     .add(
-      HttpApiEndpoint.get("me", "/clubs/:club/me")
-        .setPath(InClub)
-        .addSuccess(
-          Schema.Struct({
+      HttpApiEndpoint.get("me", "/clubs/:club/me", {
+        params: InClub,
+        success: Schema.Struct({
             user: Row.User,
             membership: Row.Membership,
             clubs: Schema.Array(Row.ClubOfUser),
             notifications: Messages
-          })
-        )
-        .addError(Refused, { status: 403 })
+          }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.get("dashboard", "/clubs/:club/dashboard")
-        .setPath(InClub)
-        .addSuccess(
-          Schema.Struct({
+      HttpApiEndpoint.get("dashboard", "/clubs/:club/dashboard", {
+        params: InClub,
+        success: Schema.Struct({
             club: Row.Club,
             next: Events,
             leaders: Ranks,
             statistics: Statistics,
             notifications: Messages
-          })
-        )
-        .addError(Refused, { status: 403 })
+          }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.get("events", "/clubs/:club/events")
-        .setPath(InClub)
-        .addSuccess(Schema.Struct({ club: Row.Club, events: Events, own: Schema.Array(Row.OwnReply) }))
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.get("events", "/clubs/:club/events", {
+        params: InClub,
+        success: Schema.Struct({ club: Row.Club, events: Events, own: Schema.Array(Row.OwnReply) }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.get("event", "/clubs/:club/events/:event")
-        .setPath(OfEvent)
-        .addSuccess(Schema.Struct({ club: Row.Club, event: Row.Event, comments: Messages, counts: Counts }))
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.get("event", "/clubs/:club/events/:event", {
+        params: OfEvent,
+        success: Schema.Struct({ club: Row.Club, event: Row.Event, comments: Messages, counts: Counts }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.get("replies", "/clubs/:club/events/:event/replies")
-        .setPath(OfEvent)
-        .addSuccess(
-          Schema.Struct({
+      HttpApiEndpoint.get("replies", "/clubs/:club/events/:event/replies", {
+        params: OfEvent,
+        success: Schema.Struct({
             event: Row.Event,
             replies: Schema.Array(Row.Reply),
             counts: Counts,
             hasEnough: Schema.Boolean
-          })
-        )
-        .addError(Refused, { status: 403 })
+          }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.get("undecided", "/clubs/:club/events/:event/undecided")
-        .setPath(OfEvent)
-        .addSuccess(Schema.Struct({ event: Row.Event, members: Schema.Array(Row.Person) }))
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.get("undecided", "/clubs/:club/events/:event/undecided", {
+        params: OfEvent,
+        success: Schema.Struct({ event: Row.Event, members: Schema.Array(Row.Person) }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.get("roster", "/clubs/:club/members")
-        .setPath(InClub)
-        .addSuccess(
-          Schema.Struct({ club: Row.Club, members: Schema.Array(Row.Member), squads: Schema.Array(Row.Squad) })
-        )
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.get("roster", "/clubs/:club/members", {
+        params: InClub,
+        success: Schema.Struct({ club: Row.Club, members: Schema.Array(Row.Member), squads: Schema.Array(Row.Squad) }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.get("member", "/clubs/:club/members/:member")
-        .setPath(OfMember)
-        .addSuccess(Schema.Struct({ member: Row.Member, statistics: Statistics, badges: Badges }))
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.get("member", "/clubs/:club/members/:member", {
+        params: OfMember,
+        success: Schema.Struct({ member: Row.Member, statistics: Statistics, badges: Badges }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.get("leaderboard", "/clubs/:club/leaderboard")
-        .setPath(InClub)
-        .addSuccess(Schema.Struct({ club: Row.Club, ranks: Ranks }))
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.get("leaderboard", "/clubs/:club/leaderboard", {
+        params: InClub,
+        success: Schema.Struct({ club: Row.Club, ranks: Ranks }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.put("reply", "/clubs/:club/events/:event/reply")
-        .setPath(OfEvent)
-        .setPayload(Schema.Struct({ ...numbered, answer: Row.Answer, note: Schema.NullOr(Schema.String) }))
-        .addSuccess(Schema.Struct({ counts: Counts, hasEnough: Schema.Boolean }))
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.put("reply", "/clubs/:club/events/:event/reply", {
+        params: OfEvent,
+        payload: Schema.Struct({ ...numbered, answer: Row.Answer, note: Schema.NullOr(Schema.String) }),
+        success: Schema.Struct({ counts: Counts, hasEnough: Schema.Boolean }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.put("editEvent", "/clubs/:club/events/:event")
-        .setPath(OfEvent)
-        .setPayload(Schema.Struct({ ...numbered, title: Schema.String }))
-        .addSuccess(Schema.Struct({ event: Row.Event }))
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.put("editEvent", "/clubs/:club/events/:event", {
+        params: OfEvent,
+        payload: Schema.Struct({ ...numbered, title: Schema.String }),
+        success: Schema.Struct({ event: Row.Event }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.post("logActivity", "/clubs/:club/activities")
-        .setPath(InClub)
-        .setPayload(Schema.Struct({ ...numbered, id: Row.Id, sport: Row.Id, minutes: Schema.Int }))
-        .addSuccess(Schema.Struct({ statistics: Statistics, badges: Badges }))
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.post("logActivity", "/clubs/:club/activities", {
+        params: InClub,
+        payload: Schema.Struct({ ...numbered, id: Row.Id, sport: Row.Id, minutes: Schema.Int }),
+        success: Schema.Struct({ statistics: Statistics, badges: Badges }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
     .add(
-      HttpApiEndpoint.put("editProfile", "/clubs/:club/me")
-        .setPath(InClub)
-        .setPayload(Schema.Struct({ ...numbered, name: Schema.String, shirt: Schema.Int }))
-        .addSuccess(Schema.Struct({ user: Row.User }))
-        .addError(Refused, { status: 403 })
+      HttpApiEndpoint.put("editProfile", "/clubs/:club/me", {
+        params: InClub,
+        payload: Schema.Struct({ ...numbered, name: Schema.String, shirt: Schema.Int }),
+        success: Schema.Struct({ user: Row.User }),
+        error: Refused.pipe(HttpApiSchema.status(403))
+      })
     )
 )

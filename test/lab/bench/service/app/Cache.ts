@@ -1,5 +1,5 @@
 /** What the service asks of a cache. Each contender implements it, and the rest of the service is the same for all. */
-import type * as SqlClient from "@effect/sql/SqlClient"
+import type * as SqlClient from "effect/sql/SqlClient"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import type * as Schema from "effect/Schema"
@@ -14,7 +14,7 @@ export type Store<A> = (key: string, load: Effect.Effect<ReadonlyArray<A>>) => E
 /** Makes a cached function of a load, for a cache that takes the rows which a key names by itself. */
 export type Query = <A, I, K extends ReadonlyArray<string>>(
   name: string,
-  schema: Schema.Schema<ReadonlyArray<A>, I>,
+  schema: Schema.Codec<ReadonlyArray<A>, I>,
   named: (...key: K) => ReadonlyArray<Rows>,
   load: (...key: K) => Effect.Effect<ReadonlyArray<A>>
 ) => (...key: K) => Effect.Effect<ReadonlyArray<A>>
@@ -22,7 +22,7 @@ export type Query = <A, I, K extends ReadonlyArray<string>>(
 export interface Cache {
   /** The SQL client, with the services that the cache needs. */
   readonly layer: Layer.Layer<SqlClient.SqlClient, unknown>
-  readonly store: <A, I>(name: string, schema: Schema.Schema<ReadonlyArray<A>, I>) => Store<A>
+  readonly store: <A, I>(name: string, schema: Schema.Codec<ReadonlyArray<A>, I>) => Store<A>
   /** It takes the place of `store`. */
   readonly query?: Query
   /** Says what a load depends on. A cache that does not need to know never runs the argument, which may be a query. */

@@ -2,20 +2,20 @@
 import * as Schema from "effect/Schema"
 
 export const Id = Schema.String.pipe(Schema.brand("Id"))
-export const Answer = Schema.Literal("yes", "no", "maybe")
+export const Answer = Schema.Literals(["yes", "no", "maybe"])
 
 const Names = Schema.Array(Schema.String)
 const person = { member_id: Id, name: Schema.String, avatar: Schema.NullOr(Schema.String) }
 
-export const Session = Schema.Struct({ user_id: Id, ends: Schema.Date })
+export const Session = Schema.Struct({ user_id: Id, ends: Schema.DateFromString })
 
 export const User = Schema.Struct({
   id: Id,
   name: Schema.String,
   email: Schema.String,
   avatar: Schema.NullOr(Schema.String),
-  locale: Schema.Literal("en", "pt"),
-  created: Schema.Date
+  locale: Schema.Literals(["en", "pt"]),
+  created: Schema.DateFromString
 })
 
 export const Membership = Schema.Struct({ id: Id, roles: Names, permissions: Names, squad_ids: Schema.Array(Id) })
@@ -24,20 +24,20 @@ export const Club = Schema.Struct({
   id: Id,
   name: Schema.String,
   about: Schema.String,
-  founded: Schema.Date,
+  founded: Schema.DateFromString,
   time_zone: Schema.String,
   least_players: Schema.Int,
   reminder_hours: Schema.Int
 })
 
-export const ClubOfUser = Schema.Struct({ club_id: Id, name: Schema.String, joined: Schema.Date })
+export const ClubOfUser = Schema.Struct({ club_id: Id, name: Schema.String, joined: Schema.DateFromString })
 
 export const Member = Schema.Struct({
   ...person,
   user_id: Id,
   email: Schema.String,
   shirt: Schema.NullOr(Schema.Int),
-  joined: Schema.Date,
+  joined: Schema.DateFromString,
   roles: Names,
   permissions: Names
 })
@@ -47,11 +47,11 @@ export const Squad = Schema.Struct({ id: Id, name: Schema.String, colour: Schema
 export const Event = Schema.Struct({
   id: Id,
   club_id: Id,
-  kind: Schema.Literal("training", "match", "meeting"),
+  kind: Schema.Literals(["training", "match", "meeting"]),
   title: Schema.String,
   details: Schema.NullOr(Schema.String),
-  starts: Schema.Date,
-  ends: Schema.Date,
+  starts: Schema.DateFromString,
+  ends: Schema.DateFromString,
   is_cancelled: Schema.Boolean,
   venue_id: Id,
   venue: Schema.String,
@@ -65,7 +65,7 @@ export const Reply = Schema.Struct({ ...person, answer: Answer, note: Schema.Nul
 export const OwnReply = Schema.Struct({ event_id: Id, answer: Answer })
 export const Count = Schema.Struct({ answer: Answer, count: Schema.Int })
 
-const totals = { activities: Schema.Int, minutes: Schema.Int, points: Schema.Int, latest: Schema.Date }
+const totals = { activities: Schema.Int, minutes: Schema.Int, points: Schema.Int, latest: Schema.DateFromString }
 
 export const Statistic = Schema.Struct({ sport_id: Id, sport: Schema.String, ...totals })
 export const Rank = Schema.Struct({ ...person, rank: Schema.Int, days: Schema.Int, ...totals })

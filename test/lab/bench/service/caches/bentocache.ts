@@ -17,7 +17,7 @@ export const make = (place: Place): Cache => {
     .useL2Layer(redisDriver({ connection: { ...connection, enableAutoPipelining: true } }))
     .useBus(redisBusDriver({ connection }))
   const cache = new BentoCache({ default: "store", stores: { store }, ttl: ttlMillis })
-  const closing = Layer.scopedDiscard(Effect.addFinalizer(() => Effect.promise(() => cache.disconnectAll())))
+  const closing = Layer.effectDiscard(Effect.addFinalizer(() => Effect.promise(() => cache.disconnectAll())))
   return {
     layer: Layer.merge(database(place), closing),
     store: (name, schema) => {

@@ -12,7 +12,7 @@ import { database } from "./none.js"
 
 export const make = (place: Place): Cache => {
   const redis = new Redis({ host, port: place.redis, enableAutoPipelining: true })
-  const closing = Layer.scopedDiscard(Effect.addFinalizer(() => Effect.promise(() => redis.quit())))
+  const closing = Layer.effectDiscard(Effect.addFinalizer(() => Effect.promise(() => redis.quit())))
   return {
     layer: Layer.merge(database(place), closing),
     store: (name, schema) => {

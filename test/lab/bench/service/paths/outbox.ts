@@ -1,5 +1,5 @@
 /** A process that takes the outbox's paths: a writer's wait, a miss and a confirmed hit. `rounds.ts` says how it is asked. */
-import * as SqlClient from "@effect/sql/SqlClient"
+import * as SqlClient from "effect/sql/SqlClient"
 import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Outbox from "effect-ghostdb/Outbox"
