@@ -4,8 +4,8 @@
  */
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
-import { FetchHttpClient, HttpClient, HttpClientRequest, HttpClientResponse } from "effect/http"
 import { Console, Data, Effect, Layer, Option, Redacted, Schema, Semaphore } from "effect"
+import { FetchHttpClient, HttpClient, HttpClientRequest, HttpClientResponse } from "effect/http"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 
 const Reply = Schema.Struct({
@@ -43,7 +43,10 @@ const makeClient = Effect.gen(function* () {
   // A reload outlives its caller, so the limit on requests is inside the load.
   const downloads = yield* Semaphore.make(3)
   const inTurn = <A, E>(download: Effect.Effect<A, E>) =>
-    download.pipe(Effect.timeoutOrElse({ duration: "10 seconds", orElse: () => Effect.fail((onTimeout)()) }), downloads.withPermits(1))
+    download.pipe(
+      Effect.timeoutOrElse({ duration: "10 seconds", orElse: () => Effect.fail(onTimeout()) }),
+      downloads.withPermits(1)
+    )
 
   const get = Effect.fnUntraced(function* (request: HttpClientRequest.HttpClientRequest) {
     let own: HttpClientResponse.HttpClientResponse | undefined

@@ -4,10 +4,10 @@
  * nothing. In a clone, that is `npm start -- --nodes gdb.conf`.
  */
 import { parseArgs } from "node:util"
-import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
+import * as NodeServices from "@effect/platform-node/NodeServices"
+import { Array as Arr, Console, Deferred, Effect, FileSystem, Option, Path, Schedule, Schema, Stream } from "effect"
 import { FetchHttpClient } from "effect/http"
-import { FileSystem, Path, Array as Arr, Console, Deferred, Effect, Option, Schedule, Schema, Stream } from "effect"
 import { GhostDB, GhostDBLive, NodeServer, NodesFile, Ring, type Topology } from "effect-ghostdb"
 
 const { values: args } = parseArgs({ options: { nodes: { type: "string" } } })

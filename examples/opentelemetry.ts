@@ -4,9 +4,9 @@
  */
 import { createServer } from "node:http"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
-import { Otlp } from "effect/observability"
-import { FetchHttpClient, HttpServer, HttpServerRequest, HttpServerResponse } from "effect/http"
 import { Console, Effect, Layer, Schema } from "effect"
+import { FetchHttpClient, HttpServer, HttpServerRequest, HttpServerResponse } from "effect/http"
+import { Otlp } from "effect/observability"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 
 const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })

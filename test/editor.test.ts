@@ -1,8 +1,8 @@
 /** What an editor shows for a store: its type, and the help of its constructors and options. */
 import { assert, it } from "@effect/vitest"
 import ts from "typescript"
-import * as Defaults from "../src/cache/options/Defaults.js"
-import { editorOn } from "./support/editor.js"
+import * as Defaults from "../src/cache/options/Defaults.ts"
+import { editorOn } from "./support/editor.ts"
 
 const options = `ttl: 60, prefix: "a:", version: 1, inheritTags: true, onDecodeError: "miss", readTimeout: "1 second"`
 

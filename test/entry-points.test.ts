@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url"
 import { assert, describe, it } from "@effect/vitest"
 import * as module from "effect-ghostdb/GhostDB"
 import { build } from "esbuild"
-import { entries, neutral, sourceOf } from "./support/entries.js"
+import { entries, neutral, sourceOf } from "./support/entries.ts"
 
 const root = fileURLToPath(new URL("..", import.meta.url))
 

@@ -8,9 +8,9 @@ import { promisify } from "node:util"
 import { beforeAll, describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { build } from "esbuild"
-import { isInstalled } from "./redis/programs.js"
-import { freePort, start, urlOf } from "./redis/servers.js"
-import { environment, printed } from "./support/examples.js"
+import { isInstalled } from "./redis/programs.ts"
+import { freePort, start, urlOf } from "./redis/servers.ts"
+import { environment, printed } from "./support/examples.ts"
 
 const root = fileURLToPath(new URL("..", import.meta.url))
 const outdir = mkdtempSync(join(tmpdir(), "ghostdb-examples-"))
@@ -68,7 +68,7 @@ describe("examples", () => {
     await expect(outputOf("redis")).rejects.toThrow(/REDIS_URL/)
   })
 
-  it.scopedLive.skipIf(!isInstalled)("redis", () =>
+  it.live.skipIf(!isInstalled)("redis", () =>
     Effect.gen(function* () {
       const server = yield* Effect.flatMap(freePort, start)
       yield* Effect.promise(() => expectOutput("redis", { REDIS_URL: urlOf(server) }))

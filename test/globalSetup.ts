@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync } from "node:fs"
 import { rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { share } from "./redis/shared.js"
+import { share } from "./redis/shared.ts"
 
 export default (): (() => Promise<void>) => {
   const before = process.env.TMPDIR

@@ -1,8 +1,8 @@
 /** Says after a run which programs the skipped tests need. */
-import { isInstalled } from "./redis/programs.js"
-import * as PgBouncer from "./support/pgBouncer.js"
-import * as Postgres from "./support/postgres.js"
-import { hasBash, hasGit, hasMkfifo, hasPrlimit, hasTerminal, isLinux } from "./support/tools.js"
+import { isInstalled } from "./redis/programs.ts"
+import * as PgBouncer from "./support/pgBouncer.ts"
+import * as Postgres from "./support/postgres.ts"
+import { hasBash, hasGit, hasMkfifo, hasPrlimit, hasTerminal, isLinux } from "./support/tools.ts"
 
 const missing = Object.entries({
   "Redis 7 or newer (redis-server, redis-cli)": isInstalled,

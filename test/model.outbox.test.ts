@@ -1,11 +1,11 @@
 /** The short run of the outbox's model, which `lab/model/README.md` describes. */
 import { readFileSync } from "node:fs"
 import { describe, expect, it } from "vitest"
-import { firstCrowdedSeed, firstStaleSeed, seedsOfQueries } from "./lab/model/outbox/generate.js"
-import { crowdedSeeds, outboxSeeds, querySeeds, staleSeeds } from "./lab/model/shortRun.js"
-import * as Redis from "./redis/programs.js"
-import { model, timeout } from "./support/model.js"
-import * as Postgres from "./support/postgres.js"
+import { firstCrowdedSeed, firstStaleSeed, seedsOfQueries } from "./lab/model/outbox/generate.ts"
+import { crowdedSeeds, outboxSeeds, querySeeds, staleSeeds } from "./lab/model/shortRun.ts"
+import * as Redis from "./redis/programs.ts"
+import { model, timeout } from "./support/model.ts"
+import * as Postgres from "./support/postgres.ts"
 
 const saved = "test/lab/model/outbox/found.jsonl"
 

@@ -1,11 +1,11 @@
 /** The first seeds of the model test, and its saved programs. `model.more.test.ts` has the rest of the short run. */
 import { readdirSync, readFileSync } from "node:fs"
 import { expect, it } from "vitest"
-import { optionNames } from "../src/cache/options/checkOptions.js"
-import { limitOption } from "./lab/model/generate/reloads.js"
-import { storeOptions } from "./lab/model/generate/setting.js"
-import { shortRun } from "./lab/model/shortRun.js"
-import { expectNoFinding, quickSeeds, replay } from "./support/model.js"
+import { optionNames } from "../src/cache/options/checkOptions.ts"
+import { limitOption } from "./lab/model/generate/reloads.ts"
+import { storeOptions } from "./lab/model/generate/setting.ts"
+import { shortRun } from "./lab/model/shortRun.ts"
+import { expectNoFinding, quickSeeds, replay } from "./support/model.ts"
 
 it("the generator knows every option of a store", () => {
   expect([...Object.keys(storeOptions), limitOption].sort()).toEqual(optionNames().toSorted())

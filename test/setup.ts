@@ -4,8 +4,8 @@
  */
 import { setImmediate } from "node:timers/promises"
 import { afterEach, chai, it, makeMethods } from "@effect/vitest"
-import * as FastCheck from "fast-check"
 import { Option } from "effect"
+import * as FastCheck from "fast-check"
 
 makeMethods(it)
 

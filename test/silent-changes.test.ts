@@ -2,10 +2,10 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Deferred, Effect, Exit, Fiber, Latch, Layer, Metric, Option, Stream } from "effect"
 import { ClientMetrics, GhostDB, TestCluster } from "effect-ghostdb"
-import * as Interception from "../src/core/backend/Interception.js"
-import * as Fibers from "../src/core/runtime/Fibers.js"
-import * as Lacking from "../src/core/runtime/Lacking.js"
-import * as Clocks from "./support/Clocks.js"
+import * as Interception from "../src/core/backend/Interception.ts"
+import * as Fibers from "../src/core/runtime/Fibers.ts"
+import * as Lacking from "../src/core/runtime/Lacking.ts"
+import * as Clocks from "./support/Clocks.ts"
 
 describe("metrics", () => {
   it.effect("a client counts only in the registry of the context in which it is built", () =>

@@ -1,13 +1,13 @@
 import { setImmediate } from "node:timers/promises"
 import { isDeepStrictEqual } from "node:util"
 import { describe, expect, it } from "vitest"
-import * as Freshness from "./lab/simulation/freshness.js"
-import { violations } from "./lab/simulation/invariants.js"
-import * as LateMessages from "./lab/simulation/lateMessages.js"
-import * as Scenario from "./lab/simulation/Scenario.js"
-import * as World from "./lab/simulation/World.js"
-import { run } from "./support/program.js"
-import { worldSeeds } from "./support/worlds.js"
+import * as Freshness from "./lab/simulation/freshness.ts"
+import { violations } from "./lab/simulation/invariants.ts"
+import * as LateMessages from "./lab/simulation/lateMessages.ts"
+import * as Scenario from "./lab/simulation/Scenario.ts"
+import * as World from "./lab/simulation/World.ts"
+import { run } from "./support/program.ts"
+import { worldSeeds } from "./support/worlds.ts"
 
 describe("the simulation", () => {
   it("breaks no invariant in 180 further worlds", async () => {

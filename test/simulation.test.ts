@@ -1,9 +1,9 @@
 /** A few worlds of the simulation. `simulation.more.test.ts` has hundreds, and those with bursts. */
 import { describe, expect, it } from "vitest"
-import { violations } from "./lab/simulation/invariants.js"
-import * as Scenario from "./lab/simulation/Scenario.js"
-import * as World from "./lab/simulation/World.js"
-import { worldSeeds } from "./support/worlds.js"
+import { violations } from "./lab/simulation/invariants.ts"
+import * as Scenario from "./lab/simulation/Scenario.ts"
+import * as World from "./lab/simulation/World.ts"
+import { worldSeeds } from "./support/worlds.ts"
 
 describe("the simulation", () => {
   it.each(worldSeeds.quick)("breaks no invariant in the world %d", (seed) => {

@@ -3,10 +3,10 @@ import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it } from "vitest"
-import { laboratories } from "./lab/laboratories.js"
-import { beyondShare } from "./quick/shares.js"
-import { filesOf, listed, stages } from "./stages.js"
-import { hasServerCases } from "./support/serverCases.js"
+import { laboratories } from "./lab/laboratories.ts"
+import { beyondShare } from "./quick/shares.ts"
+import { filesOf, listed, stages } from "./stages.ts"
+import { hasServerCases } from "./support/serverCases.ts"
 
 const text = (file: string) => readFileSync(file, "utf8")
 

@@ -7,8 +7,8 @@ import { join } from "node:path"
 import { assert, beforeAll, describe, it } from "@effect/vitest"
 import { assertMatch, deepStrictEqual } from "@effect/vitest/utils"
 import ts from "typescript"
-import { type Compiled, compile, type Problem, root } from "./support/compiler.js"
-import { entries, neutral, sourceOf } from "./support/entries.js"
+import { type Compiled, compile, type Problem, root } from "./support/compiler.ts"
+import { entries, neutral, sourceOf } from "./support/entries.ts"
 
 const typeTests = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
   .filter((file) => file.endsWith(".test-d.ts"))

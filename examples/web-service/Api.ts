@@ -1,10 +1,11 @@
 /** The endpoints and their handlers. */
-import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup, HttpApiSchema } from "effect/http-api"
-import { HttpRouter } from "effect/http"
+
 import { Effect, Layer, Schema } from "effect"
+import { HttpRouter } from "effect/http"
+import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup, HttpApiSchema } from "effect/http-api"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { Id, Product } from "./Database.js"
-import { NotFound, Products } from "./Products.js"
+import { Id, Product } from "./Database.ts"
+import { NotFound, Products } from "./Products.ts"
 
 const IdFromString = Schema.NumberFromString.pipe(Schema.decodeTo(Id))
 
@@ -39,10 +40,12 @@ export const Api = HttpApi.make("shop").add(
       })
     )
     .add(HttpApiEndpoint.put("save", "/products", { payload: Product }))
-    .add(HttpApiEndpoint.put("setPrices", "/prices", {
-      payload: Prices,
-      error: NotFound.pipe(HttpApiSchema.status(404))
-    }))
+    .add(
+      HttpApiEndpoint.put("setPrices", "/prices", {
+        payload: Prices,
+        error: NotFound.pipe(HttpApiSchema.status(404))
+      })
+    )
 )
 
 const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>

@@ -1,6 +1,7 @@
 /** The table of products, and its migration. */
-import { SqlClient } from "effect/sql"
+
 import { Effect, Layer, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
 
 /** The column's type has 32 bits, so other numbers are refused before they reach a query. */

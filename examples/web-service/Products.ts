@@ -1,8 +1,9 @@
 /** The repository. Each cached query says which rows it reads, and no write knows of the cache. */
+
+import { Context, Effect, Schema } from "effect"
 import { SqlClient } from "effect/sql"
-import { Effect, Schema, Context } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { Product, productRows } from "./Database.js"
+import { Product, productRows } from "./Database.ts"
 
 export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
 

@@ -1,15 +1,15 @@
 import { createServer } from "node:http"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import { expect, layer, vi } from "@effect/vitest"
+import { Effect, Layer } from "effect"
 import { HttpServer } from "effect/http"
 import { SqlClient } from "effect/sql"
-import { Effect, Layer } from "effect"
-import { expect, layer, vi } from "@effect/vitest"
 import { TestCluster } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { Server } from "./Api.js"
-import { Migrated, tables } from "./Database.js"
-import { Products } from "./Products.js"
-import { Embedded } from "./Sql.js"
+import { Server } from "./Api.ts"
+import { Migrated, tables } from "./Database.ts"
+import { Products } from "./Products.ts"
+import { Embedded } from "./Sql.ts"
 
 // On a busy machine, the embedded database needs more time than vitest gives by default.
 vi.setConfig({ hookTimeout: 120_000, testTimeout: 120_000 })

@@ -5,10 +5,10 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as TagState from "../cache/tags/TagState.js"
-import * as TagVersions from "../cache/tags/TagVersions.js"
-import type { Backend, CommandError, Read } from "../core/backend/Backend.js"
-import * as Batch from "../core/backend/Batch.js"
+import * as TagState from "../cache/tags/TagState.ts"
+import * as TagVersions from "../cache/tags/TagVersions.ts"
+import type { Backend, CommandError, Read } from "../core/backend/Backend.ts"
+import * as Batch from "../core/backend/Batch.ts"
 
 /** The generation that a read has found, if any. */
 export const of = (read: Read): string | undefined => {

@@ -10,11 +10,11 @@ import * as Option from "effect/Option"
 import * as KeyValueStore from "effect/persistence/KeyValueStore"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import { shown } from "../core/model/shown.js"
-import { type ShortText, Ttl } from "../core/model/Ttl.js"
-import { GhostDB } from "../GhostDB.js"
-import * as ClearableEntries from "./ClearableEntries.js"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import { shown } from "../core/model/shown.ts"
+import { type ShortText, Ttl } from "../core/model/Ttl.ts"
+import { GhostDB } from "../GhostDB.ts"
+import * as ClearableEntries from "./ClearableEntries.ts"
 
 /** The options of a `KeyValueStore` on GhostDB. */
 export interface KeyValueStoreOptions {

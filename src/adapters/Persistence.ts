@@ -8,9 +8,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Persistence from "effect/persistence/Persistence"
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import { GhostDB } from "../GhostDB.js"
-import * as ClearableEntries from "./ClearableEntries.js"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import { GhostDB } from "../GhostDB.ts"
+import * as ClearableEntries from "./ClearableEntries.ts"
 
 /** The options of a `Persistence` on GhostDB. */
 export interface PersistenceOptions {

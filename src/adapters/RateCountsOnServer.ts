@@ -1,10 +1,10 @@
 /** Lets the server count for a rate limit. If clients have kept a count by themselves, the server takes it over. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type { KeyError, NoMoreServers } from "../core/model/GhostDBError.js"
-import { type Found, shifted, type Take } from "../core/model/RateCount.js"
-import { type Counter, type CountRequest, onServer } from "../core/model/RateLimitProtocol.js"
-import { headOf, type RateCounts } from "./RateCounts.js"
+import type { KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"
+import { type Found, shifted, type Take } from "../core/model/RateCount.ts"
+import { type Counter, type CountRequest, onServer } from "../core/model/RateLimitProtocol.ts"
+import { headOf, type RateCounts } from "./RateCounts.ts"
 
 /**
  * Returns a function that has the server count calls on a key, and gives undefined if the key's server cannot count.

@@ -1,8 +1,9 @@
 /** Effect's `RateLimiter` with limits that hold for all processes together, on any `GhostDB`. */
-import * as RateLimiter from "effect/persistence/RateLimiter"
+
 import * as Layer from "effect/Layer"
-import type { GhostDB } from "../GhostDB.js"
-import * as RateLimiterStore from "./RateLimiterStore.js"
+import * as RateLimiter from "effect/persistence/RateLimiter"
+import type { GhostDB } from "../GhostDB.ts"
+import * as RateLimiterStore from "./RateLimiterStore.ts"
 
 /**
  * The options of a `RateLimiter` on GhostDB.

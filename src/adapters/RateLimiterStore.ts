@@ -8,8 +8,8 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as RateLimiter from "effect/persistence/RateLimiter"
-import type { CountError } from "./RateCounts.js"
-import * as RateLimits from "./RateLimits.js"
+import type { CountError } from "./RateCounts.ts"
+import * as RateLimits from "./RateLimits.ts"
 
 const storeError = (cause: CountError) =>
   new RateLimiter.RateLimiterError({ reason: new RateLimiter.RateLimitStoreError({ message: cause.message, cause }) })

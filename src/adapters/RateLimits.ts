@@ -2,15 +2,15 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Outage from "../core/backend/Outage.js"
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import * as Service from "../core/backend/Service.js"
-import * as RateCount from "../core/model/RateCount.js"
-import { maxTakes } from "../core/model/RateLimitProtocol.js"
-import * as Fibers from "../core/runtime/Fibers.js"
-import { GhostDB } from "../GhostDB.js"
-import * as RateCounts from "./RateCounts.js"
-import * as RateCountsOnServer from "./RateCountsOnServer.js"
+import * as Outage from "../core/backend/Outage.ts"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import * as Service from "../core/backend/Service.ts"
+import * as RateCount from "../core/model/RateCount.ts"
+import { maxTakes } from "../core/model/RateLimitProtocol.ts"
+import * as Fibers from "../core/runtime/Fibers.ts"
+import { GhostDB } from "../GhostDB.ts"
+import * as RateCounts from "./RateCounts.ts"
+import * as RateCountsOnServer from "./RateCountsOnServer.ts"
 
 /** What Effect's limiter asks of its store. */
 interface Request {
@@ -114,7 +114,7 @@ export const make = Effect.fnUntraced(function* ({ bucket, prefix, window }: Opt
 
   /** Waits for the next request on a key, or starts over if the key has none in flight any more. */
   const join = (key: string, take: RateCount.Take): Counted =>
-    Fibers.async((resume) => {
+    Effect.callback((resume) => {
       const calls = waiting.get(key)
       if (calls === undefined) return resume(run(key, take))
       const call = { take, resume }

@@ -4,7 +4,7 @@
  * outdated.
  */
 import type * as Fiber from "effect/Fiber"
-import type { Target } from "../cache/flight/Fill.js"
+import type { Target } from "../cache/flight/Fill.ts"
 
 /**
  * What a fiber got when it missed a key: a fence, which makes its later write fail if the key has changed since, and
@@ -20,10 +20,13 @@ export interface Refill extends Target {
 type Owner = Fiber.Fiber<unknown, unknown>
 
 export class Refills {
+  private readonly release: (unused: ReadonlyArray<Refill>) => void
   private readonly open = new WeakMap<Owner, Map<string, Refill>>()
 
   /** `release` gives back the fences of refills that no `set` will use. */
-  constructor(private readonly release: (unused: ReadonlyArray<Refill>) => void) {}
+  constructor(release: (unused: ReadonlyArray<Refill>) => void) {
+    this.release = release
+  }
 
   begin(fiber: Owner, key: string, refill: Refill): void {
     let own = this.open.get(fiber)

@@ -3,13 +3,13 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
-import * as Reports from "../cache/stats/Reports.js"
-import { unknownOptions } from "../core/model/GhostDBConfig.js"
-import { logWarnings } from "../core/model/misuse.js"
-import { illegal, shown } from "../core/model/shown.js"
-import { type DurationLike, durationMillis, type ShortText } from "../core/model/Ttl.js"
-import * as Fibers from "../core/runtime/Fibers.js"
-import { type GhostDB, tag } from "../GhostDB.js"
+import * as Reports from "../cache/stats/Reports.ts"
+import { unknownOptions } from "../core/model/GhostDBConfig.ts"
+import { logWarnings } from "../core/model/misuse.ts"
+import { illegal, shown } from "../core/model/shown.ts"
+import { type DurationLike, durationMillis, type ShortText } from "../core/model/Ttl.ts"
+import * as Fibers from "../core/runtime/Fibers.ts"
+import { type GhostDB, tag } from "../GhostDB.ts"
 
 /**
  * The options of {@link layer}.
@@ -33,7 +33,7 @@ const start = Effect.fnUntraced(function* (options: StatsOptions) {
     return yield* Effect.die(illegal(problem))
   }
   const report = Effect.ignore(yield* Reports.writer(yield* tag, Math.max(3 * millis, minute)))
-  yield* Effect.addFinalizer(() => Effect.exit(Fibers.timeoutOption(report, 1000)))
+  yield* Effect.addFinalizer(() => Effect.exit(Effect.timeoutOption(report, 1000)))
   // The delay is random, so that processes which start together do not keep writing the shared list of reports at the
   // same moment.
   const next = Effect.flatMap(Random.next, (random) => Effect.delay(report, millis * (1 - random / 2)))

@@ -1,9 +1,9 @@
 /** What a client's log says when the client places keys differently from others. */
 import * as Effect from "effect/Effect"
-import * as NodeList from "../core/model/NodeList.js"
-import { perOwner } from "../core/model/perProcess.js"
-import * as RingId from "../core/model/RingId.js"
-import * as SharedHostName from "./cluster/SharedHostName.js"
+import * as NodeList from "../core/model/NodeList.ts"
+import { perOwner } from "../core/model/perProcess.ts"
+import * as RingId from "../core/model/RingId.ts"
+import * as SharedHostName from "./cluster/SharedHostName.ts"
 
 /**
  * The ids of the warnings that were logged most recently. They are kept per `Clock`, because a process has one clock,

@@ -3,8 +3,8 @@
  * Holding a key costs more than reading it, and is wasted if the key is evicted before its next use. So such a read
  * must be frequent.
  */
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import type { NearEntries } from "./NearEntries.js"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import type { NearEntries } from "./NearEntries.ts"
 
 /**
  * A read is admitted when it comes for this many times in a window. The window ends when its reads would have filled
@@ -16,14 +16,16 @@ const repetitions = 4
 const mostReads = 10_000
 
 export class Admission {
+  private readonly entries: Pick<NearEntries, "hasRoomFor" | "size">
+  private readonly capacity: number
   /** How often each read was refused in this window, by its first lacking key. */
   readonly #refusals = new Map<string, number>()
   #refusedKeys = 0
 
-  constructor(
-    private readonly entries: Pick<NearEntries, "hasRoomFor" | "size">,
-    private readonly capacity: number
-  ) {}
+  constructor(entries: Pick<NearEntries, "hasRoomFor" | "size">, capacity: number) {
+    this.entries = entries
+    this.capacity = capacity
+  }
 
   /** Whether to hold the results of a read. `lacking` has those of its keys that memory lacks. */
   admits(lacking: ReadonlyArray<string>): boolean {

@@ -2,10 +2,10 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { Backend } from "../core/backend/Backend.js"
-import type { Invalidation, Invalidations } from "../core/backend/Channel.js"
-import { logWarnings } from "../core/model/misuse.js"
-import * as ThroughNodes from "./ThroughNodes.js"
+import type { Backend } from "../core/backend/Backend.ts"
+import type { Invalidation, Invalidations } from "../core/backend/Channel.ts"
+import { logWarnings } from "../core/model/misuse.ts"
+import * as ThroughNodes from "./ThroughNodes.ts"
 
 /** Warns, and gives a channel that reports and confirms nothing, so that memory neither holds entries nor answers. */
 const none = (reason: string): Effect.Effect<Invalidations> =>

@@ -5,17 +5,18 @@
  * A confirmation is asked for with a ticket, which is a tick of `ReadGroups`. It serves all reads with earlier ticks.
  * `Rounds.ts` decides when it is sent.
  */
+
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import type { Confirm, Timed } from "../core/backend/Channel.js"
-import * as CircuitBreaker from "../core/backend/CircuitBreaker.js"
-import type { ClientContext } from "../core/backend/ClientContext.js"
-import * as ReadGroups from "../core/backend/ReadGroups.js"
-import { warnOnce } from "../core/backend/WarningLog.js"
-import * as Fibers from "../core/runtime/Fibers.js"
-import { Rounds } from "./Rounds.js"
+import type { Confirm, Timed } from "../core/backend/Channel.ts"
+import * as CircuitBreaker from "../core/backend/CircuitBreaker.ts"
+import type { ClientContext } from "../core/backend/ClientContext.ts"
+import * as ReadGroups from "../core/backend/ReadGroups.ts"
+import { warnOnce } from "../core/backend/WarningLog.ts"
+import * as Fibers from "../core/runtime/Fibers.ts"
+import { Rounds } from "./Rounds.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
@@ -112,7 +113,7 @@ export const make = Effect.fnUntraced(function* (
     if (since >= asked) rounds.request(timeoutOf(readTimeout))
   }
   const wait = (since: number, readTimeout?: number, breaker?: CircuitBreaker.Breaker<Confirm>) =>
-    Fibers.async<void>((resume) => {
+    Effect.callback<void>((resume) => {
       if (since < confirmed) return resume(Effect.void)
       const watched = breaker?.watch(confirm, () => {
         waiter.isReading = false
@@ -149,13 +150,13 @@ export const make = Effect.fnUntraced(function* (
 
   /** Waits for a confirmation of a read that counts as begun at the tick `since`, and says whether it has come. */
   const confirmSince = (since: number, readTimeout: number | undefined): Effect.Effect<boolean> => {
-    if (since < confirmed) return Fibers.succeed(true)
+    if (since < confirmed) return Effect.succeed(true)
     const breaker = breakerFor(readTimeout)
     if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, isSilent), false)
     return Effect.flatMap(wait(since, readTimeout, breaker), () => {
-      if (since < confirmed) return Fibers.succeed(true)
+      if (since < confirmed) return Effect.succeed(true)
       if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, isSilent), false)
-      if (lastingReason === undefined) return Fibers.succeed(false)
+      if (lastingReason === undefined) return Effect.succeed(false)
       return Effect.as(warnOnce(context, `${cannotConfirm}: ${lastingReason}`), false)
     })
   }

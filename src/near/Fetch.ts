@@ -1,9 +1,8 @@
 /** Reads keys from the back end beneath a near cache, and holds what it finds. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
-import * as Lacking from "../core/runtime/Lacking.js"
+import * as Result from "effect/Result"
 import type {
   Backend,
   CommandError,
@@ -12,11 +11,12 @@ import type {
   ReadManyOptions,
   ReadOptions,
   Results
-} from "../core/backend/Backend.js"
-import * as Guesses from "../core/backend/Guesses.js"
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import { Hit } from "../core/model/Answer.js"
-import type { Tier } from "./Tier.js"
+} from "../core/backend/Backend.ts"
+import * as Guesses from "../core/backend/Guesses.ts"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import { Hit } from "../core/model/Answer.ts"
+import * as Lacking from "../core/runtime/Lacking.ts"
+import type { Tier } from "./Tier.ts"
 
 /** Reads keys whatever memory has, and counts them as misses. */
 export type Fetch = (keys: ReadonlyArray<string>, options?: ReadManyOptions) => Results<Read>
@@ -56,7 +56,8 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
       ask: (asked, onFound) => {
         const report = (index: number, result: KeyResult<Read>) => onFound(index, Lacking.exitOf(result))
         // An early failure is not final, because a back end that fails open replaces it at the end.
-        const onResult: typeof report = (index, result) => (Result.isSuccess(result) ? report(index, result) : undefined)
+        const onResult: typeof report = (index, result) =>
+          Result.isSuccess(result) ? report(index, result) : undefined
         return Effect.map(
           backend.getMany(asked, { ...options, ...beneath, withTimeLeft: true, knowsTimeLeft, onResult }),
           (results) => results.forEach((result, at) => report(at, result))
@@ -68,7 +69,9 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
     const mayShare = tier.confirmations !== undefined && fresh !== true && withTimeLeft !== true
     return Effect.flatMap(results, (exits) =>
       exits.every(Exit.isSuccess)
-        ? Effect.succeed(exits.map(({ value }, at) => Result.succeed(mayShare ? withSlot(keys[at] ?? "", value) : value)))
+        ? Effect.succeed(
+            exits.map(({ value }, at) => Result.succeed(mayShare ? withSlot(keys[at] ?? "", value) : value))
+          )
         : Effect.forEach(exits, resultOf)
     )
   }

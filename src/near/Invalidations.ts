@@ -7,12 +7,12 @@ import * as Effect from "effect/Effect"
 import * as PubSub from "effect/PubSub"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { Invalidation, Invalidations } from "../core/backend/Channel.js"
-import * as Service from "../core/backend/Service.js"
-import { type GhostDB, tag } from "../GhostDB.js"
-import * as ThroughNodes from "./ThroughNodes.js"
+import type { Invalidation, Invalidations } from "../core/backend/Channel.ts"
+import * as Service from "../core/backend/Service.ts"
+import { type GhostDB, tag } from "../GhostDB.ts"
+import * as ThroughNodes from "./ThroughNodes.ts"
 
-export type { Invalidation, Invalidations } from "../core/backend/Channel.js"
+export type { Invalidation, Invalidations } from "../core/backend/Channel.ts"
 
 /**
  * A channel that needs nothing but the nodes of the `GhostDB` provided.

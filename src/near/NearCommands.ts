@@ -1,15 +1,14 @@
 /** The commands of a near cache, on a client or on a user's wrapper. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
-import type { Backend, EveryCommand, KeyResult, Read, WriteOptions } from "../core/backend/Backend.js"
-import { type AroundWrite, aroundWrites, withMiddleware } from "../core/backend/Middleware.js"
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import * as WarningLog from "../core/backend/WarningLog.js"
-import type { Ttl } from "../core/model/Ttl.js"
-import * as Fibers from "../core/runtime/Fibers.js"
-import * as NearReads from "./NearReads.js"
-import type { Tier as ForReads } from "./Tier.js"
+import * as Result from "effect/Result"
+import type { Backend, EveryCommand, KeyResult, Read, WriteOptions } from "../core/backend/Backend.ts"
+import { type AroundWrite, aroundWrites, withMiddleware } from "../core/backend/Middleware.ts"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import * as WarningLog from "../core/backend/WarningLog.ts"
+import type { Ttl } from "../core/model/Ttl.ts"
+import * as NearReads from "./NearReads.ts"
+import type { Tier as ForReads } from "./Tier.ts"
 
 export interface Tier extends ForReads {
   /** Drops a key after a write has ended. `result` is the node's answer; without one, a node may still carry it out. */
@@ -46,7 +45,7 @@ const confirmingBesideFills = (backend: Backend, { confirmations }: Tier): Backe
   const put: Backend["put"] = (entries, options) => {
     const write = backend.put(entries, options)
     if (options?.fill !== "load" || entries.length === 0) return write
-    return Fibers.withCaller((caller) =>
+    return Effect.withFiber((caller) =>
       NearReads.isInLoad(caller) ? write : confirmations.beside(caller, options.readTimeout, write)
     )
   }

@@ -1,11 +1,11 @@
 /**
  * Holds the entries of a near cache, and decides when each of them ends.
  */
-import type { Decoded, HeldRead, Watch } from "../core/backend/Backend.js"
-import type { Json } from "../core/model/Json.js"
-import { Lru } from "../core/runtime/Lru.js"
-import * as DecodedSize from "./DecodedSize.js"
-import { ExpiryIndex } from "./ExpiryIndex.js"
+import type { Decoded, HeldRead, Watch } from "../core/backend/Backend.ts"
+import type { Json } from "../core/model/Json.ts"
+import { Lru } from "../core/runtime/Lru.ts"
+import * as DecodedSize from "./DecodedSize.ts"
+import { ExpiryIndex } from "./ExpiryIndex.ts"
 
 /**
  * The entries of a near cache, limited in number and bytes; the least recently used is evicted first. Times are in

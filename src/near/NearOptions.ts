@@ -1,14 +1,14 @@
 /** The options of a near cache, with their defaults and checks. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Backend } from "../core/backend/Backend.js"
-import type { Invalidations } from "../core/backend/Channel.js"
-import { unknownOptions } from "../core/model/GhostDBConfig.js"
-import { logWarnings } from "../core/model/misuse.js"
-import { illegal, shown } from "../core/model/shown.js"
-import { type ShortText, Ttl } from "../core/model/Ttl.js"
-import type { GhostDB } from "../GhostDB.js"
-import * as ClientChannel from "./ClientChannel.js"
+import type { Backend } from "../core/backend/Backend.ts"
+import type { Invalidations } from "../core/backend/Channel.ts"
+import { unknownOptions } from "../core/model/GhostDBConfig.ts"
+import { logWarnings } from "../core/model/misuse.ts"
+import { illegal, shown } from "../core/model/shown.ts"
+import { type ShortText, Ttl } from "../core/model/Ttl.ts"
+import type { GhostDB } from "../GhostDB.ts"
+import * as ClientChannel from "./ClientChannel.ts"
 
 /**
  * The capacity of a `NearCache`, and how long it holds values.

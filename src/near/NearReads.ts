@@ -1,16 +1,15 @@
 /** How a near cache reads: it answers what it holds if the caller may have that, and fetches the other keys. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import type * as Fiber from "effect/Fiber"
-import * as EnclosingLoads from "../cache/tags/EnclosingLoads.js"
-import type { Backend, KeyResult, Memory, Read, ReadManyOptions, ReadOptions } from "../core/backend/Backend.js"
-import * as Batch from "../core/backend/Batch.js"
-import * as ReadGroups from "../core/backend/ReadGroups.js"
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import * as Fibers from "../core/runtime/Fibers.js"
-import * as Fetch from "./Fetch.js"
-import * as PartialReads from "./PartialReads.js"
-import type { Tier } from "./Tier.js"
+import * as Result from "effect/Result"
+import * as EnclosingLoads from "../cache/tags/EnclosingLoads.ts"
+import type { Backend, KeyResult, Memory, Read, ReadManyOptions, ReadOptions } from "../core/backend/Backend.ts"
+import * as Batch from "../core/backend/Batch.ts"
+import * as ReadGroups from "../core/backend/ReadGroups.ts"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import * as Fetch from "./Fetch.ts"
+import * as PartialReads from "./PartialReads.ts"
+import type { Tier } from "./Tier.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
@@ -69,12 +68,12 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     accessOf: (caller) =>
       isInLoad(caller) ? "closed" : confirmations?.covers(caller) === false ? "unconfirmed" : "open",
     confirm: (readTimeout) =>
-      Fibers.withCaller((caller) => confirmations?.confirm(caller, readTimeout) ?? Fibers.succeed(true)),
+      Effect.withFiber((caller) => confirmations?.confirm(caller, readTimeout) ?? Effect.succeed(true)),
     // COMPAT(0.8.0, programs): Only the stores of a copy of that release bypass a consistent near cache.
     bypassing: (readTimeout, read) =>
       confirmations === undefined
         ? read
-        : Fibers.withCaller((caller) => (isInLoad(caller) ? read : confirmations.beside(caller, readTimeout, read)))
+        : Effect.withFiber((caller) => (isInLoad(caller) ? read : confirmations.beside(caller, readTimeout, read)))
   }
 
   /** Runs a read of these keys if memory may answer the caller, or else with an option that bypasses memory. */
@@ -83,7 +82,7 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     options: ReadManyOptions | undefined,
     read: (options: ReadManyOptions | undefined) => Effect.Effect<A, E>
   ) =>
-    Fibers.withCaller((caller) => {
+    Effect.withFiber((caller) => {
       if (options?.fresh === true || keys.length === 0) return read(options)
       if (isInLoad(caller)) return read({ ...options, fresh: true })
       const fromServers = () => read({ ...options, skipsMemory: true })
@@ -111,7 +110,7 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     getMany: (keys, options) => {
       const ordinary = admitted(keys, options, (options) => getMany(keys, options))
       if (partial === undefined || options?.trustsMemory !== true) return ordinary
-      return Fibers.withCaller((caller) =>
+      return Effect.withFiber((caller) =>
         isInLoad(caller) || !keys.every(isNear) ? ordinary : partial(caller, keys, options)
       )
     }

@@ -7,11 +7,10 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import * as Lacking from "../core/runtime/Lacking.js"
-import type { Read } from "../core/backend/Backend.js"
-import * as ClientContext from "../core/backend/ClientContext.js"
-import { type KeyError, NoMoreServers } from "../core/model/GhostDBError.js"
-import * as Fibers from "../core/runtime/Fibers.js"
+import type { Read } from "../core/backend/Backend.ts"
+import * as ClientContext from "../core/backend/ClientContext.ts"
+import { type KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"
+import * as Lacking from "../core/runtime/Lacking.ts"
 
 /** The result for one key. */
 export type GetResult = Exit.Exit<Read, NoMoreServers | KeyError>
@@ -49,9 +48,12 @@ export interface NearQuery {
 const closed: GetResult = Exit.fail(new NoMoreServers({ failures: [] }))
 
 export class NearRequests {
+  private readonly context: ClientContext.ClientContext
   readonly #requests = new Map<string, ReadonlyArray<NearRequest>>()
 
-  constructor(private readonly context: ClientContext.ClientContext) {}
+  constructor(context: ClientContext.ClientContext) {
+    this.context = context
+  }
 
   /** The results for the keys, in their order. Joins requests in flight; all other keys are read together. */
   get(keys: ReadonlyArray<string>, { ask, hold, variant }: NearQuery): Effect.Effect<ReadonlyArray<GetResult>> {
@@ -139,7 +141,7 @@ export class NearRequests {
 
 /** Waits until all requests have a result. */
 const settled = (requests: ReadonlyArray<NearRequest>): Effect.Effect<ReadonlyArray<GetResult>> =>
-  Fibers.async((resume) => {
+  Effect.callback((resume) => {
     const open = new Set(requests.filter(({ found }) => found === undefined))
     const end = () => resume(Effect.succeed(requests.map(({ found }) => found ?? closed)))
     if (open.size === 0) return end()

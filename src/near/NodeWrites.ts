@@ -3,11 +3,11 @@ import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import * as Lacking from "../core/runtime/Lacking.js"
-import type { Line } from "../core/backend/Backend.js"
-import { parse } from "../core/model/JsonCodec.js"
-import type { Reply } from "../core/model/Wire.js"
-import * as Fibers from "../core/runtime/Fibers.js"
+import type { Line } from "../core/backend/Backend.ts"
+import { parse } from "../core/model/JsonCodec.ts"
+import type { Reply } from "../core/model/Wire.ts"
+import * as Fibers from "../core/runtime/Fibers.ts"
+import * as Lacking from "../core/runtime/Lacking.ts"
 
 /** For how long a reply is trusted, in milliseconds from when its request was sent. */
 export const trustTime = 950
@@ -132,7 +132,7 @@ export const make = (
     const leftOf = (gap: number) => sentAt + gap - Fibers.now(clock)
     hurried = yield* Deferred.make<void>()
     if (confirmedAt > sentAt - longGap && allConfirm() && leftOf(longGap) > 0)
-      yield* Fibers.timeoutOption(Deferred.await(hurried), leftOf(longGap))
+      yield* Effect.timeoutOption(Deferred.await(hurried), leftOf(longGap))
     const left = leftOf(gap)
     if (left > 0) yield* Effect.sleep(left)
   })

@@ -8,11 +8,11 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import * as Schema from "effect/Schema"
-import type { Backend } from "../core/backend/Backend.js"
-import * as Batch from "../core/backend/Batch.js"
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import * as Fibers from "../core/runtime/Fibers.js"
-import { type Report, trustTime } from "./NodeWrites.js"
+import type { Backend } from "../core/backend/Backend.ts"
+import * as Batch from "../core/backend/Batch.ts"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import * as Fibers from "../core/runtime/Fibers.ts"
+import { type Report, trustTime } from "./NodeWrites.ts"
 
 /** The mean time between two reads, in milliseconds. */
 const interval = 100
@@ -39,6 +39,9 @@ interface Notice {
 const sizeOf = (keys: Keys): number => keys?.reduce((size, key) => size + key.length + 3, 0) ?? 0
 
 export class NoticeBoard {
+  private readonly backend: Backend
+  private readonly clock: Clock.Clock
+  private readonly report: (report: Report) => void
   /** The keys that this process has written and not yet put into a notice, or `null` for all keys. */
   #waiting: Set<string> | null = new Set()
   #characters = 0
@@ -50,11 +53,11 @@ export class NoticeBoard {
     Schema.Array(Schema.Struct({ id: Schema.String, keys: Schema.NullOr(Schema.Array(Schema.String)) }))
   )
 
-  constructor(
-    private readonly backend: Backend,
-    private readonly clock: Clock.Clock,
-    private readonly report: (report: Report) => void
-  ) {}
+  constructor(backend: Backend, clock: Clock.Clock, report: (report: Report) => void) {
+    this.backend = backend
+    this.clock = clock
+    this.report = report
+  }
 
   /** Notes keys that this process has written, for its next notice. */
   add(keys: Keys): void {

@@ -3,18 +3,17 @@
  * fetches the others, and takes the rest from memory once that is confirmed. Both take one round trip together.
  */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
-import type { KeyResult, Read, ReadManyOptions, Results } from "../core/backend/Backend.js"
-import * as Guesses from "../core/backend/Guesses.js"
-import * as ReadGroups from "../core/backend/ReadGroups.js"
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import * as Eager from "../core/runtime/Eager.js"
-import * as Fibers from "../core/runtime/Fibers.js"
-import type { Confirmations } from "./Confirmations.js"
-import type { Fetch } from "./Fetch.js"
-import type { Tier } from "./Tier.js"
+import * as Result from "effect/Result"
+import type { KeyResult, Read, ReadManyOptions, Results } from "../core/backend/Backend.ts"
+import * as Guesses from "../core/backend/Guesses.ts"
+import * as ReadGroups from "../core/backend/ReadGroups.ts"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import * as Fibers from "../core/runtime/Fibers.ts"
+import type { Confirmations } from "./Confirmations.ts"
+import type { Fetch } from "./Fetch.ts"
+import type { Tier } from "./Tier.ts"
 
 /** Reading fewer keys than this again costs less than a confirmation. */
 const worthConfirming = 8
@@ -27,7 +26,7 @@ const grace = 50
 
 const withinGrace = (confirmed: Effect.Effect<boolean>): Effect.Effect<boolean> =>
   Fibers.resultOf(confirmed) === undefined
-    ? Effect.map(Fibers.timeoutOption(confirmed, grace), Option.contains(true))
+    ? Effect.map(Effect.timeoutOption(confirmed, grace), Option.contains(true))
     : confirmed
 
 type Fetched = ReadonlyMap<string, KeyResult<Read> | undefined>
@@ -58,7 +57,7 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
 
   /** Fetches keys by a request of their own, since an earlier one may be older than the entry. */
   const fromServers = (keys: ReadonlyArray<string>, options: ReadManyOptions): Results<Read> =>
-    keys.length === 0 ? Fibers.succeed([]) : fetch(keys, { ...options, skipsMemory: true })
+    keys.length === 0 ? Effect.succeed([]) : fetch(keys, { ...options, skipsMemory: true })
 
   /** Completes the results from memory. What that has lost meanwhile, or cannot answer, takes a second request. */
   const complete = (
@@ -74,7 +73,7 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
     })
     const lost = keys.filter((_, at) => results[at] === undefined)
     memory.served(keys.length - fetched.size - lost.length)
-    return Eager.map(fromServers(lost, options), (others) => {
+    return Effect.mapEager(fromServers(lost, options), (others) => {
       let next = 0
       return results.map((result) => result ?? others[next++] ?? Guesses.unread)
     })
@@ -90,13 +89,13 @@ export const make = ({ isYoung, memory, peek }: Tier, confirmations: Confirmatio
       return confirmations.beside(caller, readTimeout, fromServers(keys, options))
     // If memory lacks only guesses and still could not answer, its entry needs them.
     const forAsked = isGuess !== undefined && asked.every(isGuess) ? { ...options, isGuess: undefined } : options
-    const read = Eager.flatMap(fromServers(asked, forAsked), (results) => {
+    const read = Effect.flatMapEager(fromServers(asked, forAsked), (results) => {
       const fetched = new Map(asked.map((key, at) => [key, results[at]]))
       // Without their entries the versions are of no use, and asking for them could take a second timeout.
       if (results.some(Result.isFailure) && haveEntriesFailed(keys, fetched))
-        return Fibers.succeed(keys.map((key) => fetched.get(key) ?? Guesses.unread))
-      const confirmed = wait === undefined ? Fibers.succeed(true) : withinGrace(wait())
-      return Eager.flatMap(confirmed, (isConfirmed) => complete(keys, fetched, isConfirmed, options))
+        return Effect.succeed(keys.map((key) => fetched.get(key) ?? Guesses.unread))
+      const confirmed = wait === undefined ? Effect.succeed(true) : withinGrace(wait())
+      return Effect.flatMapEager(confirmed, (isConfirmed) => complete(keys, fetched, isConfirmed, options))
     })
     return ReadGroups.reading(caller, read)
   }

@@ -3,9 +3,9 @@
  * caller's round leaves at once, unless the last one was shared. Concurrent callers wait a little to share one, unless
  * one of them has just written. A round gets its ticket when it leaves, so nothing here can make a read old.
  */
-import * as ReadGroups from "../core/backend/ReadGroups.js"
-import * as AsyncContext from "../core/runtime/AsyncContext.js"
-import * as EventLoop from "../core/runtime/EventLoop.js"
+import * as ReadGroups from "../core/backend/ReadGroups.ts"
+import * as AsyncContext from "../core/runtime/AsyncContext.ts"
+import * as EventLoop from "../core/runtime/EventLoop.ts"
 
 /** What the rounds need of their near cache. */
 export interface Sender {
@@ -33,6 +33,7 @@ const maxTurns = 4
 const maxGathering = 10
 
 export class Rounds {
+  private readonly sender: Sender
   /** The next round is `"held"` behind one in flight, `"gathering"` further reads, or `"due"` in a microtask. */
   #next: "none" | "held" | "gathering" | "due" = "none"
   /** Whether callers have met at the next round, and whether they did at the last. */
@@ -44,7 +45,9 @@ export class Rounds {
   /** The number of rounds that were hurried, by which a gathering notices that its round has left. */
   #hurried = 0
 
-  constructor(private readonly sender: Sender) {}
+  constructor(sender: Sender) {
+    this.sender = sender
+  }
 
   /** Sees to it that a round is sent after this call, for a read that may wait for `timeout` milliseconds. */
   request(timeout: number): void {

@@ -2,9 +2,9 @@
  * Frees the expired entries of a near cache while its process is idle. It uses the runtime's own timer, because a sleep
  * of Effect's clock would keep the process alive. That clock still decides which entries have expired.
  */
-import * as AsyncContext from "../core/runtime/AsyncContext.js"
-import { resolution } from "./ExpiryIndex.js"
-import type { NearEntries } from "./NearEntries.js"
+import * as AsyncContext from "../core/runtime/AsyncContext.ts"
+import { resolution } from "./ExpiryIndex.ts"
+import type { NearEntries } from "./NearEntries.ts"
 
 type Timer = ReturnType<typeof setTimeout>
 
@@ -33,13 +33,15 @@ const unref = (timer: Timer): boolean => {
 
 /** A timer that sweeps entries for as long as there are any. */
 export class SweepTimer {
+  private readonly entries: Pick<NearEntries, "size" | "sweep">
+  private readonly timers
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(
-    private readonly entries: Pick<NearEntries, "size" | "sweep">,
-    private readonly timers = runtimeTimers
-  ) {}
+  constructor(entries: Pick<NearEntries, "size" | "sweep">, timers = runtimeTimers) {
+    this.entries = entries
+    this.timers = timers
+  }
 
   /** Starts the timer if it is needed and does not run. */
   start(): void {

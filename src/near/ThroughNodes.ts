@@ -2,23 +2,24 @@
  * An invalidation channel for near caches that asks each live node which keys were written there. While a node cannot
  * report its writes, the near caches tell each other through a shared entry (`NoticeBoard.ts`).
  */
+
+import * as Clock from "effect/Clock"
 import * as DateTime from "effect/DateTime"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberMap from "effect/FiberMap"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import * as Clock from "effect/Clock"
-import * as Lacking from "../core/runtime/Lacking.js"
-import type { Backend } from "../core/backend/Backend.js"
-import type { Confirm, Invalidation, Invalidations, Receive, Timed } from "../core/backend/Channel.js"
-import * as ReservedKeys from "../core/backend/ReservedKeys.js"
-import { Subscribers } from "../core/backend/Subscribers.js"
-import type { Topology } from "../core/model/Topology.js"
-import * as Fibers from "../core/runtime/Fibers.js"
-import * as NodeWrites from "./NodeWrites.js"
-import { type Report, trustTime } from "./NodeWrites.js"
-import { NoticeBoard } from "./NoticeBoard.js"
+import type { Backend } from "../core/backend/Backend.ts"
+import type { Confirm, Invalidation, Invalidations, Receive, Timed } from "../core/backend/Channel.ts"
+import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
+import { Subscribers } from "../core/backend/Subscribers.ts"
+import type { Topology } from "../core/model/Topology.ts"
+import * as Fibers from "../core/runtime/Fibers.ts"
+import * as Lacking from "../core/runtime/Lacking.ts"
+import * as NodeWrites from "./NodeWrites.ts"
+import { type Report, trustTime } from "./NodeWrites.ts"
+import { NoticeBoard } from "./NoticeBoard.ts"
 
 /** Keeps the last report of writes from each node and from the notice board, and turns them into invalidations. */
 class Sources {
@@ -170,7 +171,7 @@ export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scop
     })
 
     yield* Fibers.forkScoped(Stream.runForEach(admin.topology, follow))
-    yield* Fibers.timeoutOption(Deferred.await(heardOfAll), trustTime)
+    yield* Effect.timeoutOption(Deferred.await(heardOfAll), trustTime)
     sources.hasDropped = false
     const stream = subscribers.stream()
     return {

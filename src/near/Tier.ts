@@ -1,9 +1,9 @@
 /** What the commands of a near cache need of its state. `NearCache.ts` makes it. */
-import type { Memory, Read, ReadOptions } from "../core/backend/Backend.js"
-import type { Admission } from "./Admission.js"
-import type { Confirmations } from "./Confirmations.js"
-import type { NearEntries } from "./NearEntries.js"
-import type { NearRequests } from "./NearRequests.js"
+import type { Memory, Read, ReadOptions } from "../core/backend/Backend.ts"
+import type { Admission } from "./Admission.ts"
+import type { Confirmations } from "./Confirmations.ts"
+import type { NearEntries } from "./NearEntries.ts"
+import type { NearRequests } from "./NearRequests.ts"
 
 /** The near cache's entries and the operations on them. */
 export interface Tier extends Pick<NearEntries, "drop" | "isYoung" | "peek"> {

@@ -1,6 +1,7 @@
 /** What the URL of a server says. */
-import * as Result from "effect/Result"
+
 import * as Redacted from "effect/Redacted"
+import * as Result from "effect/Result"
 
 export interface ServerUrl {
   readonly host: string

@@ -3,20 +3,20 @@
  * development, and for trying a client without installing a server.
  */
 
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import * as SynchronizedRef from "effect/SynchronizedRef"
-import * as Clock from "effect/Clock"
-import { format } from "../core/model/NodeAddress.js"
-import type { JsonText } from "../core/model/Wire.js"
-import * as CacheNode from "./CacheNode.js"
-import * as DroppedEntries from "./node/DroppedEntries.js"
-import { memoryUsage } from "./node/NodeMetrics.js"
-import type { Listener } from "./production/Listener.js"
-import { type Figures, pages } from "./production/OperatorPages.js"
-import * as RaftGroup from "./RaftGroup.js"
+import { format } from "../core/model/NodeAddress.ts"
+import type { JsonText } from "../core/model/Wire.ts"
+import * as CacheNode from "./CacheNode.ts"
+import * as DroppedEntries from "./node/DroppedEntries.ts"
+import { memoryUsage } from "./node/NodeMetrics.ts"
+import type { Listener } from "./production/Listener.ts"
+import { type Figures, pages } from "./production/OperatorPages.ts"
+import * as RaftGroup from "./RaftGroup.ts"
 
 /**
  * How a {@link NodeServer} listens and how its node behaves.
@@ -143,7 +143,7 @@ const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError
     const answer = (command: string, body: JsonText) =>
       node.unsafeAnswer(command, body, clock.currentTimeMillisUnsafe())
     // `node:http` takes long to load, so it is imported only when a server starts.
-    const { listen } = yield* Effect.promise(() => import("./production/Listener.js"))
+    const { listen } = yield* Effect.promise(() => import("./production/Listener.ts"))
     const figures = (listener: Listener, startedAt: number): Figures => {
       const { memory, size } = node.unsafeUsage(clock.currentTimeMillisUnsafe())
       return {

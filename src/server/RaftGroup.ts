@@ -11,12 +11,12 @@ import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { illegal } from "../core/model/shown.js"
-import { type DurationLike, durationMillis, type ShortText } from "../core/model/Ttl.js"
-import { Fences } from "./node/Fences.js"
-import type { Keyspace, Write } from "./node/Keyspace.js"
-import * as GroupState from "./simulation/GroupState.js"
-import * as Replica from "./simulation/Replica.js"
+import { illegal } from "../core/model/shown.ts"
+import { type DurationLike, durationMillis, type ShortText } from "../core/model/Ttl.ts"
+import { Fences } from "./node/Fences.ts"
+import type { Keyspace, Write } from "./node/Keyspace.ts"
+import * as GroupState from "./simulation/GroupState.ts"
+import * as Replica from "./simulation/Replica.ts"
 
 /**
  * The timing of a {@link RaftGroup}.
@@ -178,12 +178,15 @@ export const make = (options: RaftGroupOptions = {}): Effect.Effect<RaftGroup> =
 
 /** Holds the group's state and its members' entries. Nothing else changes them. */
 class Group {
+  private readonly timing: GroupState.Timing & { readonly replicationDelay: number }
   state = GroupState.empty
   readonly lags = new Map<string, number>()
   private readonly replicas = new Map<string, Replica.Replica>()
   private fences: Fences | undefined
 
-  constructor(private readonly timing: GroupState.Timing & { readonly replicationDelay: number }) {}
+  constructor(timing: GroupState.Timing & { readonly replicationDelay: number }) {
+    this.timing = timing
+  }
 
   settle(now: number): void {
     if (now >= GroupState.nextChange(this.state)) this.enter(GroupState.settle(this.state, this.timing, now), now)

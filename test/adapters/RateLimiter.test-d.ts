@@ -1,5 +1,5 @@
-import type { RateLimiter } from "effect/persistence"
 import type { Layer } from "effect"
+import type { RateLimiter } from "effect/persistence"
 import type { GhostDB } from "effect-ghostdb"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
 import { expectTypeOf, it } from "vitest"

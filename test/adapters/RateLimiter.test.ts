@@ -1,13 +1,13 @@
-import * as TestClock from "../support/TestClock.js"
-import { RateLimiter } from "effect/persistence"
-import { Clock, Effect, Result, Fiber, Layer, Logger, Option, Latch } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Clock, Effect, Fiber, Latch, Layer, Logger, Option, Result } from "effect"
+import { RateLimiter } from "effect/persistence"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
-import { type Layers, onRedis } from "../redis/observed.js"
-import { anotherProcess, inMemory, Nodes, observedOverHttp } from "../support/clusters.js"
-import { algorithms, type Call, limiterOn, passed } from "../support/limits.js"
-import { standaloneLayer } from "../support/standalone.js"
+import { type Layers, onRedis } from "../redis/observed.ts"
+import { anotherProcess, inMemory, Nodes, observedOverHttp } from "../support/clusters.ts"
+import { algorithms, type Call, limiterOn, passed } from "../support/limits.ts"
+import { standaloneLayer } from "../support/standalone.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const sum = (numbers: ReadonlyArray<number>) => numbers.reduce((a, b) => a + b, 0)
 const quiet = Logger.layer([])
@@ -38,7 +38,7 @@ for (const algorithm of algorithms) {
 
   describe(algorithm, () => {
     for (const [name, layer, isSkipped] of servers) {
-      it.scoped.skipIf(isSkipped)(`20 of 200 calls of five limiters pass on ${name}`, () =>
+      it.effect.skipIf(isSkipped)(`20 of 200 calls of five limiters pass on ${name}`, () =>
         Effect.gen(function* () {
           const counts = yield* Effect.forEach(
             [1, 1, 2, 3, 8],
@@ -51,7 +51,7 @@ for (const algorithm of algorithms) {
 
       // Where clients count, 200 of them need thousands of requests.
       if (name === "raft nodes") continue
-      it.scoped.skipIf(isSkipped)(`of 200 limiters that call twice at once, exactly the limit passes on ${name}`, () =>
+      it.effect.skipIf(isSkipped)(`of 200 limiters that call twice at once, exactly the limit passes on ${name}`, () =>
         Effect.gen(function* () {
           const limiters = yield* Effect.replicateEffect(own, 200)
           const crowd = { ...call, limit: 150, window: "150 hours" } as const
@@ -63,7 +63,7 @@ for (const algorithm of algorithms) {
       )
     }
 
-    it.scoped("takes as many requests for a million tokens as for one, and for 1,000 calls at once as for few", () =>
+    it.effect("takes as many requests for a million tokens as for one, and for 1,000 calls at once as for few", () =>
       Effect.gen(function* () {
         const requests = Effect.map((yield* Nodes).counts, ({ add, get, put }) => add + get + put)
         const cost = Effect.fnUntraced(function* (call: Call, times: number) {
@@ -79,7 +79,7 @@ for (const algorithm of algorithms) {
       }).pipe(Effect.provide(observedOverHttp()))
     )
 
-    it.scoped("keeps one entry for a key, however many limiters have counted, until its tokens are back", () =>
+    it.effect("keeps one entry for a key, however many limiters have counted, until its tokens are back", () =>
       Effect.gen(function* () {
         yield* Effect.replicateEffect(Effect.scoped(Effect.flatMap(own, (limiter) => limiter.consume(call))), 15)
         expect(yield* entries).toBe(1)
@@ -89,7 +89,7 @@ for (const algorithm of algorithms) {
       }).pipe(inCluster)
     )
 
-    it.scoped("keeps two entries for a key where clients count, until its tokens are back", () =>
+    it.effect("keeps two entries for a key where clients count, until its tokens are back", () =>
       Effect.gen(function* () {
         yield* passed(yield* inClient, call, 15)
         yield* TestClock.adjust("11 seconds")
@@ -100,7 +100,7 @@ for (const algorithm of algorithms) {
       }).pipe(inCluster)
     )
 
-    it.scoped("refuses NaN and an infinite window, and passes every call if the limit is infinite", () =>
+    it.effect("refuses NaN and an infinite window, and passes every call if the limit is infinite", () =>
       Effect.gen(function* () {
         const limiter = yield* own
         for (const wrong of [{ tokens: Number.NaN }, { limit: Number.NaN }, { window: Number.POSITIVE_INFINITY }]) {
@@ -117,14 +117,14 @@ for (const algorithm of algorithms) {
 const call: Call = { key: "a", limit: 10, window: "10 hours" }
 
 describe("where clients count, the count is exact", () => {
-  it.scoped("when an add is sent again, since its reply was lost", () =>
+  it.effect("when an add is sent again, since its reply was lost", () =>
     Effect.gen(function* () {
       const twice = anotherProcess(yield* GhostDB, (_, __, effect) => Effect.andThen(effect, effect))
       expect(yield* passed(yield* limiterOn(twice), call, 20)).toBe(10)
     }).pipe(inCluster)
   )
 
-  it.scoped("when a server says of every add that it is stored", () =>
+  it.effect("when a server says of every add that it is stored", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
       const add: GhostDBService["add"] = (key, value, ttl) => Effect.as(db.add(key, value, ttl), "STORED" as const)
@@ -133,7 +133,7 @@ describe("where clients count, the count is exact", () => {
     }).pipe(inCluster)
   )
 
-  it.scoped("when a process stalls in the middle of a call, and later writes an outdated count", () =>
+  it.effect("when a process stalls in the middle of a call, and later writes an outdated count", () =>
     Effect.gen(function* () {
       const { go, limiter, stopped } = yield* stopping("put")
       const late = yield* Effect.forkChild(limiter.consume(call))
@@ -146,7 +146,7 @@ describe("where clients count, the count is exact", () => {
     }).pipe(inCluster)
   )
 
-  it.scoped("when a process goes on from a count that it read long ago", () =>
+  it.effect("when a process goes on from a count that it read long ago", () =>
     Effect.gen(function* () {
       const other = yield* inClient
       yield* other.consume(call)
@@ -161,7 +161,7 @@ describe("where clients count, the count is exact", () => {
     }).pipe(inCluster)
   )
 
-  it.scoped("when its entries are absent for a moment", () =>
+  it.effect("when its entries are absent for a moment", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
       yield* passed(yield* inClient, call, 7)
@@ -172,7 +172,7 @@ describe("where clients count, the count is exact", () => {
     }).pipe(inCluster)
   )
 
-  it.scoped("behind near caches, which hold nothing of it", () =>
+  it.effect("behind near caches, which hold nothing of it", () =>
     Effect.gen(function* () {
       const other = yield* inClient
       yield* Effect.gen(function* () {
@@ -184,7 +184,7 @@ describe("where clients count, the count is exact", () => {
     }).pipe(inCluster)
   )
 
-  it.scoped("when callers are interrupted: unsent calls use no tokens, and the remaining callers are answered", () =>
+  it.effect("when callers are interrupted: unsent calls use no tokens, and the remaining callers are answered", () =>
     Effect.gen(function* () {
       const { go, limiter, stopped } = yield* stopping("add")
       const sent = yield* Effect.forkChild(limiter.consume(call))
@@ -200,7 +200,7 @@ describe("where clients count, the count is exact", () => {
   )
 })
 
-it.scoped("a slow process is not starved by a fast one that calls without a pause", () =>
+it.effect("a slow process is not starved by a fast one that calls without a pause", () =>
   Effect.gen(function* () {
     const db = yield* GhostDB
     const away = (millis: number) => limiterOn(anotherProcess(db, (_, __, effect) => Effect.delay(effect, millis)))
@@ -212,7 +212,7 @@ it.scoped("a slow process is not starved by a fast one that calls without a paus
   }).pipe(inCluster)
 )
 
-it.scoped("where clients count, a call that loses until its deadline fails, or passes if the client fails open", () =>
+it.effect("where clients count, a call that loses until its deadline fails, or passes if the client fails open", () =>
   Effect.gen(function* () {
     const cluster = yield* TestCluster
     const rival = yield* inClient
@@ -230,7 +230,7 @@ it.scoped("where clients count, a call that loses until its deadline fails, or p
   }).pipe(inCluster)
 )
 
-it.scoped("prefixes and algorithms count by themselves, also in one graph of layers", () =>
+it.effect("prefixes and algorithms count by themselves, also in one graph of layers", () =>
   Effect.gen(function* () {
     const counts: Array<number> = []
     const user = (prefix: string, call: Call) =>
@@ -246,7 +246,7 @@ it.scoped("prefixes and algorithms count by themselves, also in one graph of lay
   }).pipe(inCluster)
 )
 
-it.scopedLive("an outage is an error of the store; calls pass if the client fails open", () =>
+it.live("an outage is an error of the store; calls pass if the client fails open", () =>
   Effect.gen(function* () {
     const cluster = yield* TestCluster
     const open = yield* limiterOn(yield* cluster.client({ failOpen: true }))
@@ -260,7 +260,7 @@ it.scopedLive("an outage is an error of the store; calls pass if the client fail
   }).pipe(inCluster)
 )
 
-it.scoped(
+it.effect(
   "a call fails if its count is too large to store, also if the client fails open, or if the scope is closed",
   () =>
     Effect.gen(function* () {

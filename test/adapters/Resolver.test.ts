@@ -1,10 +1,23 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as Requests from "../support/Requests.js"
-import { Context, Deferred, Effect, Exit, Fiber, Layer, Option, Request, Schema, Scope, SchemaGetter, Latch } from "effect"
+import {
+  Context,
+  Deferred,
+  Effect,
+  Exit,
+  Fiber,
+  Latch,
+  Layer,
+  Option,
+  Request,
+  Schema,
+  SchemaGetter,
+  Scope
+} from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
-import { settle } from "../support/cache.js"
-import { inMemory, inProcess, Nodes } from "../support/clusters.js"
-import { defectOf } from "../support/exits.js"
+import { settle } from "../support/cache.ts"
+import { inMemory, inProcess, Nodes } from "../support/clusters.ts"
+import { defectOf } from "../support/exits.ts"
+import * as Requests from "../support/Requests.ts"
 
 class Double extends Request.TaggedClass("Double")<{ readonly of: number }, number, string> {}
 
@@ -82,7 +95,9 @@ describe("Resolver.cached", () => {
       const { resolver } = database()
       const cached = Resolver.cached(resolver, { store: numbers, key })
       const ask = (source: typeof cached | typeof resolver) =>
-        Effect.forEach([1, 13, 3], (of) => Effect.exit(Effect.request(new Double({ of }), source)), { concurrency: "unbounded" })
+        Effect.forEach([1, 13, 3], (of) => Effect.exit(Effect.request(new Double({ of }), source)), {
+          concurrency: "unbounded"
+        })
       const ends = (exits: ReadonlyArray<Exit.Exit<number, string>>) =>
         exits.map((exit) => (Exit.isSuccess(exit) ? exit.value : [Exit.hasInterrupts(exit), defectOf(exit)]))
       const found = ends(yield* ask(cached))
@@ -123,12 +138,14 @@ describe("Resolver.cached", () => {
   it.effect("a batch whose decoder throws goes to the resolver", () =>
     Effect.gen(function* () {
       const { batches, resolver } = database()
-      const Throwing = Schema.Number.pipe(Schema.decodeTo(Schema.Number, {
-  decode: SchemaGetter.transform((): number => {
-          throw new Error("cannot be read")
-        }),
-  encode: SchemaGetter.transform((n) => n)
-}))
+      const Throwing = Schema.Number.pipe(
+        Schema.decodeTo(Schema.Number, {
+          decode: SchemaGetter.transform((): number => {
+            throw new Error("cannot be read")
+          }),
+          encode: SchemaGetter.transform((n) => n)
+        })
+      )
       yield* plain.putMany([
         ["1", 0],
         ["2", 0]
@@ -159,7 +176,9 @@ describe("Resolver.cached", () => {
         Resolver.cached(resolver, { store: zero, key }),
         Resolver.cached(resolver, { store: numbers, key, ttl: 0 })
       ]) {
-        const ask = Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), { concurrency: "unbounded" })
+        const ask = Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), {
+          concurrency: "unbounded"
+        })
         expect(yield* ask).toEqual([2, 4])
       }
       expect((yield* nodes.counts).put).toBe(0)
@@ -175,7 +194,8 @@ describe("Resolver.cached", () => {
         Effect.andThen(
           Deferred.succeed(asked, undefined),
           gate.whenOpen(Effect.forEach(requests, (request) => Requests.succeed(request, 1), { discard: true }))
-        ))
+        )
+      )
       const cached = Resolver.cached(slow, { store: numbers, key })
       const query = yield* Effect.forkChild(
         Effect.forEach([1, 2], (of) => Effect.request(new Double({ of }), cached), { concurrency: "unbounded" })
@@ -192,7 +212,8 @@ describe("Resolver.cached", () => {
     Effect.gen(function* () {
       const interrupted = yield* Deferred.make<void>()
       const hanging = Requests.makeBatched((_: ReadonlyArray<Double>) =>
-        Effect.onInterrupt(Effect.never, () => Deferred.succeed(interrupted, undefined)))
+        Effect.onInterrupt(Effect.never, () => Deferred.succeed(interrupted, undefined))
+      )
       const cached = Resolver.cached(hanging, { store: numbers, key })
       const fibers = yield* Effect.forEach([1, 1], (of) => Effect.forkChild(Effect.request(new Double({ of }), cached)))
       yield* settle

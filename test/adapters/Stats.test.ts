@@ -1,15 +1,15 @@
 import { assert, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Exit, Layer, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, GhostDBTest, NearCache, Stats } from "effect-ghostdb"
-import * as Reports from "../../src/cache/stats/Reports.js"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
+import * as Reports from "../../src/cache/stats/Reports.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const lookUp = GhostDB.store("numbers", Schema.Number, { ttl: 60 }).getOrElse("key", Effect.succeed(1))
 
 const reporting = Effect.map(Effect.flatMap(GhostDB, Reports.read), (reports) => reports.length)
 
-it.scoped("processes that start together are all listed, also after the list was lost or spoiled", () =>
+it.effect("processes that start together are all listed, also after the list was lost or spoiled", () =>
   Effect.gen(function* () {
     const db = yield* GhostDB
     for (let process = 0; process < 5; process++) {
@@ -39,7 +39,7 @@ it.effect("a process reports at its end, counts for a minute, and is then taken 
   }).pipe(Effect.provide(GhostDBTest))
 )
 
-it.scoped("several layers on one client make one report, which lasts for the longest interval", () =>
+it.effect("several layers on one client make one report, which lasts for the longest interval", () =>
   Effect.gen(function* () {
     const db = yield* GhostDB
     const misses = Effect.map(Reports.read(db), (all) => all.flatMap(({ stores }) => stores.map((one) => one.misses)))

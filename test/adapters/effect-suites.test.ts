@@ -10,7 +10,7 @@ import { TestClock } from "effect/testing"
 import { type GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
-import { embeddedLayer } from "../support/clients.js"
+import { embeddedLayer } from "../support/clients.ts"
 
 class User extends Schema.Class<User>("User")({ id: Schema.Number, name: Schema.String }) {}
 

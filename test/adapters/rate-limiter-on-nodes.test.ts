@@ -1,12 +1,12 @@
 /** Nodes that count rate limits, and nodes that cannot. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Clock, Effect, Fiber, Layer, Logger, Schedule } from "effect"
 import { CacheNode, Gateway, GhostDB, TestCluster } from "effect-ghostdb"
-import * as Clocks from "../support/Clocks.js"
-import { clientOf } from "../support/clients.js"
-import { host } from "../support/host.js"
-import { algorithms, type Call, limiterOn, passed } from "../support/limits.js"
+import * as Clocks from "../support/Clocks.ts"
+import { clientOf } from "../support/clients.ts"
+import { host } from "../support/host.ts"
+import { algorithms, type Call, limiterOn, passed } from "../support/limits.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const inCluster = (options: Parameters<typeof TestCluster.layer>[0] = {}) =>
   Effect.provide(Layer.merge(TestCluster.layer({ nodes: 1, ...options }), Logger.layer([])))
@@ -16,7 +16,7 @@ const counts = Effect.flatMap(node, ({ commandCounts }) => commandCounts)
 const call: Call = { key: "a", limit: 10, window: "10 hours" }
 
 for (const dialect of ["v1", "v2"] as const) {
-  it.scoped(`a call is one request to a ${dialect} node, also the first on its key`, () =>
+  it.effect(`a call is one request to a ${dialect} node, also the first on its key`, () =>
     Effect.gen(function* () {
       expect(yield* passed(yield* own, call, 12)).toBe(10)
       expect(yield* counts).toMatchObject({ put: 12, get: 0, add: 0, delete: 0, unknown: 0 })
@@ -24,7 +24,7 @@ for (const dialect of ["v1", "v2"] as const) {
   )
 }
 
-it.scoped("70 limiters at a round trip of 50 ms all have their answer after one", () =>
+it.effect("70 limiters at a round trip of 50 ms all have their answer after one", () =>
   Effect.gen(function* () {
     const limiters = yield* Effect.replicateEffect(own, 70)
     yield* GhostDB.get("so that the client knows the dialect")
@@ -39,7 +39,7 @@ it.scoped("70 limiters at a round trip of 50 ms all have their answer after one"
 )
 
 for (const algorithm of algorithms) {
-  it.scoped(`${algorithm}: requests that are sent again count once, whatever was counted in between`, () =>
+  it.effect(`${algorithm}: requests that are sent again count once, whatever was counted in between`, () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const retrying = yield* cluster.client({ retry: Schedule.spaced("100 millis") })
@@ -47,7 +47,9 @@ for (const algorithm of algorithms) {
       const limiters = yield* Effect.replicateEffect(limiterOn(retrying), 50)
       yield* retrying.get("so that the client knows the dialect")
       yield* cluster.inject("node-1", "resetReply", { times: 50 })
-      const first = yield* Effect.forkChild(Effect.forEach(limiters, ({ consume }) => consume(large), { concurrency: 50 }))
+      const first = yield* Effect.forkChild(
+        Effect.forEach(limiters, ({ consume }) => consume(large), { concurrency: 50 })
+      )
       yield* TestClock.adjust("1 millis")
       expect(yield* passed(yield* own, large, 300)).toBe(300)
       yield* TestClock.adjust("1 second")
@@ -57,7 +59,7 @@ for (const algorithm of algorithms) {
     }).pipe(inCluster())
   )
 
-  it.scoped(`${algorithm}: a count by a clock that was an hour ahead does not lock its key`, () =>
+  it.effect(`${algorithm}: a count by a clock that was an hour ahead does not lock its key`, () =>
     Effect.gen(function* () {
       const limiter = yield* own
       const fast = { ...call, algorithm, limit: 2, window: "1 second" } as const
@@ -71,7 +73,7 @@ for (const algorithm of algorithms) {
   )
 }
 
-it.scoped("a counter stays under 3 KB with 100 limiters, and their receipts expire within a minute", () =>
+it.effect("a counter stays under 3 KB with 100 limiters, and their receipts expire within a minute", () =>
   Effect.gen(function* () {
     const limiters = yield* Effect.replicateEffect(own, 100)
     yield* Effect.forEach(limiters, ({ consume }) => consume({ ...call, limit: 1000 }))
@@ -82,7 +84,7 @@ it.scoped("a counter stays under 3 KB with 100 limiters, and their receipts expi
   }).pipe(inCluster())
 )
 
-it.scoped("an interrupted call leaves its key to the calls that wait for it", () =>
+it.effect("an interrupted call leaves its key to the calls that wait for it", () =>
   Effect.gen(function* () {
     const limiter = yield* own
     yield* limiter.consume(call)
@@ -96,7 +98,7 @@ it.scoped("an interrupted call leaves its key to the calls that wait for it", ()
   }).pipe(inCluster())
 )
 
-it.scoped("a fallback node counts while the owner is away, and the owner once it is back", () =>
+it.effect("a fallback node counts while the owner is away, and the owner once it is back", () =>
   Effect.gen(function* () {
     const cluster = yield* TestCluster
     const limiter = yield* own
@@ -116,7 +118,7 @@ describe("servers that cannot count", () => {
     for (const client of [{}, { dialect }]) {
       // Only a client that was told the dialect has not asked the server what it is. Raft logs unknown commands.
       const unknown = "dialect" in client && dialect !== "raft" ? 1 : 0
-      it.scoped(`a client with ${JSON.stringify(client)} counts by itself on GhostDB's ${dialect} server`, () =>
+      it.effect(`a client with ${JSON.stringify(client)} counts by itself on GhostDB's ${dialect} server`, () =>
         Effect.gen(function* () {
           expect(yield* passed(yield* own, call, 12)).toBe(10)
           expect((yield* counts).unknown).toBeLessThanOrEqual(dialect === "raft" ? 0 : 1)
@@ -126,7 +128,7 @@ describe("servers that cannot count", () => {
     }
   }
 
-  it.scoped("a client counts by itself behind a proxy that refuses the command, and asks again later", () =>
+  it.effect("a client counts by itself behind a proxy that refuses the command, and asks again later", () =>
     Effect.gen(function* () {
       const limiter = yield* own
       yield* GhostDB.get("so that the client knows the dialect")
@@ -143,7 +145,7 @@ for (const [dialect, add] of [
   ["v2", 0],
   ["raft", 10]
 ] as const) {
-  it.scopedLive(`a limit holds through a gateway to a ${dialect} node, which counts if it can`, () =>
+  it.live(`a limit holds through a gateway to a ${dialect} node, which counts if it can`, () =>
     Effect.gen(function* () {
       const gateway = yield* Gateway.make({ host })
       const through = Effect.scoped(Effect.flatMap(own, (limiter) => passed(limiter, call, 6)))

@@ -3,13 +3,13 @@
  * runner, so that `test/lab/package/ends.ts` can run them beside other versions of Effect.
  */
 import { strictEqual } from "node:assert/strict"
-import * as FastCheck from "fast-check"
-import * as TestClock from "../support/TestClock.js"
-import { RateLimiter } from "effect/persistence"
 import { Effect, Layer } from "effect"
+import { RateLimiter } from "effect/persistence"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { anotherProcess } from "../support/clusters.js"
-import { algorithms, built, type Call, limiterOn } from "../support/limits.js"
+import * as FastCheck from "fast-check"
+import { anotherProcess } from "../support/clusters.ts"
+import { algorithms, built, type Call, limiterOn } from "../support/limits.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const steps = FastCheck.record({
   by: FastCheck.nat(2),

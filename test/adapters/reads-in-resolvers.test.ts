@@ -4,7 +4,7 @@ import { SqlResolver } from "effect/sql"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { expect, it } from "vitest"
-import { recorder } from "../support/recorder.js"
+import { recorder } from "../support/recorder.ts"
 
 const users = Outbox.table("users", { id: "integer" })
 const store = GhostDB.store("user", Schema.Number, { key: Schema.Number, ttl: "1 hour" })

@@ -1,10 +1,10 @@
 /** Resolvers that tenants and loads share. Most tests run on Effect's own scheduler, as a program does. */
 import { describe, expect, it } from "@effect/vitest"
-import * as Requests from "../support/Requests.js"
-import { Context, Effect, Exit, Fiber, Layer, ManagedRuntime, Option, Request, Schema, Latch } from "effect"
+import { Context, Effect, Exit, Fiber, Latch, Layer, ManagedRuntime, Option, Request, Schema } from "effect"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
-import { all } from "../support/cache.js"
-import { recorder } from "../support/recorder.js"
+import { all } from "../support/cache.ts"
+import * as Requests from "../support/Requests.ts"
+import { recorder } from "../support/recorder.ts"
 
 const options = { ttl: "1 hour", readTimeout: "1 hour" } as const
 const names = GhostDB.store("name", Schema.String, options)

@@ -1,17 +1,17 @@
 /** A `set` of an adapter that has answered has replaced the old value, also if it could not store its own. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Context, Effect, Fiber, Layer, type Scope, Latch } from "effect"
+import { Context, Effect, Fiber, Latch, Layer, type Scope } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Redis from "effect-ghostdb/Redis"
-import { ownPrefix } from "../redis/observed.js"
-import { isInstalled } from "../redis/programs.js"
-import { shared } from "../redis/shared.js"
-import { inProcess } from "../support/clusters.js"
-import { recorder } from "../support/recorder.js"
-import { persisted, textIn } from "../support/stored.js"
-import { ofTenant } from "../support/wrappers.js"
+import { ownPrefix } from "../redis/observed.ts"
+import { isInstalled } from "../redis/programs.ts"
+import { shared } from "../redis/shared.ts"
+import { inProcess } from "../support/clusters.ts"
+import { recorder } from "../support/recorder.ts"
+import { persisted, textIn } from "../support/stored.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { ofTenant } from "../support/wrappers.ts"
 
 type Connect = Effect.Effect<GhostDBService, unknown, Scope.Scope>
 
@@ -82,7 +82,7 @@ for (const [server, start, isSkipped] of [
         "loaded after a clear": (store) => Effect.andThen(elsewhere(store.clear), load(store, old))
       }
       for (const [how, write] of Object.entries(writes)) {
-        it.scoped(`a set after a miss leaves no value that another process has ${how}`, () =>
+        it.effect(`a set after a miss leaves no value that another process has ${how}`, () =>
           Effect.gen(function* () {
             const { mine, other, read } = yield* scene
             yield* mine.get("a")
@@ -94,7 +94,7 @@ for (const [server, start, isSkipped] of [
         )
       }
 
-      it.scoped("setMany removes keys that another process set differently; a repeated key's last entry wins", () =>
+      it.effect("setMany removes keys that another process set differently; a repeated key's last entry wins", () =>
         Effect.gen(function* () {
           const { mine, other, read } = yield* scene
           yield* mine.getMany("a", "b", "c")
@@ -105,7 +105,7 @@ for (const [server, start, isSkipped] of [
       )
 
       for (const isRemoved of [false, true]) {
-        it.scoped(`a slow load does not undo a set after a miss${isRemoved ? " and a remove" : ""}`, () =>
+        it.effect(`a slow load does not undo a set after a miss${isRemoved ? " and a remove" : ""}`, () =>
           Effect.gen(function* () {
             const { mine, other, read } = yield* scene
             yield* mine.get("a")
@@ -118,7 +118,7 @@ for (const [server, start, isSkipped] of [
         )
       }
 
-      it.scoped("two processes that load the same value leave it cached", () =>
+      it.effect("two processes that load the same value leave it cached", () =>
         Effect.gen(function* () {
           const { mine, other, read } = yield* scene
           yield* Effect.all([yield* beginLoad(mine, { a: 1, b: 2 }), yield* beginLoad(other, { b: 2, a: 1 })])
@@ -126,7 +126,7 @@ for (const [server, start, isSkipped] of [
         })
       )
 
-      it.scoped("loads that overlap without a pause cache their value again after a remove", () =>
+      it.effect("loads that overlap without a pause cache their value again after a remove", () =>
         Effect.gen(function* () {
           const { mine, other, read } = yield* scene
           let endLoad = yield* beginLoad(mine, old)
@@ -141,7 +141,7 @@ for (const [server, start, isSkipped] of [
         })
       )
 
-      it.scoped("if two processes set the same value, it expires by the TTL of the later set", () =>
+      it.effect("if two processes set the same value, it expires by the TTL of the later set", () =>
         Effect.gen(function* () {
           const { mine, other, read } = yield* scene
           yield* mine.get("a")
@@ -161,7 +161,7 @@ for (const [server, start, isSkipped] of [
         [[1n], "a bigint"],
         [cycle, "nesting"]
       ] as const) {
-        it.scoped(`a value that cannot be stored removes the old one, and the log says why: ${reason}`, () =>
+        it.effect(`a value that cannot be stored removes the old one, and the log says why: ${reason}`, () =>
           Effect.gen(function* () {
             const { mine, other, read } = yield* scene
             const { layer, lines } = recorder()
@@ -175,7 +175,7 @@ for (const [server, start, isSkipped] of [
         )
       }
 
-      it.scoped("a set or modify of KeyValueStore that fails for its value removes the old one", () =>
+      it.effect("a set or modify of KeyValueStore that fails for its value removes the old one", () =>
         Effect.gen(function* () {
           const { connect } = yield* scene
           const store = yield* inProcess(yield* connect)(GhostDBKeyValueStore.make({ prefix: "texts" }))
@@ -195,7 +195,7 @@ for (const [server, start, isSkipped] of [
 describe("with a client that fails open", () => {
   const layer = Layer.merge(TestCluster.layer({ client: { failOpen: true } }), recorder().layer)
 
-  it.scoped("a set after a miss in an outage leaves no old value", () =>
+  it.effect("a set after a miss in an outage leaves no old value", () =>
     Effect.gen(function* () {
       const [cluster, store] = [yield* TestCluster, yield* persisted("roles")]
       yield* store.set("a", old)
@@ -209,7 +209,7 @@ describe("with a client that fails open", () => {
     }).pipe(Effect.provide(layer))
   )
 
-  it.scoped("setMany removes the old values of the other keys even if one key is invalid", () =>
+  it.effect("setMany removes the old values of the other keys even if one key is invalid", () =>
     Effect.gen(function* () {
       const store = yield* persisted("roles")
       yield* store.get("a")

@@ -10,7 +10,11 @@ const total = Effect.gen(function* () {
 })
 
 const requestsOf = <A, E, R>(command: Effect.Effect<A, E, R>) =>
-  Effect.zipWith(Effect.tap(total, () => command), total, (before, after) => after - before)
+  Effect.zipWith(
+    Effect.tap(total, () => command),
+    total,
+    (before, after) => after - before
+  )
 
 for (const [name, tags, expected] of [
   ["only the commands themselves", [], { first: 2, miss: 2, hit: 1, put: 1, delete: 1 }],

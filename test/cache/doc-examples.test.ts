@@ -4,7 +4,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestCluster } from "effect-ghostdb"
 import { vi } from "vitest"
-import { isProgram, snippets, write } from "../docs/snippets.js"
+import { isProgram, snippets, write } from "../docs/snippets.ts"
 
 /**
  * The modules whose examples start or reach a server at a fixed address, or need one through their layer. Their

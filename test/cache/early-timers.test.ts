@@ -1,8 +1,8 @@
 /** The timers of Node.js count whole milliseconds, so one may fire before the monotonic clock has reached its time. */
 import { assert, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Duration, Effect, Fiber, Option, Schema, Clock } from "effect"
+import { Clock, Duration, Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import * as TestClock from "../support/TestClock.ts"
 
 const withEarlyTimers = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.flatMap(Clock.Clock, (clock) => {
@@ -23,7 +23,9 @@ const reads: Record<string, Effect.Effect<unknown, { readonly _tag: string }, Gh
 for (const [name, read] of Object.entries(reads)) {
   it.effect(`the callers of ${name} time out as soon as their timers fire`, () =>
     Effect.gen(function* () {
-      const callers = yield* Effect.forkChild(withEarlyTimers(Effect.all([read, read].map(Effect.flip), { concurrency: 2 })))
+      const callers = yield* Effect.forkChild(
+        withEarlyTimers(Effect.all([read, read].map(Effect.flip), { concurrency: 2 }))
+      )
       yield* TestClock.adjust("99 millis")
       assert.isTrue(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(callers.pollUnsafe()))))
       const tags = (yield* Fiber.join(callers)).map(({ _tag }) => _tag)

@@ -2,11 +2,11 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { block } from "../support/blocked.js"
-import { inProcess } from "../support/clusters.js"
-import { type Linked, servers } from "../support/linked.js"
-import { recorder } from "../support/recorder.js"
-import { poll } from "../support/until.js"
+import { block } from "../support/blocked.ts"
+import { inProcess } from "../support/clusters.ts"
+import { type Linked, servers } from "../support/linked.ts"
+import { recorder } from "../support/recorder.ts"
+import { poll } from "../support/until.ts"
 
 const ttl = "1 hour"
 const names = GhostDB.store("name", Schema.String, { ttl })
@@ -23,7 +23,7 @@ for (const [server, start, isSkipped] of servers) {
       options: Parameters<typeof start>[0],
       body: (at: Linked) => Effect.Effect<void, unknown, GhostDB>
     ) =>
-      it.scopedLive(title, () =>
+      it.live(title, () =>
         Effect.gen(function* () {
           const at = yield* start(options)
           for (const client of [at.linked, at.direct]) yield* poll(client.ping, (live) => live.length > 0)

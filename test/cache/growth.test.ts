@@ -1,8 +1,8 @@
 /** A call's cost does not grow with the number of other loads in flight. Each test compares CPU times of one run. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Fiber, Schema, Latch } from "effect"
+import { Effect, Fiber, Latch, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import { settle } from "../support/cache.js"
+import { settle } from "../support/cache.ts"
 
 const numbers = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 600 })
 const keysOf = (length: number) => Array.from({ length }, (_, at) => `${at}`)

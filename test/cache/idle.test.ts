@@ -1,10 +1,10 @@
 /** `GhostDB.awaitIdle` ends when the background work is done, whatever is stacked on the client. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Fiber, Layer, Option, Schema, type Scope, Stream, Latch } from "effect"
+import { Effect, Fiber, Latch, Layer, Option, Schema, type Scope, Stream } from "effect"
 import { GhostDB, NearCache, TestCluster, Transactions } from "effect-ghostdb"
-import { counter, settle } from "../support/cache.js"
-import { recorder } from "../support/recorder.js"
+import { counter, settle } from "../support/cache.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 type Service = Effect.Success<typeof GhostDB>
 
@@ -16,7 +16,7 @@ const numbers = GhostDB.forSchema(Schema.Number, {
 })
 
 const test = (name: string, body: () => Effect.Effect<void, unknown, GhostDB | TestCluster | Scope.Scope>) =>
-  it.scoped(name, () => Effect.provide(body(), Layer.provideMerge(TestCluster.layer({ nodes: 1 }), recorder().layer)))
+  it.effect(name, () => Effect.provide(body(), Layer.provideMerge(TestCluster.layer({ nodes: 1 }), recorder().layer)))
 
 /** Checks that `awaitIdle` waits until `finish` has run, and then ends. */
 const waitsFor = <E, R>(finish: Effect.Effect<unknown, E, R>) =>

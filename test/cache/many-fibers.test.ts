@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { FiberCount } from "../support/FiberCount.js"
+import { FiberCount } from "../support/FiberCount.ts"
 
 /** How many fibers an effect starts. */
 const fibersOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<number, E, R> =>

@@ -1,11 +1,11 @@
 /** Features that make no needless load alone make none together. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Context, Effect, Fiber, Layer, Option, Schedule, Schema, Stream } from "effect"
 import { GhostDB, type GhostDBService, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
-import { all, settle } from "../support/cache.js"
-import { inProcess } from "../support/clusters.js"
-import { ofTenant, passingOn } from "../support/wrappers.js"
+import { all, settle } from "../support/cache.ts"
+import { inProcess } from "../support/clusters.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { ofTenant, passingOn } from "../support/wrappers.ts"
 
 const cluster = TestCluster.layer()
 const pages = GhostDB.forSchema(Schema.Number, { prefix: "page:", expiry: "exact", ttl: 3600, tags: ["products"] })
@@ -56,7 +56,7 @@ it.effect("tenants share no load if their wrapper also reads a key that is commo
   }).pipe(Effect.provide(cluster))
 )
 
-it.scoped("callers of a near cache on a wrapper share the load of an entry that it holds", () =>
+it.effect("callers of a near cache on a wrapper share the load of an entry that it holds", () =>
   Effect.gen(function* () {
     const db = yield* GhostDB
     for (const wrapper of [passingOn(db), ofTenant(db, "a")]) {
@@ -68,7 +68,7 @@ it.scoped("callers of a near cache on a wrapper share the load of an entry that 
 
 class Tenant extends Context.Service<Tenant, string>()("Tenant") {}
 
-it.scoped("a near cache on a wrapper that renames keys holds each tenant's values, and hears of writes", () =>
+it.effect("a near cache on a wrapper that renames keys holds each tenant's values, and hears of writes", () =>
   Effect.gen(function* () {
     const [db, other] = [yield* GhostDB, yield* (yield* TestCluster).client()]
     const wrapper = ofTenant(db, Effect.map(Effect.serviceOption(Tenant), Option.getOrThrow))
@@ -93,7 +93,7 @@ it.scoped("a near cache on a wrapper that renames keys holds each tenant's value
   }).pipe(Effect.provide(cluster))
 )
 
-it.scoped("a near cache publishes the expiry of a tag, also with keepStale, but no version that a load has made", () =>
+it.effect("a near cache publishes the expiry of a tag, also with keepStale, but no version that a load has made", () =>
   Effect.gen(function* () {
     const published: Array<unknown> = []
     const publish = (message: unknown) => Effect.sync(() => void published.push(message))
@@ -108,7 +108,7 @@ it.scoped("a near cache publishes the expiry of a tag, also with keepStale, but 
   }).pipe(Effect.provide(cluster))
 )
 
-it.scoped("a near cache does not hold an outage as the absence of a value", () =>
+it.effect("a near cache does not hold an outage as the absence of a value", () =>
   Effect.gen(function* () {
     const { nodes, start, stop } = yield* TestCluster
     yield* GhostDB.put("a", 1)

@@ -6,14 +6,14 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Context, Deferred, Effect, Exit, Layer, Option, Schema, Scope } from "effect"
 import * as One from "effect-ghostdb"
 import { build } from "esbuild"
-import * as Reports from "../../src/cache/stats/Reports.js"
-import * as BeforeCommit from "../../src/cache/transactions/BeforeCommit.js"
-import { settle } from "../support/cache.js"
-import * as Series from "../support/Series.js"
+import * as Reports from "../../src/cache/stats/Reports.ts"
+import * as BeforeCommit from "../../src/cache/transactions/BeforeCommit.ts"
+import { settle } from "../support/cache.ts"
+import * as Series from "../support/Series.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
 const folder = mkdtempSync(join(root, "build", "copy-"))
@@ -122,7 +122,7 @@ describe.each(["the first copy's client", "the second copy's client"])("%s, with
   )
 })
 
-it.scoped("a request that is too large is not sent over the other's transport", () =>
+it.effect("a request that is too large is not sent over the other's transport", () =>
   Effect.gen(function* () {
     const { address } = yield* One.NodeServer.make()
     const client = One.Client.layer({ nodes: [address], maxRequestBytes: 100 })
@@ -168,7 +168,7 @@ describe("an SQL client that the other copy tracks", () => {
   const trackedBy = (copy: typeof One, client: One.Transactions.Transactional) =>
     Layer.build(copy.Transactions.track(Client)(Layer.succeed(Client, client)))
 
-  it.scoped("runs the steps before a commit, as those of the outbox", () =>
+  it.effect("runs the steps before a commit, as those of the outbox", () =>
     Effect.gen(function* () {
       const client: One.Transactions.Transactional = { withTransaction: (body) => body }
       const ends: Array<boolean> = []
@@ -182,7 +182,7 @@ describe("an SQL client that the other copy tracks", () => {
     })
   )
 
-  it.scoped("is not tracked twice", () =>
+  it.effect("is not tracked twice", () =>
     Effect.gen(function* () {
       const client: One.Transactions.Transactional = { withTransaction: (body) => body }
       yield* trackedBy(Two, client)
@@ -192,7 +192,7 @@ describe("an SQL client that the other copy tracks", () => {
     })
   )
 
-  it.scoped("defers the removals of an effect that gets only the connection, as a batch of SqlResolver does", () =>
+  it.effect("defers the removals of an effect that gets only the connection, as a batch of SqlResolver does", () =>
     Effect.gen(function* () {
       // The clients of Effect 3 have a transaction under the first key. Those of Effect 4 name its key under the second.
       const connection = Context.Service<object>("@effect/sql/SqlClient/TransactionConnection")

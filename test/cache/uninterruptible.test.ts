@@ -2,12 +2,10 @@
  * Commands in an uninterruptible region or a finalizer are sent and answered, whenever their fiber is interrupted.
  * Commands elsewhere stop waiting at once.
  */
-import * as TestClock from "../support/TestClock.js"
-import * as Requests from "../support/Requests.js"
-import * as Lacking from "../../src/core/runtime/Lacking.js"
-import { FetchHttpClient } from "effect/http"
-import { Clock, Effect, Result, Exit, Fiber, Layer, Logger, Option, Request, Schedule, Schema, Latch } from "effect"
+
 import { describe, expect, it } from "@effect/vitest"
+import { Clock, Effect, Exit, Fiber, Latch, Layer, Logger, Option, Request, Result, Schedule, Schema } from "effect"
+import { FetchHttpClient } from "effect/http"
 import {
   FetchTransport,
   GhostDB,
@@ -25,23 +23,27 @@ import {
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
 import * as Redis from "effect-ghostdb/Redis"
-import { isInstalled } from "../redis/programs.js"
-import { freePort, start } from "../redis/servers.js"
-import { all, settle } from "../support/cache.js"
-import { clientOf } from "../support/clients.js"
-import { anotherProcess, inProcess } from "../support/clusters.js"
-import { FiberCount } from "../support/FiberCount.js"
-import { inTime } from "../support/inTime.js"
-import * as Link from "../support/Link.js"
-import { limiterOn } from "../support/limits.js"
-import { despiteInterruptions, regions } from "../support/regions.js"
+import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import { isInstalled } from "../redis/programs.ts"
+import { freePort, start } from "../redis/servers.ts"
+import { all, settle } from "../support/cache.ts"
+import { clientOf } from "../support/clients.ts"
+import { anotherProcess, inProcess } from "../support/clusters.ts"
+import { FiberCount } from "../support/FiberCount.ts"
+import { inTime } from "../support/inTime.ts"
+import * as Link from "../support/Link.ts"
+import { limiterOn } from "../support/limits.ts"
+import * as Requests from "../support/Requests.ts"
+import { despiteInterruptions, regions } from "../support/regions.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const options = { prefix: "name:", ttl: 600, expiry: "exact", tags: ["tag"], clearable: true } as const
 const store = GhostDB.forSchema(Schema.String, options)
 const quiet = Logger.layer([])
 const inCluster = (options?: TestClusterOptions) => Effect.provide(Layer.merge(TestCluster.layer(options), quiet))
 
-const leaving = <A, E, R>(write: Effect.Effect<A, E, R>, value?: string) => Effect.as(write, Option.fromNullishOr(value))
+const leaving = <A, E, R>(write: Effect.Effect<A, E, R>, value?: string) =>
+  Effect.as(write, Option.fromNullishOr(value))
 const added = (result: unknown) => Option.some(result === "STORED" ? "new" : "old")
 
 /** Each write succeeds with what it must leave under the key "a", which held "old". */
@@ -121,7 +123,9 @@ const situations: Readonly<Record<string, Situation>> = {
   },
   "the key's node fails": {
     moves: true,
-    cluster: { client: { retry: Schedule.spaced("200 millis").pipe((self) => Schedule.max([self, Schedule.recurs(1)])) } },
+    cluster: {
+      client: { retry: Schedule.spaced("200 millis").pipe((self) => Schedule.max([self, Schedule.recurs(1)])) }
+    },
     before: Effect.gen(function* () {
       yield* (yield* TestCluster).stop(yield* ownerOfKey)
       yield* slow
@@ -200,11 +204,12 @@ for (const [where, region] of Object.entries(regions)) {
       }).pipe(inCluster())
     )
 
-    it.scoped("the adapters are answered by slow nodes", () =>
+    it.effect("the adapters are answered by slow nodes", () =>
       Effect.gen(function* () {
         class Echo extends Request.TaggedClass("Echo")<{ readonly id: string }, string, never> {}
         const echoes = Requests.makeBatched((requests: ReadonlyArray<Echo>) =>
-          Effect.forEach(requests, (request) => Requests.succeed(request, request.id), { discard: true }))
+          Effect.forEach(requests, (request) => Requests.succeed(request, request.id), { discard: true })
+        )
         const resolver = Resolver.cached(echoes, { store, key: ({ id }: Echo) => id })
         const texts = yield* GhostDBKeyValueStore.make({ prefix: "texts" })
         const values = yield* (yield* GhostDBPersistence.make()).make("values")
@@ -266,7 +271,7 @@ for (const [where, region] of Object.entries(regions)) {
       }).pipe(inCluster())
     )
 
-    it.scoped("getOrElse and getOrElseMany wait for another process that holds the lock", () =>
+    it.effect("getOrElse and getOrElseMany wait for another process that holds the lock", () =>
       Effect.gen(function* () {
         const other = inProcess(yield* (yield* TestCluster).client())
         const unused = Effect.die(new Error("the other process loads the value"))
@@ -290,7 +295,9 @@ for (const [where, region] of Object.entries(regions)) {
       Effect.gen(function* () {
         yield* store.delete("a")
         const loaded = yield* Latch.make(false)
-        const loading = yield* Effect.forkChild(store.getOrElse("a", Effect.as(Effect.zip(link.freeze, loaded.open), "old")))
+        const loading = yield* Effect.forkChild(
+          store.getOrElse("a", Effect.as(Effect.zip(link.freeze, loaded.open), "old"))
+        )
         yield* Effect.andThen(loaded.await, settle)
         const answered = yield* Latch.make(false)
         const step = Effect.andThen(link.thaw, answered.await)
@@ -306,7 +313,7 @@ for (const [where, region] of Object.entries(regions)) {
       "fetch with isolated callers": FetchTransport.layerWith({ isolatesCallers: true }),
       "an HttpClient": Layer.provide(HttpClientTransport.layer, FetchHttpClient.layer)
     })) {
-      it.scopedLive(`each write over ${name} takes effect while a value is being stored`, () =>
+      it.live(`each write over ${name} takes effect while a value is being stored`, () =>
         Effect.gen(function* () {
           const link = yield* Link.make((yield* NodeServer.make({ dialect: "v2" })).port)
           const each = Effect.forEach(Object.values(writes), (write) => acrossLink(link, write))
@@ -316,7 +323,7 @@ for (const [where, region] of Object.entries(regions)) {
     }
 
     describe.skipIf(!isInstalled)("on Redis", () => {
-      it.scopedLive("each write takes effect while a value is being stored", () =>
+      it.live("each write takes effect while a value is being stored", () =>
         Effect.gen(function* () {
           const link = yield* Link.make((yield* Effect.flatMap(freePort, start)).port)
           const each = Effect.forEach(Object.values(writes), (write) => acrossLink(link, write))

@@ -1,12 +1,12 @@
 /** A warning that is logged once a minute is so for each store or node, so that one does not hide another. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Array as Arr, Effect, Layer, Schema } from "effect"
 import { GhostDB, GhostDBMemory, GhostDBTest } from "effect-ghostdb"
-import * as Outage from "../../src/core/backend/Outage.js"
-import { backendOf } from "../../src/core/backend/Service.js"
-import { NoMoreServers } from "../../src/core/model/GhostDBError.js"
-import { recorder } from "../support/recorder.js"
+import * as Outage from "../../src/core/backend/Outage.ts"
+import { backendOf } from "../../src/core/backend/Service.ts"
+import { NoMoreServers } from "../../src/core/model/GhostDBError.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const storeOf = (name: string) => GhostDB.store(name, Schema.Any, { ttl: "1 hour" })
 

@@ -2,9 +2,9 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import { keyPicker, operationPicker } from "../../src/cli/commands/bench/workload.js"
-import { cluster, folder, live } from "./scene.js"
-import { type Ended, plain, startHere } from "./support.js"
+import { keyPicker, operationPicker } from "../../src/cli/commands/bench/workload.ts"
+import { cluster, folder, live } from "./scene.ts"
+import { type Ended, plain, startHere } from "./support.ts"
 
 interface Report {
   readonly operations: number

@@ -3,12 +3,12 @@ import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import { NodeServer } from "effect-ghostdb"
-import * as HostileServer from "../support/HostileServer.js"
-import { freePort } from "../support/ports.js"
-import { hasBash, hasTerminal, isLinux } from "../support/tools.js"
-import { until } from "../support/until.js"
-import { both, cliFor, cluster, expectEnd, fileOf, folder, live, withoutMillis } from "./scene.js"
-import { build, onTerminal, plain, type Running, session, start } from "./support.js"
+import * as HostileServer from "../support/HostileServer.ts"
+import { freePort } from "../support/ports.ts"
+import { hasBash, hasTerminal, isLinux } from "../support/tools.ts"
+import { until } from "../support/until.ts"
+import { both, cliFor, cluster, expectEnd, fileOf, folder, live, withoutMillis } from "./scene.ts"
+import { build, onTerminal, plain, type Running, session, start } from "./support.ts"
 
 let main = ""
 let removeBuild = () => {}
@@ -334,7 +334,7 @@ describe("errors are one line", () => {
 })
 
 describe.concurrent("as a process", () => {
-  it.scopedLive.skipIf(!isLinux)("output that cannot be written, as on a full disk, is reported as an error", () =>
+  it.live.skipIf(!isLinux)("output that cannot be written, as on a full disk, is reported as an error", () =>
     Effect.gen(function* () {
       const shell = yield* start("sh", ["-c", '"$0" "$1" --help > /dev/full', process.execPath, main])
       expectEnd(74, "", "ghostdb: the output cannot be written: ENOSPC\n")(yield* shell.ended)
@@ -406,7 +406,7 @@ describe.concurrent("help", () => {
     })
   )
 
-  it.scopedLive.skipIf(!hasBash)("completions are valid shell code", () =>
+  it.live.skipIf(!hasBash)("completions are valid shell code", () =>
     Effect.gen(function* () {
       const script = fileOf((yield* cliFor("unused").ghostdb(["--completions", "bash"])).stdout)
       const bash = yield* start("bash", [

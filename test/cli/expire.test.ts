@@ -4,10 +4,10 @@ import { Deferred, Effect, Fiber, Layer, Option, Schema } from "effect"
 import { Gateway, GhostDB, type NodeServer } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import { isInstalled } from "../redis/programs.js"
-import { shared } from "../redis/shared.js"
-import { clientOf } from "../support/clients.js"
-import { cliFor, cluster, expectEnd, live } from "./scene.js"
+import { isInstalled } from "../redis/programs.ts"
+import { shared } from "../redis/shared.ts"
+import { clientOf } from "../support/clients.ts"
+import { cliFor, cluster, expectEnd, live } from "./scene.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 

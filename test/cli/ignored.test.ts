@@ -1,9 +1,9 @@
 /** An option that has no effect is reported on standard error. The command still runs, with its usual output. */
 import { assert } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import { until } from "../support/until.js"
-import { cliFor, cluster, expectEnd, fileOf, live } from "./scene.js"
-import { runHere, startHere } from "./support.js"
+import { until } from "../support/until.ts"
+import { cliFor, cluster, expectEnd, fileOf, live } from "./scene.ts"
+import { runHere, startHere } from "./support.ts"
 
 live("--port is reported if every address has another port of its own", () =>
   Effect.gen(function* () {

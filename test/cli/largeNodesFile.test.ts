@@ -3,9 +3,9 @@ import { existsSync, truncateSync } from "node:fs"
 import { expect, it } from "@effect/vitest"
 import { Cause, Effect, Result } from "effect"
 import { Ring } from "effect-ghostdb"
-import { outcome } from "../../src/cli/terminal/exit.js"
-import { fileOf, live } from "./scene.js"
-import { runHere } from "./support.js"
+import { outcome } from "../../src/cli/terminal/exit.ts"
+import { fileOf, live } from "./scene.ts"
+import { runHere } from "./support.ts"
 
 const refused = { code: 2, stderr: expect.stringContaining("it is over 4 MiB, which is too large for a nodes file") }
 
@@ -28,6 +28,6 @@ it("a ring that does not fit in memory is no bug, and the message names the reme
   })
 })
 
-it.scopedLive.skipIf(!existsSync("/dev/zero"))("a nodes file without a size and an end is refused", () =>
+it.live.skipIf(!existsSync("/dev/zero"))("a nodes file without a size and an end is refused", () =>
   Effect.map(runHere(["ring"], { nodes: "/dev/zero" }), (ended) => expect(ended).toMatchObject(refused))
 )

@@ -2,10 +2,10 @@ import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import { SnitchMetrics, WatchdogMetrics } from "effect-ghostdb"
-import { exposition, storeExposition } from "../../src/cli/commands/prometheus.js"
-import * as HostileServer from "../support/HostileServer.js"
-import * as RawServer from "../support/RawServer.js"
-import { cliFor, cluster, expectEnd, live } from "./scene.js"
+import { exposition, storeExposition } from "../../src/cli/commands/prometheus.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import * as RawServer from "../support/RawServer.ts"
+import { cliFor, cluster, expectEnd, live } from "./scene.ts"
 
 const snitch = new SnitchMetrics({
   ...zeros(SnitchMetrics.fields),

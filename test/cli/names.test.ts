@@ -2,17 +2,17 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDBMemory } from "effect-ghostdb"
-import * as NameServer from "../support/NameServer.js"
-import { mistakes, nodesOn, noMistakes, programOf } from "../support/namesakes.js"
-import { isLinux } from "../support/tools.js"
-import { until } from "../support/until.js"
-import { runHere, startHere } from "./support.js"
+import * as NameServer from "../support/NameServer.ts"
+import { mistakes, nodesOn, noMistakes, programOf } from "../support/namesakes.ts"
+import { isLinux } from "../support/tools.ts"
+import { until } from "../support/until.ts"
+import { runHere, startHere } from "./support.ts"
 
 const ping = (node: string, ...flags: Array<string>) => runHere(["ping", "--nodes", node, "--timeout", "60s", ...flags])
 
 describe.skipIf(!isLinux)("ping", () => {
   for (const [what, addresses, servers, words] of mistakes) {
-    it.scopedLive(`reports the name of ${what}, in each form of its output`, () =>
+    it.live(`reports the name of ${what}, in each form of its output`, () =>
       Effect.gen(function* () {
         const names = yield* NameServer.make
         const node = `${names.set("headless", addresses)}:${yield* servers}`
@@ -29,7 +29,7 @@ describe.skipIf(!isLinux)("ping", () => {
     )
   }
 
-  it.scopedLive("hears from the programs on an old node that its name has moved", () =>
+  it.live("hears from the programs on an old node that its name has moved", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const node = `${names.set("moving", ["127.0.0.1"])}:${yield* nodesOn()}`
@@ -42,7 +42,7 @@ describe.skipIf(!isLinux)("ping", () => {
   )
 
   for (const [what, addresses, servers] of noMistakes) {
-    it.scopedLive(`finds no mistake in the name of ${what}`, () =>
+    it.live(`finds no mistake in the name of ${what}`, () =>
       Effect.gen(function* () {
         const names = yield* NameServer.make
         const { code, stderr, stdout } = yield* ping(`${names.set("fine", addresses)}:${yield* servers}`)

@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect } from "effect"
-import * as NodeProcess from "../../src/cli/commands/serve/nodeProcess.js"
-import { recorder } from "../support/recorder.js"
-import { isLinux } from "../support/tools.js"
+import * as NodeProcess from "../../src/cli/commands/serve/nodeProcess.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { isLinux } from "../support/tools.ts"
 
 const children = () =>
   readdirSync("/proc/self/task").flatMap((task) =>

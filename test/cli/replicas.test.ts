@@ -4,10 +4,10 @@ import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { GhostDB, GhostDBLive, NodesFile, Ring } from "effect-ghostdb"
-import { listen } from "../client/discovery/listen.js"
-import { recorder } from "../support/recorder.js"
-import { until } from "../support/until.js"
-import { runHere, startHere } from "./support.js"
+import { listen } from "../client/discovery/listen.ts"
+import { recorder } from "../support/recorder.ts"
+import { until } from "../support/until.ts"
+import { runHere, startHere } from "./support.ts"
 
 /** Runs `serve`, which may find a file of an earlier run. The key is on different nodes with 1 and with 40 points. */
 const serving = Effect.fnUntraced(function* (options: ReadonlyArray<string>, found?: string) {
@@ -29,7 +29,7 @@ const serving = Effect.fnUntraced(function* (options: ReadonlyArray<string>, fou
 })
 
 describe("ghostdb serve --replicas", () => {
-  it.scopedLive("has a help that says how uneven the shares of the default nodes stay", () =>
+  it.live("has a help that says how uneven the shares of the default nodes stay", () =>
     Effect.gen(function* () {
       const help = (yield* runHere(["serve", "--help"])).stdout.replace(/\s+/g, " ")
       const ring = Ring.make(["127.0.0.1:7991", "127.0.0.1:7992", "127.0.0.1:7993"], { replicas: 500 })
@@ -39,7 +39,7 @@ describe("ghostdb serve --replicas", () => {
     })
   )
 
-  it.scopedLive("gives programs and commands the same ring", () =>
+  it.live("gives programs and commands the same ring", () =>
     Effect.gen(function* () {
       const { file, key, owner, run } = yield* serving(["--replicas", "40"])
       expect(yield* run(`put ${key} 1`)).toEqual({ code: 0, stdout: "STORED\n", stderr: "" })
@@ -56,7 +56,7 @@ describe("ghostdb serve --replicas", () => {
     })
   )
 
-  it.scopedLive("is not inherited from a nodes file that an earlier run left behind", () =>
+  it.live("is not inherited from a nodes file that an earlier run left behind", () =>
     Effect.gen(function* () {
       const left =
         "# Written by ghostdb serve (process 99999999), and removed when it ends.\n# ghostdb: replicas=40\na\n"
@@ -72,7 +72,7 @@ describe("ghostdb serve --replicas", () => {
   )
 })
 
-it.scopedLive("a command with another ring than the programs says so on standard error, and alarms none of them", () =>
+it.live("a command with another ring than the programs says so on standard error, and alarms none of them", () =>
   Effect.gen(function* () {
     const { file, key, nodes, run } = yield* serving([])
     const { layer, lines } = recorder()
@@ -90,7 +90,7 @@ it.scopedLive("a command with another ring than the programs says so on standard
   })
 )
 
-it.scopedLive("a command warns of a misspelled line beside a repeated address, in each kind of source", () =>
+it.live("a command warns of a misspelled line beside a repeated address, in each kind of source", () =>
   Effect.gen(function* () {
     const { file } = yield* serving([])
     const input = "a\na\n# ghostdb: replica=500\n"

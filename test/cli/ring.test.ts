@@ -1,8 +1,8 @@
 import { assert, describe } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import { GhostDB, GhostDBLive } from "effect-ghostdb"
-import { cliFor, cluster, expectEnd, fileOf, live } from "./scene.js"
-import { runHere } from "./support.js"
+import { cliFor, cluster, expectEnd, fileOf, live } from "./scene.ts"
+import { runHere } from "./support.ts"
 
 const fifty = Array.from({ length: 50 }, (_, i) => `10.0.0.${i + 1}`)
 

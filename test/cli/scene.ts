@@ -5,8 +5,8 @@ import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import { Effect, type Scope } from "effect"
 import { NodeServer } from "effect-ghostdb"
-import { host } from "../support/host.js"
-import { type Ended, runHere } from "./support.js"
+import { host } from "../support/host.ts"
+import { type Ended, runHere } from "./support.ts"
 
 /** The folder of all tests of this process, removed after the last one. */
 export const folder = mkdtempSync(join(tmpdir(), "ghostdb-cli-"))
@@ -58,8 +58,7 @@ export const both = { concurrency: 2 } as const
 export const expectEnd = (code: number | string, stdout: string, stderr: string) => (ended: Ended) =>
   assert.deepStrictEqual(ended, { code, stdout, stderr })
 
-export const live = (name: string, test: () => Effect.Effect<unknown, unknown, Scope.Scope>) =>
-  it.scopedLive(name, test)
+export const live = (name: string, test: () => Effect.Effect<unknown, unknown, Scope.Scope>) => it.live(name, test)
 
 /** The result of `ping --json` without its times. */
 export const withoutMillis = (ended: { readonly code: number | string | null; readonly document: unknown }): unknown =>

@@ -5,11 +5,11 @@ import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Effect, Schedule } from "effect"
 import { NodeServer } from "effect-ghostdb"
-import { exchange } from "../support/oddRequests.js"
-import { pem, serverTls } from "../support/tls.js"
-import { isLinux } from "../support/tools.js"
-import { until } from "../support/until.js"
-import { build, type Ended, start } from "./support.js"
+import { exchange } from "../support/oddRequests.ts"
+import { pem, serverTls } from "../support/tls.ts"
+import { isLinux } from "../support/tools.ts"
+import { until } from "../support/until.ts"
+import { build, type Ended, start } from "./support.ts"
 
 let command: Awaited<ReturnType<typeof build>>
 beforeAll(async () => {
@@ -44,7 +44,7 @@ const end = ({ child, ended }: { child: { kill: (signal: "SIGTERM") => boolean }
   })
 
 describe("ghostdb serve for production", () => {
-  it.scopedLive.each([
+  it.live.each([
     { args: ["--data", "data"], env: {}, says: /production mode: no nodes file is written; --file gdb.conf writes/ },
     { args: [], env: { GHOSTDB_TOKEN: "a-token-of-some-length" }, says: /GHOSTDB_TOKEN is set.*no nodes file.*--file/ }
   ])("says that it writes no nodes file, and so does the advice of ping", ({ args, env, says }) =>
@@ -57,55 +57,53 @@ describe("ghostdb serve for production", () => {
     })
   )
 
-  it.scopedLive.skipIf(!isLinux)(
-    "gives each node a process, starts it again, and keeps the entries over a restart",
-    () =>
-      Effect.gen(function* () {
-        const data = folder()
-        const cwd = folder()
-        const args = ["--nodes", "2", "--port", "0", "--data", data]
-        const first = yield* serve(args, { cwd })
-        for (const node of first.nodes) yield* post(node, "put", put("k"))
-        const processes = readFileSync(`/proc/${first.child.pid}/task/${first.child.pid}/children`, "utf8")
-          .trim()
-          .split(" ")
-        assert.lengthOf(processes, 2)
-        process.kill(Number(processes[0]), "SIGKILL")
-        const [one = "", other = ""] = first.nodes
-        // It comes back on its port, and without the entry: no snapshot was written yet.
-        const sizes = Effect.forEach([one, other], (node) =>
-          Effect.orElseSucceed(post(node, "nodeSize", "{}"), () => undefined)
-        )
-        let found: ReadonlyArray<string | undefined> = []
-        while (found.filter((size) => size === "0").length !== 1 || found.includes(undefined)) {
-          found = (yield* sizes).map((answer) => /"Value":(\d+)/.exec(answer?.text ?? "")?.[1])
-        }
-        for (const node of first.nodes) yield* post(node, "put", put("k"))
-        const { code, stderr } = yield* end(first)
-        assert.strictEqual(code, 0)
-        const log = stderr
-          .trimEnd()
-          .split("\n")
-          .map((line) => JSON.parse(line))
-        assert.deepStrictEqual(
-          log.map(({ message }) => message),
-          [
-            "serving",
-            "production mode: no nodes file is written; --file gdb.conf writes one",
-            "a node's process ended: starting it again",
-            "SIGTERM: ending",
-            "SIGTERM: ended"
-          ]
-        )
-        assert.deepStrictEqual(readdirSync(data).sort(), ["any-1.snapshot", "any-2.snapshot"])
-        // The operator has a nodes file.
-        assert.deepStrictEqual(readdirSync(cwd), [])
-        const again = yield* serve(args, { cwd })
-        for (const node of again.nodes) assert.include((yield* post(node, "get", get("k"))).text, '"of k"')
-      })
+  it.live.skipIf(!isLinux)("gives each node a process, starts it again, and keeps the entries over a restart", () =>
+    Effect.gen(function* () {
+      const data = folder()
+      const cwd = folder()
+      const args = ["--nodes", "2", "--port", "0", "--data", data]
+      const first = yield* serve(args, { cwd })
+      for (const node of first.nodes) yield* post(node, "put", put("k"))
+      const processes = readFileSync(`/proc/${first.child.pid}/task/${first.child.pid}/children`, "utf8")
+        .trim()
+        .split(" ")
+      assert.lengthOf(processes, 2)
+      process.kill(Number(processes[0]), "SIGKILL")
+      const [one = "", other = ""] = first.nodes
+      // It comes back on its port, and without the entry: no snapshot was written yet.
+      const sizes = Effect.forEach([one, other], (node) =>
+        Effect.orElseSucceed(post(node, "nodeSize", "{}"), () => undefined)
+      )
+      let found: ReadonlyArray<string | undefined> = []
+      while (found.filter((size) => size === "0").length !== 1 || found.includes(undefined)) {
+        found = (yield* sizes).map((answer) => /"Value":(\d+)/.exec(answer?.text ?? "")?.[1])
+      }
+      for (const node of first.nodes) yield* post(node, "put", put("k"))
+      const { code, stderr } = yield* end(first)
+      assert.strictEqual(code, 0)
+      const log = stderr
+        .trimEnd()
+        .split("\n")
+        .map((line) => JSON.parse(line))
+      assert.deepStrictEqual(
+        log.map(({ message }) => message),
+        [
+          "serving",
+          "production mode: no nodes file is written; --file gdb.conf writes one",
+          "a node's process ended: starting it again",
+          "SIGTERM: ending",
+          "SIGTERM: ended"
+        ]
+      )
+      assert.deepStrictEqual(readdirSync(data).sort(), ["any-1.snapshot", "any-2.snapshot"])
+      // The operator has a nodes file.
+      assert.deepStrictEqual(readdirSync(cwd), [])
+      const again = yield* serve(args, { cwd })
+      for (const node of again.nodes) assert.include((yield* post(node, "get", get("k"))).text, '"of k"')
+    })
   )
 
-  it.scopedLive("serves on when it may open no more files", () =>
+  it.live("serves on when it may open no more files", () =>
     Effect.gen(function* () {
       const limited = ["-c", 'ulimit -n 60; exec "$@"', "sh", process.execPath, command.main, "serve", "--json"]
       const options = ["--nodes", "1", "--port", "0", "--memory", "256m", "--metrics-interval", "300ms"]
@@ -140,7 +138,7 @@ describe("ghostdb serve for production", () => {
     })
   )
 
-  it.scopedLive.skipIf(!isLinux)(
+  it.live.skipIf(!isLinux)(
     "serves on and keeps its entries when nobody reads its log, or the disk with it is full",
     () =>
       Effect.forEach(["1", "2"], (nodes) =>
@@ -160,7 +158,7 @@ describe("ghostdb serve for production", () => {
       )
   )
 
-  it.scopedLive("goes on saving its entries, however many signals ask it to end", () =>
+  it.live("goes on saving its entries, however many signals ask it to end", () =>
     Effect.forEach(["1", "2"], (nodes) =>
       Effect.gen(function* () {
         const data = folder()
@@ -183,45 +181,43 @@ describe("ghostdb serve for production", () => {
     )
   )
 
-  it.scopedLive(
-    "reads its tokens again at SIGHUP, however the file was saved; one without a token changes nothing",
-    () =>
-      Effect.gen(function* () {
-        const file = join(folder(), "token")
-        const files = [
-          "old\n",
-          "\ufeff\r\n  old \r\n\r\nnew\r\n",
-          Buffer.from("\ufeffold\r\nnew\r\n", "utf16le"),
-          " \n\n",
-          "a token\nnew\n",
-          "new"
-        ]
-        const expected = ["200 401", "200 200", "200 200", "200 200", "200 200", "401 200"]
-        for (const nodes of ["1", "2"]) {
-          writeFileSync(file, files[0] ?? "")
-          const running = yield* serve(["--nodes", nodes, "--port", "0", "--token", `@${file}`])
-          let log = ""
-          running.child.stderr?.on("data", (text) => {
-            log += text
-          })
-          for (const [i, content] of files.entries()) {
-            writeFileSync(file, content)
-            running.child.kill("SIGHUP")
-            yield* until("it has read them", () => (log.match(/tokens and certificates/g) ?? []).length > i)
-            for (const node of running.nodes) {
-              const statuses = Effect.forEach(["old", "new"], (token) =>
-                Effect.map(post(node, "ping", "{}", { Authorization: `Bearer ${token}` }), ({ status }) => status)
-              )
-              // Its process gets them a little later.
-              yield* Effect.repeat(statuses, { until: (found) => found.join(" ") === expected[i] })
-            }
+  it.live("reads its tokens again at SIGHUP, however the file was saved; one without a token changes nothing", () =>
+    Effect.gen(function* () {
+      const file = join(folder(), "token")
+      const files = [
+        "old\n",
+        "\ufeff\r\n  old \r\n\r\nnew\r\n",
+        Buffer.from("\ufeffold\r\nnew\r\n", "utf16le"),
+        " \n\n",
+        "a token\nnew\n",
+        "new"
+      ]
+      const expected = ["200 401", "200 200", "200 200", "200 200", "200 200", "401 200"]
+      for (const nodes of ["1", "2"]) {
+        writeFileSync(file, files[0] ?? "")
+        const running = yield* serve(["--nodes", nodes, "--port", "0", "--token", `@${file}`])
+        let log = ""
+        running.child.stderr?.on("data", (text) => {
+          log += text
+        })
+        for (const [i, content] of files.entries()) {
+          writeFileSync(file, content)
+          running.child.kill("SIGHUP")
+          yield* until("it has read them", () => (log.match(/tokens and certificates/g) ?? []).length > i)
+          for (const node of running.nodes) {
+            const statuses = Effect.forEach(["old", "new"], (token) =>
+              Effect.map(post(node, "ping", "{}", { Authorization: `Bearer ${token}` }), ({ status }) => status)
+            )
+            // Its process gets them a little later.
+            yield* Effect.repeat(statuses, { until: (found) => found.join(" ") === expected[i] })
           }
-          assert.strictEqual((yield* end(running)).code, 0)
         }
-      })
+        assert.strictEqual((yield* end(running)).code, 0)
+      }
+    })
   )
 
-  it.scopedLive("reads its tokens again with --store too, even while the store is away", () =>
+  it.live("reads its tokens again with --store too, even while the store is away", () =>
     Effect.gen(function* () {
       const file = join(folder(), "token")
       writeFileSync(file, "old")
@@ -236,7 +232,7 @@ describe("ghostdb serve for production", () => {
     })
   )
 
-  it.scopedLive("takes its token from a file or the environment", () =>
+  it.live("takes its token from a file or the environment", () =>
     Effect.gen(function* () {
       const file = join(folder(), "token")
       writeFileSync(file, "s3cret\n")
@@ -252,7 +248,7 @@ describe("ghostdb serve for production", () => {
     })
   )
 
-  it.scopedLive("warns of an empty GHOSTDB_TOKEN, also on loopback", () =>
+  it.live("warns of an empty GHOSTDB_TOKEN, also on loopback", () =>
     Effect.gen(function* () {
       const running = yield* serve(["--port", "0"], { cwd: folder(), env: { GHOSTDB_TOKEN: "" } })
       assert.strictEqual((yield* post(running.nodes[0] ?? "", "ping", "{}")).status, 200)
@@ -260,7 +256,7 @@ describe("ghostdb serve for production", () => {
     })
   )
 
-  it.scopedLive("keeps its certificates at SIGHUP if a file is unusable, and says why", () =>
+  it.live("keeps its certificates at SIGHUP if a file is unusable, and says why", () =>
     Effect.gen(function* () {
       const files = folder()
       const write = (texts: object) => {
@@ -289,7 +285,7 @@ describe("ghostdb serve for production", () => {
     })
   )
 
-  it.scopedLive("says in one line what it cannot do", () =>
+  it.live("says in one line what it cannot do", () =>
     Effect.gen(function* () {
       const cases = [
         [["--dialect", "raft", "--data", "x"], "a simulation"],

@@ -3,15 +3,15 @@ import { existsSync, lstatSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Result, Fiber, Option } from "effect"
+import { Effect, Fiber, Option, Result } from "effect"
 import { GhostDB, GhostDBLive } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { tlsFile, tlsLines } from "../redis/certificates.js"
-import { isInstalled } from "../redis/programs.js"
-import { freePort, masters, sentinelOf, start } from "../redis/servers.js"
-import { hasMkfifo } from "../support/tools.js"
-import { until } from "../support/until.js"
-import { runHere, startHere } from "./support.js"
+import { tlsFile, tlsLines } from "../redis/certificates.ts"
+import { isInstalled } from "../redis/programs.ts"
+import { freePort, masters, sentinelOf, start } from "../redis/servers.ts"
+import { hasMkfifo } from "../support/tools.ts"
+import { until } from "../support/until.ts"
+import { runHere, startHere } from "./support.ts"
 
 const temporaryFolder = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "ghostdb-"))),
@@ -30,7 +30,7 @@ const errorsOn = (host: string) =>
   })
 
 describe("ghostdb serve", () => {
-  it.scopedLive.each(["--replicas 500", "--emulate-quirks"])("has /health and /metrics with %s", (line) =>
+  it.live.each(["--replicas 500", "--emulate-quirks"])("has /health and /metrics with %s", (line) =>
     Effect.gen(function* () {
       const file = join(yield* temporaryFolder, "gdb.conf")
       const { fiber, stderr, stdout } = yield* startHere(["serve", "--port", "0", "--file", file, ...line.split(" ")])
@@ -49,14 +49,14 @@ describe("ghostdb serve", () => {
     })
   )
 
-  it.scopedLive("takes a host in brackets, as a nodes file has it", () =>
+  it.live("takes a host in brackets, as a nodes file has it", () =>
     Effect.gen(function* () {
       // The address is one of IPv4 in the notation of IPv6, so that no interface needs IPv6.
       assert.notMatch(yield* errorsOn("[::ffff:127.0.0.1]"), /other machines/)
     })
   )
 
-  it.scopedLive("writes through no link that lies where its temporary file would be", () =>
+  it.live("writes through no link that lies where its temporary file would be", () =>
     Effect.gen(function* () {
       const folder = yield* temporaryFolder
       const [file, victim] = [join(folder, "gdb.conf"), join(folder, "victim")]
@@ -71,7 +71,7 @@ describe("ghostdb serve", () => {
     })
   )
 
-  it.scopedLive.skipIf(!hasMkfifo)("does not wait for a named pipe in place of its nodes file", () =>
+  it.live.skipIf(!hasMkfifo)("does not wait for a named pipe in place of its nodes file", () =>
     Effect.gen(function* () {
       const file = join(yield* temporaryFolder, "gdb.conf")
       execFileSync("mkfifo", [file])
@@ -81,7 +81,7 @@ describe("ghostdb serve", () => {
     })
   )
 
-  it.scopedLive("replaces a leftover nodes file with its own addresses, even if the process id in it is in use", () =>
+  it.live("replaces a leftover nodes file with its own addresses, even if the process id in it is in use", () =>
     Effect.gen(function* () {
       const [file, port] = [join(yield* temporaryFolder, "gdb.conf"), yield* freePort]
       const content = `# Written by ghostdb serve (process ${process.pid}), and removed when it ends.\n127.0.0.1:${port}\n`
@@ -97,7 +97,7 @@ describe("ghostdb serve", () => {
     })
   )
 
-  it.scopedLive.skipIf(!isInstalled)("--store answers from a Redis server, whose password it does not show", () =>
+  it.live.skipIf(!isInstalled)("--store answers from a Redis server, whose password it does not show", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)
       yield* Effect.promise(() => client.set("ghostdb:a", "1"))
@@ -113,42 +113,40 @@ describe("ghostdb serve", () => {
     })
   )
 
-  it.scopedLive.skipIf(!isInstalled)(
-    "--store finds the Cluster of a server, and uses the prefix of other programs",
-    () =>
-      Effect.gen(function* () {
-        const { options, servers } = yield* masters([8191, 16383], "--cluster-require-full-coverage", "no")
-        const folder = yield* temporaryFolder
-        const file = join(folder, "gdb.conf")
-        const [url = ""] = options.url
-        const { fiber, stderr } = yield* startHere([
-          ...["serve", "--port", "0", "--store", url, "--prefix", "shop:", "--health-of-store", "--file", file]
-        ])
-        yield* until("the server is there", () => stderr().includes("Ctrl-C ends them"))
-        const keys = ["a", "b", "c", "d", "e", "f"]
-        const programs = Redis.layer({ ...options, prefix: "shop:" })
-        yield* Effect.forEach(keys, (key, at) => GhostDB.put(key, at)).pipe(Effect.provide(programs))
-        const found = yield* Effect.provide(
-          Effect.forEach(keys, (key) => GhostDB.get(key)),
-          GhostDBLive(file)
+  it.live.skipIf(!isInstalled)("--store finds the Cluster of a server, and uses the prefix of other programs", () =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* masters([8191, 16383], "--cluster-require-full-coverage", "no")
+      const folder = yield* temporaryFolder
+      const file = join(folder, "gdb.conf")
+      const [url = ""] = options.url
+      const { fiber, stderr } = yield* startHere([
+        ...["serve", "--port", "0", "--store", url, "--prefix", "shop:", "--health-of-store", "--file", file]
+      ])
+      yield* until("the server is there", () => stderr().includes("Ctrl-C ends them"))
+      const keys = ["a", "b", "c", "d", "e", "f"]
+      const programs = Redis.layer({ ...options, prefix: "shop:" })
+      yield* Effect.forEach(keys, (key, at) => GhostDB.put(key, at)).pipe(Effect.provide(programs))
+      const found = yield* Effect.provide(
+        Effect.forEach(keys, (key) => GhostDB.get(key)),
+        GhostDBLive(file)
+      )
+      assert.deepStrictEqual(Option.all(found), Option.some([0, 1, 2, 3, 4, 5]))
+      const [address = ""] = readFileSync(file, "utf8")
+        .split("\n")
+        .filter((line) => /^[^#]/.test(line))
+      const health = (status: number) =>
+        Effect.repeat(
+          Effect.promise(async () => (await fetch(`http://${address.trim()}/health`)).status),
+          { until: (found) => found === status }
         )
-        assert.deepStrictEqual(Option.all(found), Option.some([0, 1, 2, 3, 4, 5]))
-        const [address = ""] = readFileSync(file, "utf8")
-          .split("\n")
-          .filter((line) => /^[^#]/.test(line))
-        const health = (status: number) =>
-          Effect.repeat(
-            Effect.promise(async () => (await fetch(`http://${address.trim()}/health`)).status),
-            { until: (found) => found === status }
-          )
-        yield* health(200)
-        for (const { child } of servers) child.kill("SIGKILL")
-        yield* health(503)
-        yield* Fiber.interrupt(fiber)
-      })
+      yield* health(200)
+      for (const { child } of servers) child.kill("SIGKILL")
+      yield* health(503)
+      yield* Fiber.interrupt(fiber)
+    })
   )
 
-  it.scopedLive.skipIf(!isInstalled)("--store asks Sentinels, and trusts an authority of one's own", () =>
+  it.live.skipIf(!isInstalled)("--store asks Sentinels, and trusts an authority of one's own", () =>
     Effect.gen(function* () {
       const [plain, encrypted, secure] = yield* Effect.all([freePort, freePort, freePort])
       yield* start(plain, "--tls-port", `${encrypted}`, ...tlsLines.flatMap((line) => `--${line}`.split(" ")))
@@ -187,7 +185,7 @@ describe("ghostdb serve", () => {
     })
   )
 
-  it.scopedLive("warns once if other machines can reach the host", () =>
+  it.live("warns once if other machines can reach the host", () =>
     Effect.gen(function* () {
       const lines = (yield* errorsOn("0.0.0.0")).split("\n")
       assert.lengthOf(

@@ -7,8 +7,8 @@ import process from "node:process"
 import { Console, Effect, Layer, References } from "effect"
 import { NodeServer, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { clientOf } from "../support/clients.js"
-import { sixStores, traffic } from "./causes.js"
+import { clientOf } from "../support/clients.ts"
+import { sixStores, traffic } from "./causes.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 

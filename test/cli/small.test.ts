@@ -1,12 +1,12 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
 import { Effect } from "effect"
-import { wrap } from "../../src/cli/line/help.js"
-import { firstInexact } from "../../src/cli/line/numbers.js"
-import * as HostileServer from "../support/HostileServer.js"
-import * as RawServer from "../support/RawServer.js"
-import { cliFor, cluster, expectEnd, live } from "./scene.js"
-import { runHere } from "./support.js"
+import * as FastCheck from "fast-check"
+import { wrap } from "../../src/cli/line/help.ts"
+import { firstInexact } from "../../src/cli/line/numbers.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import * as RawServer from "../support/RawServer.ts"
+import { cliFor, cluster, expectEnd, live } from "./scene.ts"
+import { runHere } from "./support.ts"
 
 describe("numbers that a server cannot hold", () => {
   const inexact = [

@@ -1,16 +1,16 @@
 /** What the command tells of stores and their entries, on every kind of server. */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Clock, Effect, Layer, Schema } from "effect"
 import { Gateway, GhostDB, type NodeServer, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import { backendOf } from "../../src/core/backend/Service.js"
-import { isInstalled } from "../redis/programs.js"
-import { shared } from "../redis/shared.js"
-import { clientOf } from "../support/clients.js"
-import { cliFor, cluster, expectEnd, live } from "./scene.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import { backendOf } from "../../src/core/backend/Service.ts"
+import { isInstalled } from "../redis/programs.ts"
+import { shared } from "../redis/shared.ts"
+import { clientOf } from "../support/clients.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { cliFor, cluster, expectEnd, live } from "./scene.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
@@ -148,7 +148,7 @@ live("get finds entries by the keys that the guide spells", () =>
 )
 
 describe("get --explain", () => {
-  it.scoped("knows stale values, failures, absences, versions and missing keys, and writes nothing", () =>
+  it.effect("knows stale values, failures, absences, versions and missing keys, and writes nothing", () =>
     Effect.gen(function* () {
       yield* TestClock.setTime(1e12)
       const scene = yield* onNodes({ nodes: 1 })

@@ -8,11 +8,11 @@ import { promisify } from "node:util"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as NodePath from "@effect/platform-node/NodePath"
 import * as NodeTerminal from "@effect/platform-node/NodeTerminal"
-import * as Lacking from "../../src/core/runtime/Lacking.js"
-import { ConfigProvider, Deferred, Effect, Fiber, Layer } from "effect"
 import { assert } from "@effect/vitest"
-import { run } from "../../src/cli/Cli.js"
-import { type Sink, Standard } from "../../src/cli/terminal/Standard.js"
+import { ConfigProvider, Deferred, Effect, Fiber, Layer } from "effect"
+import { run } from "../../src/cli/Cli.ts"
+import { type Sink, Standard } from "../../src/cli/terminal/Standard.ts"
+import * as Lacking from "../../src/core/runtime/Lacking.ts"
 
 const root = fileURLToPath(new URL("../../", import.meta.url))
 
@@ -167,7 +167,14 @@ export const startHere = (
         error: error.sink,
         env
       }),
-      Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromUnknown(Object.fromEntries(new Map(variables.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])))))),
+      Effect.provideService(
+        ConfigProvider.ConfigProvider,
+        ConfigProvider.fromUnknown(
+          Object.fromEntries(
+            new Map(variables.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])))
+          )
+        )
+      ),
       Effect.forkChild
     )
     return { fiber, stdout: output.text, stderr: error.text }

@@ -1,11 +1,11 @@
 /** What the commands make of `GHOSTDB_TOKEN`. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { listen } from "../client/discovery/listen.js"
-import * as RawServer from "../support/RawServer.js"
-import { standalone } from "../support/standalone.js"
-import { fileOf, live } from "./scene.js"
-import { runHere } from "./support.js"
+import { listen } from "../client/discovery/listen.ts"
+import * as RawServer from "../support/RawServer.ts"
+import { standalone } from "../support/standalone.ts"
+import { fileOf, live } from "./scene.ts"
+import { runHere } from "./support.ts"
 
 const variables = { GHOSTDB_TOKEN: "s3cret" }
 

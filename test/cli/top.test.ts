@@ -1,13 +1,13 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { initial, type Key, type Model, pressed } from "../../src/cli/commands/top/model.js"
-import { view } from "../../src/cli/commands/top/view.js"
-import { takeSnapshot } from "../../src/cli/reports/takeSnapshot.js"
-import * as output from "../../src/cli/terminal/output.js"
-import * as MonitorState from "../../src/client/operator/MonitorState.js"
-import * as RawServer from "../support/RawServer.js"
-import { standalone } from "../support/standalone.js"
-import { cliFor, cluster, expectEnd, live } from "./scene.js"
+import { initial, type Key, type Model, pressed } from "../../src/cli/commands/top/model.ts"
+import { view } from "../../src/cli/commands/top/view.ts"
+import { takeSnapshot } from "../../src/cli/reports/takeSnapshot.ts"
+import * as output from "../../src/cli/terminal/output.ts"
+import * as MonitorState from "../../src/client/operator/MonitorState.ts"
+import * as RawServer from "../support/RawServer.ts"
+import { standalone } from "../support/standalone.ts"
+import { cliFor, cluster, expectEnd, live } from "./scene.ts"
 
 const now = Date.UTC(2026, 0, 1)
 const fault = { reason: "Refused", detail: "" } as const

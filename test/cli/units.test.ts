@@ -1,14 +1,14 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
-import { Cause, Duration, Result, Option, Schema } from "effect"
+import { Cause, Duration, Option, Result, Schema } from "effect"
 import { KeyError, NodesFile, NodesFileError, NoMoreServers, type Topology, WatchdogMetrics } from "effect-ghostdb"
-import { commands } from "../../src/cli/commands/definitions.js"
-import { totalEntries } from "../../src/cli/connect/nodeClient.js"
-import { read } from "../../src/cli/line/arguments.js"
-import * as values from "../../src/cli/line/values.js"
-import { type CliError, NegativeAnswer, outcome, Stopped, UsageError } from "../../src/cli/terminal/exit.js"
-import * as output from "../../src/cli/terminal/output.js"
-import { hitRate, rates, requests } from "../../src/client/operator/Rates.js"
+import * as FastCheck from "fast-check"
+import { commands } from "../../src/cli/commands/definitions.ts"
+import { totalEntries } from "../../src/cli/connect/nodeClient.ts"
+import { read } from "../../src/cli/line/arguments.ts"
+import * as values from "../../src/cli/line/values.ts"
+import { type CliError, NegativeAnswer, outcome, Stopped, UsageError } from "../../src/cli/terminal/exit.ts"
+import * as output from "../../src/cli/terminal/output.ts"
+import { hitRate, rates, requests } from "../../src/client/operator/Rates.ts"
 
 describe("the command line", () => {
   const args = (...words: ReadonlyArray<string>): unknown => {

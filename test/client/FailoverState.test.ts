@@ -1,9 +1,9 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as ClusterState from "../../src/client/cluster/ClusterState.js"
-import * as Routing from "../../src/client/cluster/Routing.js"
-import * as FailoverState from "../../src/client/commands/FailoverState.js"
-import type { Dialect } from "../../src/core/model/Dialect.js"
-import type { FailureReason, NodeFailure } from "../../src/core/model/GhostDBError.js"
+import * as ClusterState from "../../src/client/cluster/ClusterState.ts"
+import * as Routing from "../../src/client/cluster/Routing.ts"
+import * as FailoverState from "../../src/client/commands/FailoverState.ts"
+import type { Dialect } from "../../src/core/model/Dialect.ts"
+import type { FailureReason, NodeFailure } from "../../src/core/model/GhostDBError.ts"
 
 const failure = (node: string, reason: FailureReason = "Refused"): NodeFailure => ({ node, reason, detail: "" })
 

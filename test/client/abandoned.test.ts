@@ -1,11 +1,11 @@
 /** What becomes of requests whose callers have left. `short-timeouts.test.ts` has the transports. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Fiber, Layer, Option, Schedule, Schema } from "effect"
 import { Client, GhostDB, Ring, TestCluster, type TestClusterOptions, type Transport } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import { recorder } from "../support/recorder.js"
+import { topologyNow } from "../support/clients.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const retry = Schedule.max([Schedule.spaced(20), Schedule.recurs(2)])
 const dead = Effect.map(topologyNow, ({ dead }) => dead.map(({ node }) => node))
@@ -84,7 +84,9 @@ it.effect("abandoned reads of a slow node leave it live, and the circuit breaker
     // An open breaker would let a read run its load, and so end in time.
     expect(yield* Effect.replicateEffect(within(30, read), 100)).not.toContain(true)
     expect(yield* dead).toEqual([])
-  }).pipe(inCluster({ nodes: 1, client: { failureThreshold: 1, retry: Schedule.recurs(0), revive: Schedule.recurs(0) } }))
+  }).pipe(
+    inCluster({ nodes: 1, client: { failureThreshold: 1, retry: Schedule.recurs(0), revive: Schedule.recurs(0) } })
+  )
 )
 
 it.effect("a late answer clears the failures before it", () =>

@@ -1,15 +1,15 @@
-import { FetchHttpClient } from "effect/http"
-import { Array as Arr, Effect, Fiber, Layer, Stream } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { Array as Arr, Effect, Fiber, Layer, Stream } from "effect"
+import { FetchHttpClient } from "effect/http"
 import { Client, FetchTransport, GhostDB, HttpClientTransport, SocketTransport } from "effect-ghostdb"
-import { block, busy } from "../support/blocked.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { http, listen } from "../support/RawServer.js"
-import { until } from "../support/until.js"
+import { block, busy } from "../support/blocked.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { http, listen } from "../support/RawServer.ts"
+import { until } from "../support/until.ts"
 
 describe("a process that is blocked", () => {
-  it.scopedLive("does not declare a node dead whose first pong arrived meanwhile", () =>
+  it.live("does not declare a node dead whose first pong arrived meanwhile", () =>
     Effect.gen(function* () {
       let isFirst = true
       const server = yield* listen(({ command }, socket) => {
@@ -38,7 +38,7 @@ describe("a process that is blocked", () => {
     })
   )
 
-  it.scopedLive("is the cause that commands name if their deadline passed meanwhile, sent or not", () =>
+  it.live("is the cause that commands name if their deadline passed meanwhile, sent or not", () =>
     Effect.gen(function* () {
       const server = yield* listen(({ command }, socket) => {
         if (command === "ping") socket.write(http(FakeTransport.reply("Pong!").body))
@@ -68,7 +68,7 @@ describe("a process that is blocked", () => {
     ["an HttpClient", Layer.provide(HttpClientTransport.layer, FetchHttpClient.layer)]
   ] as const) {
     for (const when of ["as soon as they are issued", "once they are on their way", "in each turn"] as const) {
-      it.scopedLive(`sends each add once over ${name}, blocked ${when}`, () =>
+      it.live(`sends each add once over ${name}, blocked ${when}`, () =>
         Effect.gen(function* () {
           const server = yield* HostileServer.make()
           const layer = Layer.provide(

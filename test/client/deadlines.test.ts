@@ -1,10 +1,10 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Cause, Effect, Result, Layer, Option, Schedule } from "effect"
+import { Array as Arr, Cause, Effect, Layer, Option, Result, Schedule } from "effect"
 import { type ClientOptions, GhostDB } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { inTime } from "../support/inTime.js"
-import { client, failureOf, greet, type Node, reasonsOf, topologyWhere } from "../support/scene.js"
+import { topologyNow } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { inTime } from "../support/inTime.ts"
+import { client, failureOf, greet, type Node, reasonsOf, topologyWhere } from "../support/scene.ts"
 
 describe.concurrent("a cluster that never answers", () => {
   const cluster = Effect.fnUntraced(function* (options: Partial<ClientOptions>) {
@@ -32,9 +32,12 @@ describe.concurrent("a cluster that never answers", () => {
 
   /** The failure of a command. Without the limit under test, the command would take an hour. */
   const ending = <A, E, R>(name: string, self: Effect.Effect<A, E, R>) =>
-    Effect.timeoutOrElse(Effect.result(self), { duration: "1 minute", orElse: () => Effect.failCause(Cause.die(new Error(`${name}: not ended within a minute`))) })
+    Effect.timeoutOrElse(Effect.result(self), {
+      duration: "1 minute",
+      orElse: () => Effect.failCause(Cause.die(new Error(`${name}: not ended within a minute`)))
+    })
 
-  it.scoped("an attempt ends by attemptTimeout, whatever the deadline, and the nodes are declared dead", () =>
+  it.effect("an attempt ends by attemptTimeout, whatever the deadline, and the nodes are declared dead", () =>
     Effect.gen(function* () {
       const { context, nodes } = yield* cluster({
         attemptTimeout: "100 millis",
@@ -51,7 +54,7 @@ describe.concurrent("a cluster that never answers", () => {
     })
   )
 
-  it.scoped("each command ends by its deadline: in the middle of a retry", () =>
+  it.effect("each command ends by its deadline: in the middle of a retry", () =>
     Effect.gen(function* () {
       const { context, nodes } = yield* cluster({
         attemptTimeout: "200 millis",
@@ -76,7 +79,7 @@ describe.concurrent("a cluster that never answers", () => {
     })
   )
 
-  it.scoped("each command ends by its deadline: shorter than an attempt", () =>
+  it.effect("each command ends by its deadline: shorter than an attempt", () =>
     Effect.gen(function* () {
       const { context, nodes } = yield* cluster({ attemptTimeout: "1 hour", deadline: "200 millis" })
       yield* Effect.forEach(commands(nodes[0]), ([name, command]) => ending<unknown, unknown, GhostDB>(name, command), {
@@ -85,7 +88,7 @@ describe.concurrent("a cluster that never answers", () => {
     })
   )
 
-  it.scoped("each command ends by its deadline: while the dead nodes are probed, and names the dead", () =>
+  it.effect("each command ends by its deadline: while the dead nodes are probed, and names the dead", () =>
     Effect.gen(function* () {
       const { context, nodes } = yield* cluster({
         attemptTimeout: "1 hour",
@@ -116,7 +119,7 @@ describe.concurrent("a cluster that never answers", () => {
     })
   )
 
-  it.scoped("a node is found dead even if the commands on it reach their deadline first", () =>
+  it.effect("a node is found dead even if the commands on it reach their deadline first", () =>
     Effect.gen(function* () {
       const { context, nodes } = yield* cluster({
         attemptTimeout: "200 millis",

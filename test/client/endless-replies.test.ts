@@ -1,10 +1,11 @@
 /** A node that answers pings, and whose replies to commands never end. */
-import { FetchHttpClient } from "effect/http"
-import { Effect, Layer, Option, Schedule } from "effect"
+
 import { assert, describe, it } from "@effect/vitest"
+import { Effect, Layer, Option, Schedule } from "effect"
+import { FetchHttpClient } from "effect/http"
 import { Client, FetchTransport, GhostDB, HttpClientTransport, SocketTransport } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
+import { topologyNow } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
 
 const transports = {
   sockets: SocketTransport.layer,
@@ -29,7 +30,7 @@ const replies: Record<string, HostileServer.Behaviour> = {
 
 describe.concurrent.each(Object.entries(transports))("over %s, a node is found dead that sends", (_, transport) => {
   for (const [what, reply] of Object.entries(replies)) {
-    it.scopedLive(what, () =>
+    it.live(what, () =>
       Effect.gen(function* () {
         const [endless, sound] = [yield* HostileServer.make(), yield* HostileServer.make()]
         const [key] = HostileServer.keysOf([endless, sound], endless, 1)

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Result, Option } from "effect"
+import { Effect, Option, Result } from "effect"
 import { GhostDB, NodeServer, NoMoreServers, Ring, TestCluster } from "effect-ghostdb"
-import { clientOf } from "../support/clients.js"
-import { host } from "../support/host.js"
-import { patient } from "../support/patient.js"
+import { clientOf } from "../support/clients.ts"
+import { host } from "../support/host.ts"
+import { patient } from "../support/patient.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const nodes = ["node-1", "node-2", "node-3"]
 const ring = Ring.make(nodes, { replicas: 10 })
@@ -64,7 +64,7 @@ describe(`failover: "none"`, () => {
   )
 
   for (const failOpen of [false, true]) {
-    it.scopedLive(`the same over HTTP${failOpen ? ", a miss if the cache fails open" : ""}`, () =>
+    it.live(`the same over HTTP${failOpen ? ", a miss if the cache fails open" : ""}`, () =>
       Effect.gen(function* () {
         const servers = yield* NodeServer.cluster({ host, nodes: 3 })
         const [, dead] = servers

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Result, Fiber, Option, Schema } from "effect"
+import { Effect, Fiber, Option, Result, Schema } from "effect"
 import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import { counter } from "../support/cache.js"
-import * as FakeTransport from "../support/FakeTransport.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import { counter } from "../support/cache.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const names = ["a", "b"] as const
 const ring = Ring.make(names)
@@ -37,7 +37,7 @@ const retried = <A, E>(command: Effect.Effect<A, E>) =>
   )
 
 describe(`failover: "whenDown"`, () => {
-  it.scoped("fails over from a node that refuses connections, which gets the hints when it is back", () =>
+  it.effect("fails over from a node that refuses connections, which gets the hints when it is back", () =>
     Effect.gen(function* () {
       const { nodes, one } = yield* world
       yield* nodes.a.stop
@@ -52,12 +52,14 @@ describe(`failover: "whenDown"`, () => {
     })
   )
 
-  it.scoped("does not serve the keys of a silent node elsewhere, and stores load without it", () =>
+  it.effect("does not serve the keys of a silent node elsewhere, and stores load without it", () =>
     Effect.gen(function* () {
       const { nodes, one } = yield* world
       one.way.fault = "ConnectTimeout"
       const read = yield* retried(one.db.get(key))
-      expect(Result.isFailure(read) && read.failure).toMatchObject({ failures: [{ node: "a", reason: "ConnectTimeout" }] })
+      expect(Result.isFailure(read) && read.failure).toMatchObject({
+        failures: [{ node: "a", reason: "ConnectTimeout" }]
+      })
       const load = (value: string) =>
         Effect.provideService(GhostDB.forSchema(Schema.String).getOrElse(key, Effect.succeed(value)), GhostDB, one.db)
       expect([yield* load("first"), yield* load("second")]).toEqual(["first", "second"])
@@ -68,7 +70,7 @@ describe(`failover: "whenDown"`, () => {
     })
   )
 
-  it.scoped("fails writes to a silent node, and leaves their hints but no value", () =>
+  it.effect("fails writes to a silent node, and leaves their hints but no value", () =>
     Effect.gen(function* () {
       const { nodes, one, other } = yield* world
       yield* one.db.put(second, "old")
@@ -84,7 +86,7 @@ describe(`failover: "whenDown"`, () => {
     })
   )
 
-  it.scoped("follows a dead node that falls silent, and one that begins to refuse", () =>
+  it.effect("follows a dead node that falls silent, and one that begins to refuse", () =>
     Effect.gen(function* () {
       const { one } = yield* world
       for (const fault of ["Refused", "ConnectTimeout", "Refused"] as const) {
@@ -97,7 +99,7 @@ describe(`failover: "whenDown"`, () => {
 
   const faults = ["Refused", "ConnectTimeout"] as const
   for (const [ofFirst, ofSecond] of faults.flatMap((one) => faults.map((other) => [one, other] as const))) {
-    it.scoped(`passes two owners only if both are down: ${ofFirst}, then ${ofSecond}`, () =>
+    it.effect(`passes two owners only if both are down: ${ofFirst}, then ${ofSecond}`, () =>
       Effect.gen(function* () {
         const three = ["a", "b", "c"]
         const owner = Ring.owner(Ring.make(three), key)
@@ -136,7 +138,7 @@ describe(`failover: "whenDown"`, () => {
   ] as const
   for (const [failover, past] of pasts) {
     for (const later of faults) {
-      it.scoped(`awaits a peer's hints: ${past.join(", ")}, the owner leaves, ${later} (${failover})`, () =>
+      it.effect(`awaits a peer's hints: ${past.join(", ")}, the owner leaves, ${later} (${failover})`, () =>
         Effect.gen(function* () {
           const { nodes, one, other } = yield* worldWith(failover)
           const see = (seen: (typeof past)[number]) =>
@@ -172,7 +174,7 @@ describe(`failover: "whenDown"`, () => {
     ["a load with tags", tagged, (load) => tagged.getOrElse(key, load)]
   ]
   for (const [name, store, write] of ways) {
-    it.scoped(`an owner that hides its entries while it awaits a silent peer serves what ${name} stores`, () =>
+    it.effect(`an owner that hides its entries while it awaits a silent peer serves what ${name} stores`, () =>
       Effect.gen(function* () {
         const { nodes, one } = yield* world
         const { effect, state } = yield* counter
@@ -190,7 +192,7 @@ describe(`failover: "whenDown"`, () => {
     )
   }
 
-  it.scoped("a restarted owner serves its entries without waiting for a peer that was already down", () =>
+  it.effect("a restarted owner serves its entries without waiting for a peer that was already down", () =>
     Effect.gen(function* () {
       const { nodes, one } = yield* world
       one.way.faultOfB = "Refused"
@@ -203,7 +205,7 @@ describe(`failover: "whenDown"`, () => {
     })
   )
 
-  it.scoped("stops failing over as soon as another client has found the node again", () =>
+  it.effect("stops failing over as soon as another client has found the node again", () =>
     Effect.gen(function* () {
       const { nodes, one, other } = yield* world
       yield* nodes.a.stop

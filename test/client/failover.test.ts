@@ -1,10 +1,10 @@
 import { expect, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Layer, Option, Schedule, Stream } from "effect"
 import { Client, GhostDB, NodeServer, Ring, type Topology, Transport } from "effect-ghostdb"
-import { clientOf } from "../support/clients.js"
-import { host } from "../support/host.js"
-import { patient } from "../support/patient.js"
-import { run } from "../support/program.js"
+import { clientOf } from "../support/clients.ts"
+import { host } from "../support/host.ts"
+import { patient } from "../support/patient.ts"
+import { run } from "../support/program.ts"
 
 const topologyWhere = (predicate: (topology: Topology) => boolean) =>
   GhostDB.topology.pipe(Stream.filter(predicate), Stream.runHead, Effect.map(Option.getOrThrow))
@@ -14,45 +14,43 @@ const replicas = 100
 
 const dead = (count: number) => (topology: Topology) => topology.dead.length === count
 
-it.scopedLive(
-  "a node stopped between two commands: its keys move to the next live node, and come back after revival",
-  () =>
-    Effect.gen(function* () {
-      const servers = yield* NodeServer.cluster({ host, nodes: 3 })
-      yield* Effect.gen(function* () {
-        const addresses = servers.map(({ address }) => address)
-        const ring = Ring.make(addresses, { replicas })
-        const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`)
-        yield* Effect.forEach(keys, (key) => GhostDB.put(key, "before"))
+it.live("a node stopped between two commands: its keys move to the next live node, and come back after revival", () =>
+  Effect.gen(function* () {
+    const servers = yield* NodeServer.cluster({ host, nodes: 3 })
+    yield* Effect.gen(function* () {
+      const addresses = servers.map(({ address }) => address)
+      const ring = Ring.make(addresses, { replicas })
+      const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`)
+      yield* Effect.forEach(keys, (key) => GhostDB.put(key, "before"))
 
-        const [gone] = servers
-        yield* gone!.stop
-        const moved = keys.filter((key) => Ring.owner(ring, key) === gone!.address)
-        expect(moved.length).toBeGreaterThan(0)
-        for (const key of keys) {
-          const found = yield* GhostDB.get(key)
-          expect(found).toEqual(moved.includes(key) ? Option.none() : Option.some("before"))
-        }
-        const without = Ring.remove(ring, gone!.address)
-        for (const key of moved) {
-          const owner = servers.find(({ address }) => address === Ring.owner(without, key))
-          const stored = Effect.map(owner!.node.entries, (entries) => entries.find((entry) => entry.key === key)?.value)
-          // A node whose process was held up drops what it holds for others, so the key may have to be written again.
-          const found = yield* Effect.repeat(Effect.andThen(GhostDB.put(key, "elsewhere"), stored), {
-            until: (value) => value !== undefined,
-            times: 5
-          })
-          expect(found).toBe('"elsewhere"')
-        }
-        const topology = yield* topologyWhere(dead(1))
-        expect(topology.dead[0]).toMatchObject({ node: gone!.address, failure: { reason: "Refused" } })
+      const [gone] = servers
+      yield* gone!.stop
+      const moved = keys.filter((key) => Ring.owner(ring, key) === gone!.address)
+      expect(moved.length).toBeGreaterThan(0)
+      for (const key of keys) {
+        const found = yield* GhostDB.get(key)
+        expect(found).toEqual(moved.includes(key) ? Option.none() : Option.some("before"))
+      }
+      const without = Ring.remove(ring, gone!.address)
+      for (const key of moved) {
+        const owner = servers.find(({ address }) => address === Ring.owner(without, key))
+        const stored = Effect.map(owner!.node.entries, (entries) => entries.find((entry) => entry.key === key)?.value)
+        // A node whose process was held up drops what it holds for others, so the key may have to be written again.
+        const found = yield* Effect.repeat(Effect.andThen(GhostDB.put(key, "elsewhere"), stored), {
+          until: (value) => value !== undefined,
+          times: 5
+        })
+        expect(found).toBe('"elsewhere"')
+      }
+      const topology = yield* topologyWhere(dead(1))
+      expect(topology.dead[0]).toMatchObject({ node: gone!.address, failure: { reason: "Refused" } })
 
-        yield* gone!.start()
-        yield* topologyWhere(dead(0))
-        yield* Effect.forEach(moved, (key) => GhostDB.put(key, "back"))
-        expect(yield* gone!.node.size).toBe(moved.length)
-      }).pipe(Effect.provide(clientOf(servers, { ...patient, replicas, revive: Schedule.spaced("50 millis") })))
-    })
+      yield* gone!.start()
+      yield* topologyWhere(dead(0))
+      yield* Effect.forEach(moved, (key) => GhostDB.put(key, "back"))
+      expect(yield* gone!.node.size).toBe(moved.length)
+    }).pipe(Effect.provide(clientOf(servers, { ...patient, replicas, revive: Schedule.spaced("50 millis") })))
+  })
 )
 
 it.effect("a success clears suspect failures that occurred while it was in flight", () =>
@@ -95,7 +93,7 @@ it.effect("a success clears suspect failures that occurred while it was in fligh
   })
 )
 
-it.scopedLive("a node stopped under 1,000 concurrent commands: every one ends with a value", () =>
+it.live("a node stopped under 1,000 concurrent commands: every one ends with a value", () =>
   Effect.gen(function* () {
     const servers = yield* NodeServer.cluster({ host, nodes: 3 })
     const [victim] = servers
@@ -122,7 +120,7 @@ it.scopedLive("a node stopped under 1,000 concurrent commands: every one ends wi
   })
 )
 
-it.scopedLive(
+it.live(
   "all nodes down: NoMoreServers with a failure for each, before the deadline; the first command after a node returns finds it",
   () =>
     Effect.gen(function* () {

@@ -1,11 +1,11 @@
 import { describe, expect, layer } from "@effect/vitest"
-import { Effect, Result, type Layer, Option } from "effect"
+import { Effect, type Layer, Option, Result } from "effect"
 import { type Dialect, GhostDB, Ring, TestCluster } from "effect-ghostdb"
-import { backendOf } from "../../src/core/backend/Service.js"
-import type { Read } from "../../src/core/model/Answer.js"
-import * as Fence from "../../src/core/model/Fence.js"
-import { Ttl } from "../../src/core/model/Ttl.js"
-import { embeddedLayer } from "../support/clients.js"
+import { backendOf } from "../../src/core/backend/Service.ts"
+import type { Read } from "../../src/core/model/Answer.ts"
+import * as Fence from "../../src/core/model/Fence.ts"
+import { Ttl } from "../../src/core/model/Ttl.ts"
+import { embeddedLayer } from "../support/clients.ts"
 
 const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)
 

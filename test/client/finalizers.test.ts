@@ -1,10 +1,9 @@
 /** Clients that are made, used and closed by finalizers, and the writes that are under way when one closes. */
 import { once } from "node:events"
 import * as Net from "node:net"
-import * as TestClock from "../support/TestClock.js"
-import { FileSystem, Effect, Exit, Fiber, Layer, Logger, Option, Schema, Stream, Latch } from "effect"
-import { HttpClient } from "effect/http"
 import { describe, expect, it } from "@effect/vitest"
+import { Effect, Exit, Fiber, FileSystem, Latch, Layer, Logger, Option, Schema, Stream } from "effect"
+import { HttpClient } from "effect/http"
 import {
   GhostDB,
   Invalidations,
@@ -17,14 +16,15 @@ import {
   TestCluster
 } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { isInstalled } from "../redis/programs.js"
-import { freePort, start } from "../redis/servers.js"
-import { settle } from "../support/cache.js"
-import { clientOf } from "../support/clients.js"
-import { inProcess } from "../support/clusters.js"
-import { FiberCount } from "../support/FiberCount.js"
-import { despiteInterruptions, regions } from "../support/regions.js"
-import { standalone } from "../support/standalone.js"
+import { isInstalled } from "../redis/programs.ts"
+import { freePort, start } from "../redis/servers.ts"
+import { settle } from "../support/cache.ts"
+import { clientOf } from "../support/clients.ts"
+import { inProcess } from "../support/clusters.ts"
+import { FiberCount } from "../support/FiberCount.ts"
+import { despiteInterruptions, regions } from "../support/regions.ts"
+import { standalone } from "../support/standalone.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const store = GhostDB.forSchema(Schema.String, { prefix: "name:", ttl: 600 })
 const quiet = Logger.layer([])
@@ -58,7 +58,7 @@ for (const [where, region] of Object.entries(regions)) {
       )
     }
 
-    it.scoped("a monitor is made and closed", () =>
+    it.effect("a monitor is made and closed", () =>
       Effect.gen(function* () {
         const { address } = yield* NodeServer.make()
         const monitor = Effect.provide(Effect.scoped(Monitor.make({ nodes: [address] })), SocketTransport.layer)
@@ -83,7 +83,7 @@ for (const [where, region] of Object.entries(regions)) {
       )
     }
 
-    it.scoped("a node for production is made, waits for a client that stays connected, and is closed", () =>
+    it.effect("a node for production is made, waits for a client that stays connected, and is closed", () =>
       Effect.gen(function* () {
         const socket = new Net.Socket({ allowHalfOpen: true }).on("error", () => {})
         yield* Effect.addFinalizer(() => Effect.sync(() => socket.destroy()))
@@ -123,12 +123,12 @@ describe("closing", () => {
     })
 
   for (const [name, timeout] of Object.entries({ "its caller": {}, "the background": { hard: "1 hour" } } as const)) {
-    it.scoped(`a client releases the lock of a load in ${name}`, () =>
+    it.effect(`a client releases the lock of a load in ${name}`, () =>
       Effect.flatMap(NodeServer.make({ dialect: "v2" }), (node) => releasesLock(clientOf([node]), timeout))
     )
 
     describe.skipIf(!isInstalled)("on Redis", () => {
-      it.scoped(`a client releases the lock of a load in ${name}`, () =>
+      it.effect(`a client releases the lock of a load in ${name}`, () =>
         Effect.flatMap(Effect.flatMap(freePort, start), ({ port }) =>
           releasesLock(Redis.layer({ url: `redis://127.0.0.1:${port}` }), timeout)
         )

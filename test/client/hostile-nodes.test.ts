@@ -1,9 +1,9 @@
 import { assert, describe, expect, it } from "@effect/vitest"
-import { Effect, Result, Option, Record, Schedule } from "effect"
+import { Effect, Option, Record, Result, Schedule } from "effect"
 import { type FailureReason, GhostDB } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import type * as HostileServer from "../support/HostileServer.js"
-import { failureThreshold, impatient, isLive, maxReplyBytes, type Node, scene, unharmed } from "../support/scene.js"
+import { topologyNow } from "../support/clients.ts"
+import type * as HostileServer from "../support/HostileServer.ts"
+import { failureThreshold, impatient, isLive, maxReplyBytes, type Node, scene, unharmed } from "../support/scene.ts"
 
 interface Expected {
   readonly class: "ok" | "down" | "suspect" | "refusal" | "too large"
@@ -156,7 +156,7 @@ describe.concurrent("a node that", () => {
       what === "refuses" ? hostile.stop : hostile.behave(what, pings)
     const options = expected === timeout ? { ...impatient, retry: Schedule.recurs(0) } : {}
 
-    it.scopedLive(what, () =>
+    it.live(what, () =>
       Effect.gen(function* () {
         const answering = yield* scene(options)
         const { hostile, keys } = answering

@@ -1,10 +1,10 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Result, Layer, Option, Schedule } from "effect"
+import { Effect, Layer, Option, Result, Schedule } from "effect"
 import { type ClientOptions, GhostDB, type KeyError, type NoMoreServers } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { client, isLive, type Node } from "../support/scene.js"
-import { until } from "../support/until.js"
+import { topologyNow } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { client, isLive, type Node } from "../support/scene.ts"
+import { until } from "../support/until.ts"
 
 const inFlight = 200
 const answeredBefore = 73
@@ -89,7 +89,7 @@ describe.concurrent("200 commands in flight on a connection, and then", () => {
     })
     const own = (key: string, at: number): unknown => (at % 2 === 0 ? Option.some(key) : "STORED")
 
-    it.scopedLive(`${how}: each ends once, with its own reply or a failure`, () =>
+    it.live(`${how}: each ends once, with its own reply or a failure`, () =>
       Effect.gen(function* () {
         const { context, keys, node } = yield* setting({ retry: Schedule.recurs(0), failureThreshold: inFlight })
         const ends = yield* Effect.provide(volley(keys), context)
@@ -105,7 +105,7 @@ describe.concurrent("200 commands in flight on a connection, and then", () => {
       })
     )
 
-    it.scopedLive(`${how}: with retries, each gets its own reply`, () =>
+    it.live(`${how}: with retries, each gets its own reply`, () =>
       Effect.gen(function* () {
         const { context, keys, node } = yield* setting({})
         const ends = yield* Effect.provide(volley(keys), context)

@@ -1,11 +1,26 @@
 import { setMaxListeners } from "node:events"
 import { getActiveResourcesInfo } from "node:process"
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Cause, Context, Deferred, Effect, Exit, Fiber, Layer, Logger, ManagedRuntime, Option, Schedule, Scope, Stream } from "effect"
+import {
+  Array as Arr,
+  Cause,
+  Context,
+  Deferred,
+  Effect,
+  Exit,
+  Fiber,
+  Layer,
+  Logger,
+  ManagedRuntime,
+  Option,
+  Schedule,
+  Scope,
+  Stream
+} from "effect"
 import { Client, type ClientOptions, GhostDB, type KeyError, NoMoreServers, SocketTransport } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { until } from "../support/until.js"
+import { topologyNow } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { until } from "../support/until.ts"
 
 type Node = HostileServer.HostileServer
 
@@ -34,7 +49,10 @@ const holding = Effect.map(Deferred.make<void>(), (gate) => ({
 
 /** Dies unless the effect ends long before the client's timeouts, which are hours. */
 const atOnce = <A, E, R>(what: string, self: Effect.Effect<A, E, R>) =>
-  Effect.timeoutOrElse(self, { duration: "1 minute", orElse: () => Effect.failCause(Cause.die(new Error(`${what}: not ended within a minute`))) })
+  Effect.timeoutOrElse(self, {
+    duration: "1 minute",
+    orElse: () => Effect.failCause(Cause.die(new Error(`${what}: not ended within a minute`)))
+  })
 
 const asked = (node: Node, command: string) => node.requests.filter((request) => request.command === command).length
 
@@ -56,7 +74,9 @@ const ways: Record<
   "their fibers": Effect.fnUntraced(function* (commands, arrived) {
     const fibers = yield* Effect.forEach(commands, (command) => Effect.forkChild(command))
     yield* arrived
-    for (const exit of yield* Effect.forEach(fibers, (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))
+    for (const exit of yield* Effect.forEach(fibers, (fiber) =>
+      Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
+    ))
       assert.isTrue(Exit.hasInterrupts(exit))
   }),
   "Effect.timeoutOption": Effect.fnUntraced(function* (commands, arrived) {
@@ -97,7 +117,7 @@ const ways: Record<
 
 describe.concurrent("of many commands in flight on a connection, some are interrupted by", () => {
   for (const [way, interrupt] of Object.entries(ways)) {
-    it.scopedLive(`${way}: they end at once, the others get their own replies, and the connection stays`, () =>
+    it.live(`${way}: they end at once, the others get their own replies, and the connection stays`, () =>
       Effect.gen(function* () {
         const node = yield* HostileServer.make()
         const { behaviour, letGo } = yield* holding
@@ -128,7 +148,7 @@ describe.concurrent("of many commands in flight on a connection, some are interr
     )
   }
 
-  it.scopedLive("a race with each other", () =>
+  it.live("a race with each other", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const keys = HostileServer.keysOf([node], node, count)
@@ -177,7 +197,7 @@ const phases: Record<string, Phase> = {
 
 describe.concurrent("a command that is interrupted during", () => {
   for (const [name, { behaviour, first, options, reached }] of Object.entries(phases)) {
-    it.scopedLive(`${name} ends at once, and the next one is served on the same connection`, () =>
+    it.live(`${name} ends at once, and the next one is served on the same connection`, () =>
       Effect.gen(function* () {
         const node = yield* HostileServer.make()
         const held = yield* holding
@@ -189,7 +209,9 @@ describe.concurrent("a command that is interrupted during", () => {
           yield* until(name, () =>
             reached({ get: asked(node, "get") - before.get, ping: asked(node, "ping") - before.ping })
           )
-          assert.isTrue(Exit.hasInterrupts(yield* atOnce(name, Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))))
+          assert.isTrue(
+            Exit.hasInterrupts(yield* atOnce(name, Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))
+          )
           yield* node.behave("answers as it should")
           yield* held.letGo
           assert.strictEqual(yield* atOnce("the next command", GhostDB.put("key", 1)), "STORED")
@@ -203,7 +225,7 @@ describe.concurrent("a command that is interrupted during", () => {
     )
   }
 
-  it.scopedLive("a probe continues for the others that wait for it", () =>
+  it.live("a probe continues for the others that wait for it", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const { behaviour, letGo } = yield* holding
@@ -225,7 +247,7 @@ describe.concurrent("a command that is interrupted during", () => {
     })
   )
 
-  it.scopedLive("an attempt counts as neither a failure nor a success of the node", () =>
+  it.live("an attempt counts as neither a failure nor a success of the node", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const { behaviour, letGo } = yield* holding
@@ -267,7 +289,7 @@ const scoped = Effect.fnUntraced(function* (nodes: ReadonlyArray<Node>, options:
 })
 
 describe("the end of the scope", () => {
-  it.scopedLive("closes every connection and timer, whatever is in flight, and fails each command", () =>
+  it.live("closes every connection and timer, whatever is in flight, and fails each command", () =>
     Effect.gen(function* () {
       const nodes = yield* Effect.all(Arr.makeBy(3, () => HostileServer.make()))
       let before = 0
@@ -299,7 +321,7 @@ describe("the end of the scope", () => {
     })
   )
 
-  it.scopedLive("does not wait for a revival, a probe or a ping", () =>
+  it.live("does not wait for a revival, a probe or a ping", () =>
     Effect.gen(function* () {
       const nodes = yield* Effect.all([HostileServer.make(), HostileServer.make()])
       const { close, db } = yield* scoped(nodes, { revive: Schedule.spaced("10 millis"), onRevival: "flush" })
@@ -316,7 +338,7 @@ describe("the end of the scope", () => {
     })
   )
 
-  it.scopedLive("ends later commands, and the topology", () =>
+  it.live("ends later commands, and the topology", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const { close, db } = yield* scoped([node])
@@ -333,7 +355,7 @@ describe("the end of the scope", () => {
     })
   )
 
-  it.scopedLive("of a ManagedRuntime settles the promises of all its commands", () =>
+  it.live("of a ManagedRuntime settles the promises of all its commands", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const runtime = ManagedRuntime.make(client([node]))

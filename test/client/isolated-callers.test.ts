@@ -5,12 +5,12 @@
 import { AsyncLocalStorage } from "node:async_hooks"
 import { setImmediate } from "node:timers/promises"
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Deferred, Effect, Fiber, Layer, ManagedRuntime, Option, Schedule, Schema } from "effect"
 import { Client, type ClientOptions, FetchTransport, GhostDB, Ring, type Transport } from "effect-ghostdb"
-import * as RetryDelays from "../../src/client/cluster/RetryDelays.js"
-import { topologyNow } from "../support/clients.js"
-import * as FakeTransport from "../support/FakeTransport.js"
+import * as RetryDelays from "../../src/client/cluster/RetryDelays.ts"
+import { topologyNow } from "../support/clients.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const nodes = ["a", "b"]
 const shared: Partial<Transport.Connections> = { isolatesCallers: true }
@@ -115,7 +115,7 @@ describe("isolated callers", () => {
     })
   )
 
-  it.scoped("a delay before a retry is not cut short by another caller's discovery", () =>
+  it.effect("a delay before a retry is not cut short by another caller's discovery", () =>
     Effect.gen(function* () {
       const connections = { post: () => refused, interrupt: () => Effect.void, release: () => Effect.void, ...shared }
       const delays = yield* RetryDelays.make(connections)

@@ -1,7 +1,7 @@
 // Nothing here runs: the test is whether it compiles.
 // @effect-diagnostics floatingEffect:off
 import { describe, expectTypeOf, it } from "@effect/vitest"
-import { Config, type Effect, type Layer, type Redacted, Schedule, type Scope, Schema } from "effect"
+import { Config, type Effect, type Layer, type Redacted, Schedule, Schema, type Scope } from "effect"
 import {
   Client,
   type ClientOptions,

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import { recorder } from "../support/recorder.js"
+import { recorder } from "../support/recorder.ts"
 
 /** A command as untyped code calls it. */
 const call = (command: unknown, ...args: ReadonlyArray<unknown>): Effect.Effect<unknown, never, GhostDB> =>

@@ -1,8 +1,19 @@
 /** Many keys as one operation, in which each key has its own result, whatever happens to the others. */
 import { assert, describe, expect, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
-import * as TestClock from "../support/TestClock.js"
-import { Array as Arr, DateTime, Deferred, Effect, Result, Exit, Fiber, Layer, Metric, Option, Schedule, Stream } from "effect"
+import {
+  Array as Arr,
+  DateTime,
+  Deferred,
+  Effect,
+  Exit,
+  Fiber,
+  Layer,
+  Metric,
+  Option,
+  Result,
+  Schedule,
+  Stream
+} from "effect"
 import {
   ClientMetrics,
   GhostDB,
@@ -14,12 +25,14 @@ import {
   TestCluster,
   type TestClusterService
 } from "effect-ghostdb"
-import { clientOf, topologyNow } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { host } from "../support/host.js"
-import { recording } from "../support/recordedSpans.js"
-import { recorder } from "../support/recorder.js"
-import { client, impatient } from "../support/scene.js"
+import * as FastCheck from "fast-check"
+import { clientOf, topologyNow } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { host } from "../support/host.ts"
+import { recording } from "../support/recordedSpans.ts"
+import { recorder } from "../support/recorder.ts"
+import { client, impatient } from "../support/scene.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const keysOf = (count: number) => Array.from({ length: count }, (_, i) => `key-${i}`)
 
@@ -43,7 +56,7 @@ describe.concurrent("each key has its own result", () => {
     )
   }
   for (const [name, layer] of Object.entries(layers)) {
-    it.scopedLive(`${name}: in the order of the keys, each once, including invalid ones`, () =>
+    it.live(`${name}: in the order of the keys, each once, including invalid ones`, () =>
       Effect.gen(function* () {
         const lone = "\ud800"
         const keys = keysOf(200)
@@ -135,7 +148,7 @@ describe.concurrent("each key has its own result", () => {
 })
 
 describe.concurrent("under failures", () => {
-  it.scopedLive("a node that dies in the middle of 10,000 keys: every key gets its value or its error", () =>
+  it.live("a node that dies in the middle of 10,000 keys: every key gets its value or its error", () =>
     Effect.gen(function* () {
       const dying = yield* HostileServer.make()
       const sound = yield* HostileServer.make()
@@ -164,7 +177,7 @@ describe.concurrent("under failures", () => {
     })
   )
 
-  it.scopedLive("a frozen node: its keys move to the next one once it is found dead", () =>
+  it.live("a frozen node: its keys move to the next one once it is found dead", () =>
     Effect.gen(function* () {
       const frozen = yield* HostileServer.make()
       const sound = yield* HostileServer.make()
@@ -182,7 +195,7 @@ describe.concurrent("under failures", () => {
     })
   )
 
-  it.scopedLive("bad replies to a few keys do not kill a node that answers the others", () =>
+  it.live("bad replies to a few keys do not kill a node that answers the others", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const keys = keysOf(400)
@@ -350,7 +363,7 @@ describe("compared with single gets, under faults", () => {
 })
 
 describe.concurrent("time and interruption", () => {
-  it.scopedLive("interrupted, it ends at once, and waiting keys are not sent", () =>
+  it.live("interrupted, it ends at once, and waiting keys are not sent", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const arrived = yield* Deferred.make<void>()
@@ -421,7 +434,7 @@ describe.concurrent("time and interruption", () => {
     )
   )
 
-  it.scopedLive("the end of the client's scope ends it", () =>
+  it.live("the end of the client's scope ends it", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const arrived = yield* Deferred.make<void>()

@@ -2,9 +2,9 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
-import { FetchHttpClient } from "effect/http"
-import { Cause, Effect, Exit, Layer, Option, Schema, Result } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { Cause, Effect, Exit, Layer, Option, Result, Schema } from "effect"
+import { FetchHttpClient } from "effect/http"
 import {
   Client,
   FetchTransport,
@@ -18,8 +18,8 @@ import {
 } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import { build } from "esbuild"
-import * as FakeTransport from "../support/FakeTransport.js"
-import { recorder } from "../support/recorder.js"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import { recorder } from "../support/recorder.ts"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
 
@@ -36,7 +36,9 @@ const loggedWith = (options: object, transport = FakeTransport.layer(FakeTranspo
 /** The message of the defect that the effect dies with. */
 const defectOf = <R>(effect: Effect.Effect<unknown, unknown, R>) =>
   Effect.map(Effect.exit(effect), (exit) => {
-    const defect = Exit.isFailure(exit) ? Option.getOrUndefined(Result.getSuccess(Cause.findDefect(exit.cause))) : undefined
+    const defect = Exit.isFailure(exit)
+      ? Option.getOrUndefined(Result.getSuccess(Cause.findDefect(exit.cause)))
+      : undefined
     return defect instanceof Error ? defect.message : `no defect: ${exit}`
   })
 
@@ -324,7 +326,7 @@ describe("misuse", () => {
     })
   )
 
-  it.scopedLive("nodes beside a nodes file cause a warning", () => {
+  it.live("nodes beside a nodes file cause a warning", () => {
     const { layer, lines } = recorder()
     const options = { nodes: ["127.0.0.1:1"], nodesTimeout: "0 seconds" } as const
     return Effect.gen(function* () {

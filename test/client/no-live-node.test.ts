@@ -1,10 +1,10 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Layer, Schedule, Clock } from "effect"
+import { Array as Arr, Clock, Effect, Layer, Schedule } from "effect"
 import { type ClientOptions, GhostDB, GhostDBConfig } from "effect-ghostdb"
-import * as Clocks from "../support/Clocks.js"
-import { topologyNow } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { client, failureOf, greet, reasonsOf } from "../support/scene.js"
+import * as Clocks from "../support/Clocks.ts"
+import { topologyNow } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { client, failureOf, greet, reasonsOf } from "../support/scene.ts"
 
 describe.concurrent("with no live node", () => {
   /** The nodes of a cluster, all contacted before, without periodic revival. */
@@ -15,7 +15,7 @@ describe.concurrent("with no live node", () => {
     return { nodes, context }
   })
 
-  it.scopedLive(
+  it.live(
     "commands wait neither for their deadline nor for a node to return, and name each node; the probe revives it",
     () =>
       Effect.gen(function* () {
@@ -44,7 +44,7 @@ describe.concurrent("with no live node", () => {
       })
   )
 
-  it.scopedLive("one probe serves all that wait, and there is at most one a second", () =>
+  it.live("one probe serves all that wait, and there is at most one a second", () =>
     Effect.gen(function* () {
       // The client's time passes only when the test says so, since the volleys may take longer than a second.
       const live = yield* Clock.Clock
@@ -75,7 +75,7 @@ describe.concurrent("with no live node", () => {
     })
   )
 
-  it.scopedLive("a command that waits for the probe continues on the node that it finds", () =>
+  it.live("a command that waits for the probe continues on the node that it finds", () =>
     Effect.gen(function* () {
       const { context, nodes } = yield* cluster({ dialect: "v2" })
       const [first] = nodes

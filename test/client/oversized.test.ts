@@ -1,13 +1,13 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Effect, Layer, Option } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { recorder } from "../support/recorder.js"
-import { client, failureOf, isLive, scene } from "../support/scene.js"
+import { topologyNow } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { recorder } from "../support/recorder.ts"
+import { client, failureOf, isLive, scene } from "../support/scene.ts"
 
 describe("a put of 5 MiB", () => {
-  it.scopedLive("20 times: only NOT_STORED and a warning each time", () =>
+  it.live("20 times: only NOT_STORED and a warning each time", () =>
     Effect.gen(function* () {
       const { context, hostile, keys, sound } = yield* scene()
       const log = recorder()
@@ -35,7 +35,7 @@ describe("a put of 5 MiB", () => {
     })
   )
 
-  it.scopedLive("is not a success, and does not clear suspect failures", () =>
+  it.live("is not a success, and does not clear suspect failures", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene()
       yield* Effect.gen(function* () {
@@ -49,7 +49,7 @@ describe("a put of 5 MiB", () => {
     })
   )
 
-  it.scopedLive("is sent if the limit allows it", () =>
+  it.live("is sent if the limit allows it", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const value = "x".repeat(5 * 1024 * 1024)

@@ -3,15 +3,15 @@
  * client does not ask the nodes whether they replace entries, and takes them for published servers.
  */
 
-import { FetchHttpClient } from "effect/http"
-import { Array as Arr, Effect, Layer, Option, Schema } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { Array as Arr, Effect, Layer, Option, Schema } from "effect"
+import { FetchHttpClient } from "effect/http"
 import { Client, type ClientOptions, FetchTransport, GhostDB, HttpClientTransport, NodeServer } from "effect-ghostdb"
-import { clientOf } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { host } from "../support/host.js"
-import { client, revivals } from "../support/scene.js"
-import { until } from "../support/until.js"
+import { clientOf } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { host } from "../support/host.ts"
+import { client, revivals } from "../support/scene.ts"
+import { until } from "../support/until.ts"
 
 /** A slow machine must not look like a silent node. */
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
@@ -40,30 +40,28 @@ const insists =
 
 describe.concurrent("a put on a published server", () => {
   for (const connections of [1, 4]) {
-    it.scopedLive(
-      `deletes the key first, on the same connection and without waiting (connections: ${connections})`,
-      () =>
-        Effect.gen(function* () {
-          const { context, node, sent } = yield* published({ connections })
-          yield* node.behave(insists(node))
-          yield* Effect.gen(function* () {
-            assert.strictEqual(yield* GhostDB.put("one", 1), "STORED")
-            yield* Effect.forEach(keys, (key) => GhostDB.put(key, "single"), { concurrency: "unbounded" })
-            yield* GhostDB.putMany(keys.map((key) => [key, "batch"]))
-            for (const key of keys) assert.deepStrictEqual(yield* GhostDB.get(key), Option.some("batch"))
-          }).pipe(Effect.provide(context))
-          assert.deepStrictEqual(sent().slice(0, 2), ["delete one", "put one"])
-          assert.strictEqual(sent().filter((one) => one.startsWith("delete")).length, 101)
-          for (const [at, { command, connection, key }] of node.requests.entries()) {
-            if (command !== "put") continue
-            const earlier = node.requests.slice(0, at).filter((request) => request.connection === connection)
-            assert.deepStrictEqual([earlier.at(-1)?.command, earlier.at(-1)?.key], ["delete", key])
-          }
-        })
+    it.live(`deletes the key first, on the same connection and without waiting (connections: ${connections})`, () =>
+      Effect.gen(function* () {
+        const { context, node, sent } = yield* published({ connections })
+        yield* node.behave(insists(node))
+        yield* Effect.gen(function* () {
+          assert.strictEqual(yield* GhostDB.put("one", 1), "STORED")
+          yield* Effect.forEach(keys, (key) => GhostDB.put(key, "single"), { concurrency: "unbounded" })
+          yield* GhostDB.putMany(keys.map((key) => [key, "batch"]))
+          for (const key of keys) assert.deepStrictEqual(yield* GhostDB.get(key), Option.some("batch"))
+        }).pipe(Effect.provide(context))
+        assert.deepStrictEqual(sent().slice(0, 2), ["delete one", "put one"])
+        assert.strictEqual(sent().filter((one) => one.startsWith("delete")).length, 101)
+        for (const [at, { command, connection, key }] of node.requests.entries()) {
+          if (command !== "put") continue
+          const earlier = node.requests.slice(0, at).filter((request) => request.connection === connection)
+          assert.deepStrictEqual([earlier.at(-1)?.command, earlier.at(-1)?.key], ["delete", key])
+        }
+      })
     )
   }
 
-  it.scopedLive("deletes the key first where it stands in for a dead node", () =>
+  it.live("deletes the key first where it stands in for a dead node", () =>
     Effect.gen(function* () {
       const [node, dead] = [yield* HostileServer.make(), yield* NodeServer.make({ host })]
       yield* dead.stop
@@ -79,7 +77,7 @@ describe.concurrent("a put on a published server", () => {
     })
   )
 
-  it.scopedLive("deletes nothing if it is too large to be sent, or has no JSON", () =>
+  it.live("deletes nothing if it is too large to be sent, or has no JSON", () =>
     Effect.gen(function* () {
       const { context, node, sent } = yield* published({ maxRequestBytes: 1000 })
       const large = "x".repeat(1000)
@@ -99,7 +97,7 @@ describe.concurrent("a put on a published server", () => {
     })
   )
 
-  it.scopedLive("is one request with `overwrites: false`, except for the stamps of tags", () =>
+  it.live("is one request with `overwrites: false`, except for the stamps of tags", () =>
     Effect.gen(function* () {
       const { context, sent } = yield* published({ overwrites: false })
       yield* Effect.gen(function* () {
@@ -120,7 +118,7 @@ describe.concurrent("a put on a published server", () => {
     })
   )
 
-  it.scopedLive("without pipelining, waits for the reply to the delete", () =>
+  it.live("without pipelining, waits for the reply to the delete", () =>
     Effect.gen(function* () {
       const { context, node } = yield* published({ pipelining: 1, connections: 2 })
       let inFlight = 0
@@ -143,7 +141,7 @@ describe.concurrent("a put on a published server", () => {
   )
 
   for (const hostility of ["closes after each reply, and says so", "answers by HTTP/1.0 without a length"] as const) {
-    it.scopedLive(`reaches a node that ${hostility}`, () =>
+    it.live(`reaches a node that ${hostility}`, () =>
       Effect.gen(function* () {
         const { context, node } = yield* published()
         yield* node.behave(hostility)
@@ -161,7 +159,7 @@ describe.concurrent("a put on a published server", () => {
     ["fetch", FetchTransport.layer],
     ["an HttpClient", Layer.provide(HttpClientTransport.layer, FetchHttpClient.layer)]
   ] as const) {
-    it.scopedLive(`over ${name}: the delete is answered before the put is sent`, () =>
+    it.live(`over ${name}: the delete is answered before the put is sent`, () =>
       Effect.gen(function* () {
         const node = yield* HostileServer.make()
         const answered = new Set<string>()
@@ -185,7 +183,7 @@ describe.concurrent("a put on a published server", () => {
 
 describe.concurrent("a put on a node of this package", () => {
   for (const dialect of ["v1", "v2", "raft"] as const) {
-    it.scopedLive(`is one request: ${dialect}`, () =>
+    it.live(`is one request: ${dialect}`, () =>
       Effect.gen(function* () {
         const servers = yield* NodeServer.cluster({ host, dialect, nodes: 1 })
         yield* Effect.gen(function* () {
@@ -198,7 +196,7 @@ describe.concurrent("a put on a node of this package", () => {
     )
   }
 
-  it.scopedLive("is two requests again once a published server has taken its place", () =>
+  it.live("is two requests again once a published server has taken its place", () =>
     Effect.gen(function* () {
       const [server] = yield* NodeServer.cluster({ host, nodes: 1 })
       const { address, port } = server!
@@ -216,7 +214,7 @@ describe.concurrent("a put on a node of this package", () => {
   )
 })
 
-it.scopedLive("no delete goes before a value with a fence, which it would break", () =>
+it.live("no delete goes before a value with a fence, which it would break", () =>
   Effect.gen(function* () {
     const node = yield* NodeServer.make({ host })
     const store = GhostDB.forSchema(Schema.Number, { ttl: 60 })

@@ -3,8 +3,8 @@ import { once } from "node:events"
 import * as Http from "node:http"
 import type { AddressInfo } from "node:net"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import { Array as Arr, Effect, Result, Fiber, Layer, Option, Schedule, Schema } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Array as Arr, Effect, Fiber, Layer, Option, Result, Schedule, Schema } from "effect"
 import {
   Client,
   FetchTransport,
@@ -14,10 +14,10 @@ import {
   SocketTransport
 } from "effect-ghostdb"
 import * as NodeServer from "effect-ghostdb/NodeServer"
-import { topologyNow } from "../support/clients.js"
-import { patient } from "../support/patient.js"
-import { recorder } from "../support/recorder.js"
-import { poll, until } from "../support/until.js"
+import { topologyNow } from "../support/clients.ts"
+import { patient } from "../support/patient.ts"
+import { recorder } from "../support/recorder.ts"
+import { poll, until } from "../support/until.ts"
 
 const large = "x".repeat(4_300_000)
 const texts = GhostDB.store("text", Schema.String, { ttl: "1 hour", readTimeout: "1 minute" })
@@ -53,7 +53,7 @@ describe.each([
   ["fetch", FetchTransport.layer],
   ["an HttpClient", Layer.provide(HttpClientTransport.layer, NodeHttpClient.layerNodeHttp)]
 ])("a request over the nodes' limit, over %s", (_, transport) => {
-  it.scopedLive("is not stored, names that limit, and counts against no node", () =>
+  it.live("is not stored, names that limit, and counts against no node", () =>
     Effect.gen(function* () {
       const { address } = yield* NodeServer.make()
       const log = recorder()
@@ -73,7 +73,7 @@ describe.each([
     })
   )
 
-  it.scopedLive("fails none of the small requests beside it", () =>
+  it.live("fails none of the small requests beside it", () =>
     Effect.gen(function* () {
       const { address } = yield* NodeServer.make()
       const values = Arr.makeBy(40, (at) => (at % 10 === 5 ? large : "small"))
@@ -85,7 +85,7 @@ describe.each([
   )
 })
 
-it.scopedLive("a request over the limit of a raft leader is not stored, although each reset starts a search", () =>
+it.live("a request over the limit of a raft leader is not stored, although each reset starts a search", () =>
   Effect.gen(function* () {
     const members = yield* NodeServer.cluster({ nodes: 3, dialect: "raft" })
     const client = Layer.provideMerge(clientOf(members.map(({ address }) => address)), recorder().layer)
@@ -100,14 +100,14 @@ describe("a request over 4 MiB to another server", () => {
       Layer.provideMerge(clientOf(nodes), recorder().layer)
     )
 
-  it.scopedLive("is not stored if the server answers with status 400, as the Go servers may", () =>
+  it.live("is not stored if the server answers with status 400, as the Go servers may", () =>
     Effect.gen(function* () {
       const node = yield* lenient((response) => !!response.writeHead(400).end("Error when parsing request"))
       expect((yield* put(node))[0]).toEqual(Result.succeed("NOT_STORED"))
     })
   )
 
-  it.scopedLive("is stored if only one connection breaks", () =>
+  it.live("is stored if only one connection breaks", () =>
     Effect.gen(function* () {
       let count = 0
       const node = yield* lenient((response) => ++count === 1 && !!cutOff(response))
@@ -115,7 +115,7 @@ describe("a request over 4 MiB to another server", () => {
     })
   )
 
-  it.scopedLive("counts against no node if it is cut off after its caller has left", () =>
+  it.live("counts against no node if it is cut off after its caller has left", () =>
     Effect.gen(function* () {
       const held: Array<Http.ServerResponse> = []
       let probes = 0
@@ -135,7 +135,7 @@ describe("a request over 4 MiB to another server", () => {
   )
 
   for (const last of [1, 2]) {
-    it.scopedLive(`finds the server dead if that ends during attempt ${last}`, () =>
+    it.live(`finds the server dead if that ends during attempt ${last}`, () =>
       Effect.gen(function* () {
         let count = 0
         const node = yield* lenient((response, server) => {
@@ -150,7 +150,7 @@ describe("a request over 4 MiB to another server", () => {
   }
 })
 
-it.scopedLive("the warnings of a value over the default maxRequestBytes name the nodes' limit", () =>
+it.live("the warnings of a value over the default maxRequestBytes name the nodes' limit", () =>
   Effect.gen(function* () {
     const { address } = yield* NodeServer.make()
     const log = recorder()

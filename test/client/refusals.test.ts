@@ -1,8 +1,8 @@
 /** A reply that refuses one request, from a node or from a proxy in front of it, proves that the node lives. */
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import { FetchHttpClient, HttpClient } from "effect/http"
-import { Array as Arr, Cause, Effect, Result, Layer, Option, Schedule } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { Array as Arr, Cause, Effect, Layer, Option, Result, Schedule } from "effect"
+import { FetchHttpClient, HttpClient } from "effect/http"
 import {
   Client,
   type ClientOptions,
@@ -16,10 +16,10 @@ import {
   SocketTransport,
   Transport
 } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { recorder } from "../support/recorder.js"
-import { client, failureOf, isLive, reasonsOf, revivals, scene, topologyWhere } from "../support/scene.js"
+import { topologyNow } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { recorder } from "../support/recorder.ts"
+import { client, failureOf, isLive, reasonsOf, revivals, scene, topologyWhere } from "../support/scene.ts"
 
 /** A client whose errors for other statuses than 2xx are errors of its own, as its users may have set it up. */
 const strict = Layer.effect(HttpClient.HttpClient, Effect.map(HttpClient.HttpClient, HttpClient.filterStatusOk))
@@ -56,7 +56,7 @@ const behindProxy: HostileServer.Behaviour = (exchange) =>
     : HostileServer.hostilities["answers as it should"](exchange)
 
 describe.concurrent.each(Object.entries(transports))("over %s", (_, transport) => {
-  it.scopedLive("a put that is too large for the server is NOT_STORED, with a warning, and the node lives", () =>
+  it.live("a put that is too large for the server is NOT_STORED, with a warning, and the node lives", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       yield* node.behave(behindProxy)
@@ -85,7 +85,7 @@ describe.concurrent.each(Object.entries(transports))("over %s", (_, transport) =
     })
   )
 
-  it.scopedLive("with a wrong token every command says so, on its own node, and no node dies", () =>
+  it.live("with a wrong token every command says so, on its own node, and no node dies", () =>
     Effect.gen(function* () {
       const nodes = [yield* HostileServer.make(), yield* HostileServer.make()]
       for (const node of nodes) yield* node.behave(refusal("401 Unauthorized"), "badly")
@@ -107,7 +107,7 @@ describe.concurrent.each(Object.entries(transports))("over %s", (_, transport) =
 })
 
 describe.concurrent("a refused request", () => {
-  it.scopedLive("is sent once, and again only where the refusal may pass", () =>
+  it.live("is sent once, and again only where the refusal may pass", () =>
     Effect.gen(function* () {
       const { context, hostile, keys, sound } = yield* scene({ retry: Schedule.recurs(2) })
       for (const [status, times] of [
@@ -133,7 +133,7 @@ describe.concurrent("a refused request", () => {
     })
   )
 
-  it.scopedLive("clears no suspect failures, and adds none", () =>
+  it.live("clears no suspect failures, and adds none", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene()
       yield* Effect.gen(function* () {
@@ -150,7 +150,7 @@ describe.concurrent("a refused request", () => {
     })
   )
 
-  it.scopedLive("keeps a suspect node live: a 429 in reply to its ping counts as an answer", () =>
+  it.live("keeps a suspect node live: a 429 in reply to its ping counts as an answer", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene()
       yield* hostile.behave(
@@ -167,7 +167,7 @@ describe.concurrent("a refused request", () => {
     })
   )
 
-  it.scopedLive("revives a dead node, and the next command says what is wrong", () =>
+  it.live("revives a dead node, and the next command says what is wrong", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene(revivals)
       yield* Effect.gen(function* () {
@@ -182,7 +182,7 @@ describe.concurrent("a refused request", () => {
     })
   )
 
-  it.scopedLive("is whole even if the connection breaks before its body does, or after its head", () =>
+  it.live("is whole even if the connection breaks before its body does, or after its head", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const head = "HTTP/1.1 431 Request Header Fields Too Large\r\n"
@@ -212,7 +212,7 @@ describe.concurrent("a deeply nested value", () => {
   }
 
   for (const dialect of ["v1", "v2", "raft"] as const) {
-    it.scopedLive(`is stored, or refused for what it is, and harms no node (${dialect})`, () =>
+    it.live(`is stored, or refused for what it is, and harms no node (${dialect})`, () =>
       Effect.gen(function* () {
         const { address } = yield* NodeServer.make({ dialect })
         yield* Effect.gen(function* () {
@@ -251,7 +251,7 @@ const proxied = (status: (command: string) => number | undefined) =>
 
 describe.concurrent("raft members that refuse to be asked for their leader", () => {
   for (const readFrom of ["leader", "leaderPreferred"] as const) {
-    it.scopedLive(`a command says so instead of waiting for a leader (${readFrom})`, () =>
+    it.live(`a command says so instead of waiting for a leader (${readFrom})`, () =>
       Effect.gen(function* () {
         const servers = yield* NodeServer.cluster({ nodes: 3, dialect: "raft" })
         let status: number | undefined

@@ -2,11 +2,11 @@
 import { describe, expect, it, vi } from "@effect/vitest"
 import { Effect, Logger, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import type { Fault } from "../../src/core/model/GhostDBError.js"
-import * as EventLoop from "../../src/core/runtime/EventLoop.js"
-import { clientOf } from "../support/clients.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import { inTime, takesTurn } from "../support/inTime.js"
+import type { Fault } from "../../src/core/model/GhostDBError.ts"
+import * as EventLoop from "../../src/core/runtime/EventLoop.ts"
+import { clientOf } from "../support/clients.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import { inTime, takesTurn } from "../support/inTime.ts"
 
 const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
 
@@ -37,10 +37,7 @@ for (const [trouble, outcome, calls] of troubles) {
           yield* inTime(Effect.result(call))
           // The clock stands still from here on, so a call can only end by being refused.
           for (let again = 0; again < 3; again++) expect((yield* takesTurn(Effect.result(call))).hadTurn).toBe(true)
-        }).pipe(
-          Effect.provide(clientOf([{ address: "node:7991" }], {}, transport)),
-          Effect.provide(Logger.layer([]))
-        )
+        }).pipe(Effect.provide(clientOf([{ address: "node:7991" }], {}, transport)), Effect.provide(Logger.layer([])))
       })
     }
   })

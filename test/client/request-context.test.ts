@@ -6,11 +6,9 @@ import { AsyncLocalStorage } from "node:async_hooks"
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import * as TestClock from "../support/TestClock.js"
-import * as Requests from "../support/Requests.js"
-import { FetchHttpClient } from "effect/http"
-import { Deferred, Effect, Exit, Fiber, Layer, ManagedRuntime, Request, Schema, Scope, Stream } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Deferred, Effect, Exit, Fiber, Layer, ManagedRuntime, Request, Schema, Scope, Stream } from "effect"
+import { FetchHttpClient } from "effect/http"
 import {
   FetchTransport,
   GhostDB,
@@ -23,9 +21,11 @@ import {
   TestCluster,
   type Transport
 } from "effect-ghostdb"
-import { all, settle } from "../support/cache.js"
-import { clientOf, embeddedLayer } from "../support/clients.js"
-import { overTls, pem } from "../support/tls.js"
+import { all, settle } from "../support/cache.ts"
+import { clientOf, embeddedLayer } from "../support/clients.ts"
+import * as Requests from "../support/Requests.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { overTls, pem } from "../support/tls.ts"
 
 const users = new AsyncLocalStorage<string>()
 const user = Effect.sync(() => users.getStore())
@@ -83,7 +83,7 @@ const clients: Readonly<Record<string, Layer.Layer<GhostDB>>> = {
 }
 
 describe.each(Object.entries(clients))("over %s, a request goes on as its own user", (_, layer) => {
-  it.scoped("after every command", () =>
+  it.effect("after every command", () =>
     Effect.gen(function* () {
       const runtime = ManagedRuntime.make(layer)
       yield* Effect.promise(() => users.run("the first", () => runtime.runPromise(Effect.void)))
@@ -231,7 +231,7 @@ const collected = (objects: ReadonlyArray<WeakRef<object>>) =>
 
 describe("a client keeps nothing of a request", () => {
   // The connections of `fetch` are the runtime's.
-  it.scoped("over sockets and in memory, though the first one builds its layer", () =>
+  it.effect("over sockets and in memory, though the first one builds its layer", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 2, host: "127.0.0.1", tls })
       const client = clientOf(servers, overTls)

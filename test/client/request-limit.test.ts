@@ -1,10 +1,11 @@
 /** A message about a value that is too large names the option by which its client's user can raise the limit. */
-import { KeyValueStore } from "effect/persistence"
-import { Effect, Layer, Schema } from "effect"
+
 import { describe, expect, it } from "@effect/vitest"
+import { Effect, Layer, Schema } from "effect"
+import { KeyValueStore } from "effect/persistence"
 import { GhostDB, GhostDBMemory, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as GhostKeyValueStore from "effect-ghostdb/KeyValueStore"
-import { recorder } from "../support/recorder.js"
+import { recorder } from "../support/recorder.ts"
 
 const texts = GhostDB.store("text", Schema.String, { ttl: "1 hour" })
 

@@ -1,10 +1,10 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Result, Layer, Option } from "effect"
+import { Effect, Layer, Option, Result } from "effect"
 import { GhostDB, type GhostDBOptions, NoMoreServers } from "effect-ghostdb"
-import * as HostileServer from "../support/HostileServer.js"
-import { inTime } from "../support/inTime.js"
-import { client, type Node, reasonsOf } from "../support/scene.js"
-import { until } from "../support/until.js"
+import * as HostileServer from "../support/HostileServer.ts"
+import { inTime } from "../support/inTime.ts"
+import { client, type Node, reasonsOf } from "../support/scene.ts"
+import { until } from "../support/until.ts"
 
 describe.concurrent("requireLive", () => {
   const nodes = Effect.all([HostileServer.make(), HostileServer.make()])
@@ -17,7 +17,7 @@ describe.concurrent("requireLive", () => {
       inTime
     )
 
-  it.scoped("fails with a failure for each node when none answers", () =>
+  it.effect("fails with a failure for each node when none answers", () =>
     Effect.gen(function* () {
       const [silent, refusing] = yield* nodes
       yield* silent.behave("accepts and never answers", "badly")
@@ -32,7 +32,7 @@ describe.concurrent("requireLive", () => {
     })
   )
 
-  it.scoped("fails even for a client that fails open", () =>
+  it.effect("fails even for a client that fails open", () =>
     Effect.gen(function* () {
       const [refusing] = yield* nodes
       yield* refusing.stop
@@ -43,7 +43,7 @@ describe.concurrent("requireLive", () => {
     })
   )
 
-  it.scoped("fails when no member of a raft cluster answers, and waits for no leader", () =>
+  it.effect("fails when no member of a raft cluster answers, and waits for no leader", () =>
     Effect.gen(function* () {
       const members = yield* nodes
       yield* Effect.forEach(members, ({ behave }) => behave("accepts and never answers", "badly"))
@@ -56,7 +56,7 @@ describe.concurrent("requireLive", () => {
     })
   )
 
-  it.scoped("succeeds when one node answers", () =>
+  it.effect("succeeds when one node answers", () =>
     Effect.gen(function* () {
       const [sound, refusing] = yield* nodes
       yield* refusing.stop
@@ -64,7 +64,7 @@ describe.concurrent("requireLive", () => {
     })
   )
 
-  it.scoped("is off by default: building connects to no node", () =>
+  it.effect("is off by default: building connects to no node", () =>
     Effect.gen(function* () {
       const [sound, refusing] = yield* nodes
       yield* refusing.stop

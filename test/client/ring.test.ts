@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
 import { Context, Effect, Layer, Option } from "effect"
 import { GhostDB, GhostDBTest, NearCache, Ring, TestCluster } from "effect-ghostdb"
-import { heal, pass, test } from "../support/logged.js"
+import { heal, pass, test } from "../support/logged.ts"
 
 const nodeOf = (key: string) => Effect.map(GhostDB.ring, (ring) => Option.getOrThrow(ring.pipe(Ring.lookup(key))))
 const nodes = Effect.map(GhostDB.ring, Ring.nodes)

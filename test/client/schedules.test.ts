@@ -1,11 +1,11 @@
 /** The options `retry` and `revive` with schedules that never end. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Clock, Effect, Result, Fiber, Layer, Option, Schedule } from "effect"
+import { Clock, Effect, Fiber, Layer, Option, Result, Schedule } from "effect"
 import { Client, type FailureReason, GhostDB, type GhostDBOptions, Ring, type Transport } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import { recorder } from "../support/recorder.js"
+import { topologyNow } from "../support/clients.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 type Outcome = ReturnType<Transport.Connections["post"]>
 

@@ -1,21 +1,21 @@
 import { inspect } from "node:util"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import { HttpClient } from "effect/http"
-import { Effect, Inspectable, Layer, Redacted } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { Effect, Inspectable, Layer, Redacted } from "effect"
+import { HttpClient } from "effect/http"
 import { Client, type ClientOptions, GhostDB, HttpClientTransport } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { inTime } from "../support/inTime.js"
-import { patient } from "../support/patient.js"
-import { recorder } from "../support/recorder.js"
-import { client } from "../support/scene.js"
-import * as Tracers from "../support/Tracers.js"
+import { topologyNow } from "../support/clients.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { inTime } from "../support/inTime.ts"
+import { patient } from "../support/patient.ts"
+import { recorder } from "../support/recorder.ts"
+import { client } from "../support/scene.ts"
+import * as Tracers from "../support/Tracers.ts"
 
 describe.concurrent("secrets", () => {
   const secret = "s3cr3t-t0k3n"
 
-  it.scoped("headers reach the node, but no log, error or span", () =>
+  it.effect("headers reach the node, but no log, error or span", () =>
     Effect.gen(function* () {
       const log = recorder()
       const { spans, tracer } = Tracers.keeping(yield* Effect.tracer)
@@ -70,7 +70,7 @@ describe.concurrent("secrets", () => {
     })
   )
 
-  it.scopedLive("headers sent by an HttpClient are in no span, error or log either, even if its middleware logs", () =>
+  it.live("headers sent by an HttpClient are in no span, error or log either, even if its middleware logs", () =>
     Effect.gen(function* () {
       const log = recorder()
       const { spans, tracer } = Tracers.keeping(yield* Effect.tracer)

@@ -1,11 +1,12 @@
 /** The contract of the service in the other dialects, and over sockets. */
-import { FetchHttpClient } from "effect/http"
+
 import { Layer } from "effect"
+import { FetchHttpClient } from "effect/http"
 import { Dialect, HttpClientTransport, TestCluster } from "effect-ghostdb"
-import { embeddedLayer } from "../support/clients.js"
-import { standaloneLayer } from "../support/standalone.js"
-import { overTls, serverTls } from "../support/tls.js"
-import { contract } from "./service.contract.js"
+import { embeddedLayer } from "../support/clients.ts"
+import { standaloneLayer } from "../support/standalone.ts"
+import { overTls, serverTls } from "../support/tls.ts"
+import { contract } from "./service.contract.ts"
 
 for (const dialect of Dialect.literals) {
   if (dialect !== "v2")

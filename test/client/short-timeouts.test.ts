@@ -2,10 +2,10 @@
  * From the start of a trouble until the client has noticed it, every call here has an `Effect.timeout` that is shorter
  * than the client's own time limits. No reply has to arrive within that timeout, which a busy machine might not manage.
  */
-import * as TestClock from "../support/TestClock.js"
-import { FetchHttpClient } from "effect/http"
-import { Effect, Exit, Fiber, Layer, Option, Schedule, Schema, Scope } from "effect"
+
 import { describe, expect, it } from "@effect/vitest"
+import { Effect, Exit, Fiber, Layer, Option, Schedule, Schema, Scope } from "effect"
+import { FetchHttpClient } from "effect/http"
 import {
   FetchTransport,
   GhostDB,
@@ -18,13 +18,14 @@ import {
   Transport
 } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { isInstalled } from "../redis/programs.js"
-import * as Servers from "../redis/servers.js"
-import { clientOf, topologyNow } from "../support/clients.js"
-import * as Link from "../support/Link.js"
-import { patient } from "../support/patient.js"
-import { recorder } from "../support/recorder.js"
-import { poll } from "../support/until.js"
+import { isInstalled } from "../redis/programs.ts"
+import * as Servers from "../redis/servers.ts"
+import { clientOf, topologyNow } from "../support/clients.ts"
+import * as Link from "../support/Link.ts"
+import { patient } from "../support/patient.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { poll } from "../support/until.ts"
 
 const timeout = 100
 const brisk = { attemptTimeout: "400 millis", deadline: "2 seconds" } as const
@@ -106,7 +107,7 @@ for (const [name, start] of Object.entries(backEnds)) {
     options: Options,
     body: (scene: Effect.Success<ReturnType<typeof redis>>) => ReturnType<Call>
   ) =>
-    it.scopedLive(title, () =>
+    it.live(title, () =>
       Effect.flatMap(start(options), (scene) => Effect.provide(body(scene), scene.layer)).pipe(
         Effect.provide(recorder().layer)
       )
@@ -165,7 +166,7 @@ for (const [name, start] of Object.entries(backEnds)) {
   })
 }
 
-it.scopedLive.skipIf(!isInstalled)("writes fail at once when Redis has refused them for attemptTimeout", () =>
+it.live.skipIf(!isInstalled)("writes fail at once when Redis has refused them for attemptTimeout", () =>
   Effect.gen(function* () {
     const server = yield* Servers.start(yield* Servers.freePort, "--min-replicas-to-write", "1")
     const db = yield* Redis.make({ url: Servers.urlOf(server), attemptTimeout: "1 second" })
@@ -178,12 +179,14 @@ it.scopedLive.skipIf(!isInstalled)("writes fail at once when Redis has refused t
 )
 
 for (const between of ["a pause", "writes"])
-  it.scoped.skipIf(!isInstalled)(`brief refusals of Redis with ${between} between them do not add up`, () =>
+  it.effect.skipIf(!isInstalled)(`brief refusals of Redis with ${between} between them do not add up`, () =>
     Effect.gen(function* () {
       const server = yield* Servers.start(yield* Servers.freePort, "--min-replicas-to-write", "1")
       const db = yield* Redis.make({ url: Servers.urlOf(server), ...patient, attemptTimeout: "1 second" })
       /** Starts a put, and waits for its refusal, which comes before the answer to a later command. */
-      const refusedPut = Effect.tap(Effect.forkChild(db.put("key", 1)), () => Effect.repeat(db.get("key"), { times: 1 }))
+      const refusedPut = Effect.tap(Effect.forkChild(db.put("key", 1)), () =>
+        Effect.repeat(db.get("key"), { times: 1 })
+      )
       const abandonPut = Effect.andThen(
         Effect.flatMap(refusedPut, (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))),
         TestClock.adjust(20)

@@ -1,14 +1,14 @@
-import { RateLimiter, KeyValueStore } from "effect/persistence"
-import { Effect, Layer, Option, Schema } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Effect, Layer, Option, Schema } from "effect"
+import { KeyValueStore, RateLimiter } from "effect/persistence"
 import { GhostDB, GhostDBMemory, GhostDBOff, Invalidations, NearCache } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
-import { all, counter } from "../support/cache.js"
-import { defectOf } from "../support/exits.js"
-import { recorder } from "../support/recorder.js"
-import { poll } from "../support/until.js"
-import { ofTenant } from "../support/wrappers.js"
+import { all, counter } from "../support/cache.ts"
+import { defectOf } from "../support/exits.ts"
+import { recorder } from "../support/recorder.ts"
+import { poll } from "../support/until.ts"
+import { ofTenant } from "../support/wrappers.ts"
 
 const texts = GhostDB.store("text", Schema.String, { ttl: "1 hour" })
 const text = (key: string, row: string) => texts.getOrElse(key, Effect.as(GhostDB.dependsOn(["tag"]), row))

@@ -1,6 +1,6 @@
 /** Type-checks the code in the documentation; `npm run check:docs`. */
-import { compile } from "../support/compiler.js"
-import { snippets } from "./snippets.js"
+import { compile } from "../support/compiler.ts"
+import { snippets } from "./snippets.ts"
 
 const all = [...snippets.readme(), ...snippets.suites(), ...snippets.comments()]
 const modules = new Map(all.map(({ code }, at) => [`${at}.ts`, code]))

@@ -2,8 +2,8 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
-import { laboratories } from "../lab/laboratories.js"
-import { root } from "./snippets.js"
+import { laboratories } from "../lab/laboratories.ts"
+import { root } from "./snippets.ts"
 
 const text = (file: string) => readFileSync(join(root, file), "utf8")
 

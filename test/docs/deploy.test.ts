@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { NodesFile, Ring } from "effect-ghostdb"
-import { advisedReplicas } from "../../src/core/model/NodeList.js"
+import { advisedReplicas } from "../../src/core/model/NodeList.ts"
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")
 

@@ -1,13 +1,13 @@
 /** The example of a caching `HttpClient` stays within the limits of an API. */
 import { readFileSync } from "node:fs"
-import { FetchHttpClient, HttpClient } from "effect/http"
-import { Effect, Fiber, Layer } from "effect"
 import { expect } from "@effect/vitest"
+import { Effect, Fiber, Layer } from "effect"
+import { FetchHttpClient, HttpClient } from "effect/http"
 import type { GhostDB } from "effect-ghostdb"
-import { start } from "../cache/tables/scenes.js"
-import { all, settle } from "../support/cache.js"
-import { pass, test } from "../support/logged.js"
-import { write } from "./snippets.js"
+import { start } from "../cache/tables/scenes.ts"
+import { all, settle } from "../support/cache.ts"
+import { pass, test } from "../support/logged.ts"
+import { write } from "./snippets.ts"
 
 const source = "examples/http-client.ts"
 const [client] = readFileSync(source, "utf8").split("// The rest tries")

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
-import { published, root, snippets } from "./snippets.js"
+import { published, root, snippets } from "./snippets.ts"
 
 const examples = readdirSync(join(root, "examples"), { recursive: true, encoding: "utf8" })
   .filter((file) => file.endsWith(".ts"))

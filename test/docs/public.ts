@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs"
 import { dirname, join, relative } from "node:path"
 import ts from "typescript"
-import { root } from "./snippets.js"
+import { root } from "./snippets.ts"
 
 export interface PublicDeclaration {
   /** The path below the project's folder. */

@@ -6,9 +6,9 @@ import { isDeepStrictEqual } from "node:util"
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { NodeServer } from "effect-ghostdb"
-import { program } from "../support/program.js"
-import { needsDatabase, promisedBy } from "./programs.js"
-import { snippets } from "./snippets.js"
+import { program } from "../support/program.ts"
+import { needsDatabase, promisedBy } from "./programs.ts"
+import { snippets } from "./snippets.ts"
 
 const temporaryFolder = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "ghostdb-readme-"))),

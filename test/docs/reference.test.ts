@@ -4,10 +4,10 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { type DataCommands, GhostDB, GhostDBConfig, type GhostDBService } from "effect-ghostdb"
 import * as functions from "effect-ghostdb/GhostDB"
-import { commands as definitions } from "../../src/cli/commands/definitions.js"
-import { runHere } from "../cli/support.js"
-import { membersOf, publicDeclarations } from "./public.js"
-import { root } from "./snippets.js"
+import { commands as definitions } from "../../src/cli/commands/definitions.ts"
+import { runHere } from "../cli/support.ts"
+import { membersOf, publicDeclarations } from "./public.ts"
+import { root } from "./snippets.ts"
 
 /** The headings under which the reference lists exports. */
 const categories = [

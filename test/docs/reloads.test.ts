@@ -4,7 +4,7 @@ import { join } from "node:path"
 import { Effect, Layer } from "effect"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { createViteServer, type Vite } from "vitest/node"
-import { programWith, root } from "./snippets.js"
+import { programWith, root } from "./snippets.ts"
 
 const recipe = programWith("examples/guide/recipes.md", "appRuntime")
   .code.replace(/^import .* "effect-ghostdb"$/m, "")

@@ -9,7 +9,7 @@ import type { AddressInfo } from "node:net"
 import { extname, join } from "node:path"
 import { inflateSync } from "node:zlib"
 import { chromium } from "playwright-core"
-import { root } from "./snippets.js"
+import { root } from "./snippets.ts"
 
 /** What users ask, and the address that must be among the first results. */
 const searches = {

@@ -4,7 +4,7 @@ import { createRequire } from "node:module"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { importingRoot } from "../../src/build/imports.js"
-import { lineOf, programsOf, suitesOf } from "./programs.js"
+import { lineOf, programsOf, suitesOf } from "./programs.ts"
 
 /** The project's folder. */
 export const root = fileURLToPath(new URL("../..", import.meta.url))

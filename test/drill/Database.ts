@@ -2,12 +2,12 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
-import { connect, queryAt } from "../support/plainSql.js"
-import { freePort } from "../support/ports.js"
-import * as Postgres from "../support/postgres.js"
-import { poll, until } from "../support/until.js"
-import { schema } from "./setUps.js"
-import { killAll } from "./system.js"
+import { connect, queryAt } from "../support/plainSql.ts"
+import { freePort } from "../support/ports.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll, until } from "../support/until.ts"
+import { schema } from "./setUps.ts"
+import { killAll } from "./system.ts"
 
 /** `onWarning` gets the warnings of the outbox's triggers. */
 export const start = (limits: Readonly<Record<string, string>>, onWarning: (line: string) => void) =>

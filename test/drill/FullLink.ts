@@ -1,7 +1,7 @@
 /** Proxies on loopback whose replies share one link, which loses nothing and can be limited in its rate. */
 import * as Net from "node:net"
 import { Effect } from "effect"
-import { listening } from "../support/listening.js"
+import { listening } from "../support/listening.ts"
 
 export const make = () => {
   let [bytesPerSecond, freeAt] = [Infinity, 0]

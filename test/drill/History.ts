@@ -3,8 +3,8 @@
  * times are taken here, so a read counts as later than a write only if it was sent after that write's answer.
  */
 import { Effect } from "effect"
-import type { Seen } from "../lab/fresh/judge.js"
-import type { Process } from "./Process.js"
+import type { Seen } from "../lab/fresh/judge.ts"
+import type { Process } from "./Process.ts"
 
 export interface Failure {
   readonly route: "read" | "write"

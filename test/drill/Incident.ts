@@ -1,11 +1,11 @@
 /** What a row of the drill consists of. */
 import type { Effect, Scope } from "effect"
-import type { Cache, Start } from "./caches.js"
-import type { Database } from "./Database.js"
-import type { History } from "./History.js"
-import type { Exception } from "./judge.js"
-import type { Process } from "./Process.js"
-import type { BackEnd } from "./setUps.js"
+import type { Cache, Start } from "./caches.ts"
+import type { Database } from "./Database.ts"
+import type { History } from "./History.ts"
+import type { Exception } from "./judge.ts"
+import type { Process } from "./Process.ts"
+import type { BackEnd } from "./setUps.ts"
 
 export type Step = Effect.Effect<unknown, unknown, Scope.Scope>
 

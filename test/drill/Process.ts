@@ -2,8 +2,8 @@
 import { fork } from "node:child_process"
 import { Effect, type Scope } from "effect"
 import { expect } from "vitest"
-import { poll } from "../support/until.js"
-import type { Answer, Request, Route } from "./service.js"
+import { poll } from "../support/until.ts"
+import type { Answer, Request, Route } from "./service.ts"
 
 /** The cap on each process's heap, in MiB. */
 export const heap = 128

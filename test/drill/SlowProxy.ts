@@ -2,7 +2,7 @@
 import * as Net from "node:net"
 import { setTimeout as sleep } from "node:timers/promises"
 import { Effect } from "effect"
-import { listening } from "../support/listening.js"
+import { listening } from "../support/listening.ts"
 
 export const before = (directUrl: string) =>
   Effect.gen(function* () {

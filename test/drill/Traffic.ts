@@ -4,9 +4,9 @@
  */
 import { Effect, Fiber } from "effect"
 import { expect } from "vitest"
-import { poll } from "../support/until.js"
-import type { History } from "./History.js"
-import type { Process } from "./Process.js"
+import { poll } from "../support/until.ts"
+import type { History } from "./History.ts"
+import type { Process } from "./Process.ts"
 
 const quietKeys = Array.from({ length: 48 }, (_, at) => at)
 

@@ -2,8 +2,8 @@
 import { renameSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect, type Scope } from "effect"
-import { threeNodes } from "../lab/fresh/nodeProcesses.js"
-import * as Servers from "../redis/servers.js"
+import { threeNodes } from "../lab/fresh/nodeProcesses.ts"
+import * as Servers from "../redis/servers.ts"
 
 /** Running servers, with the variables by which the service finds them. */
 export interface Cache {

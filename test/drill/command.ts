@@ -3,7 +3,7 @@ import { execFile } from "node:child_process"
 import { existsSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { promisify } from "node:util"
-import { root } from "../docs/snippets.js"
+import { root } from "../docs/snippets.ts"
 
 /** The edition for Effect 4 has no sources of the command, and lies in a folder of the project that has them. */
 const mainLine = existsSync(join(root, "src/cli/main.ts")) ? root : dirname(root)

@@ -1,5 +1,5 @@
 /** The cases of the drill that run for each change. */
-import { suite } from "./suite.js"
-import { forEachChange } from "./table.js"
+import { suite } from "./suite.ts"
+import { forEachChange } from "./table.ts"
 
 suite(forEachChange)

@@ -1,7 +1,7 @@
 /** The drill's judges excuse no more than they say. */
 import { expect, it } from "vitest"
-import type { Seen } from "../lab/fresh/judge.js"
-import { type Excuse, oldReads, wrongRows } from "./judge.js"
+import type { Seen } from "../lab/fresh/judge.ts"
+import { type Excuse, oldReads, wrongRows } from "./judge.ts"
 
 const seen = (by: string, version: number, at: number): Seen => [7, version, "a request", at, by]
 

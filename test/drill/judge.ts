@@ -1,6 +1,6 @@
 /** Judges the history of a drill. */
-import { describe, Judge, type Old } from "../lab/fresh/judge.js"
-import type { History } from "./History.js"
+import { describe, Judge, type Old } from "../lab/fresh/judge.ts"
+import type { History } from "./History.ts"
 
 /** The exceptions of the specification that a row may name. */
 export type Exception = "V16" | "V17" | "V18" | "V20" | "V25" | "V29"

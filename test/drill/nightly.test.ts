@@ -1,5 +1,5 @@
 /** The cases of the drill that only the stage `drill` runs. */
-import { suite } from "./suite.js"
-import { nightly } from "./table.js"
+import { suite } from "./suite.ts"
+import { nightly } from "./table.ts"
 
 suite(nightly)

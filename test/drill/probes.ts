@@ -1,6 +1,7 @@
 /** What the drill adds to a taught set-up: a declared table that nobody writes, and a count of the layer's queries. */
-import { SqlClient } from "effect/sql"
+
 import { Effect, Layer, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type pg from "pg"

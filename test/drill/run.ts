@@ -1,16 +1,16 @@
 /** Takes a set-up through an incident, and asserts what must hold. */
 import { Deferred, Effect, Scope } from "effect"
 import { expect } from "vitest"
-import { folder } from "../lab/fresh/processes.js"
-import type { Cache } from "./caches.js"
-import { commandIn } from "./command.js"
-import * as Database from "./Database.js"
-import { type Failure, History } from "./History.js"
-import type { Incident, Scene } from "./Incident.js"
-import { type Logged, oldReads, wrongRows } from "./judge.js"
-import * as Process from "./Process.js"
-import { type BackEnd, type SetUp, serviceIn } from "./setUps.js"
-import * as Traffic from "./Traffic.js"
+import { folder } from "../lab/fresh/processes.ts"
+import type { Cache } from "./caches.ts"
+import { commandIn } from "./command.ts"
+import * as Database from "./Database.ts"
+import { type Failure, History } from "./History.ts"
+import type { Incident, Scene } from "./Incident.ts"
+import { type Logged, oldReads, wrongRows } from "./judge.ts"
+import * as Process from "./Process.ts"
+import { type BackEnd, type SetUp, serviceIn } from "./setUps.ts"
+import * as Traffic from "./Traffic.ts"
 
 export interface Case {
   readonly incident: Incident

@@ -5,7 +5,7 @@
 import { inspect } from "node:util"
 import { Effect, type Layer, ManagedRuntime, Metric, Schema } from "effect"
 import { ClientMetrics, GhostDB, NearCache, Ring } from "effect-ghostdb"
-import { mostQueries, unwrittenHit } from "./probes.js"
+import { mostQueries, unwrittenHit } from "./probes.ts"
 
 interface Taught {
   readonly Live: Layer.Layer<GhostDB | NearCache, unknown>

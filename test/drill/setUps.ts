@@ -2,9 +2,9 @@
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { build } from "esbuild"
-import { root, snippets } from "../docs/snippets.js"
-import { bundling } from "../prebuilt.js"
-import { buildCommand } from "./command.js"
+import { root, snippets } from "../docs/snippets.ts"
+import { bundling } from "../prebuilt.ts"
+import { buildCommand } from "./command.ts"
 
 const onEffectSql = {
   page: "examples/guide/outbox-effect-sql.md",

@@ -5,12 +5,12 @@ import { join } from "node:path"
 import { monitorEventLoopDelay } from "node:perf_hooks"
 import { Cause, Effect, Exit } from "effect"
 import { beforeAll, describe, inject, it } from "vitest"
-import * as Redis from "../redis/programs.js"
-import * as Postgres from "../support/postgres.js"
-import { hasPrlimit } from "../support/tools.js"
-import { type Case, run } from "./run.js"
-import { buildInto } from "./setUps.js"
-import { nameOf } from "./table.js"
+import * as Redis from "../redis/programs.ts"
+import * as Postgres from "../support/postgres.ts"
+import { hasPrlimit } from "../support/tools.ts"
+import { type Case, run } from "./run.ts"
+import { buildInto } from "./setUps.ts"
+import { nameOf } from "./table.ts"
 
 /** The shortest timeout of the set-ups. A machine that stalls for so long adds an incident of its own. */
 const stallMillis = 500

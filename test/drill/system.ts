@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs"
 import { promisify } from "node:util"
 import { Effect, Fiber } from "effect"
 import { expect } from "vitest"
-import { until } from "../support/until.js"
+import { until } from "../support/until.ts"
 
 /** The letter of a process's state. One that is gone has `Z`, as it has until its parent has noticed its end. */
 const stateOf = (pid: number) => {

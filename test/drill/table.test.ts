@@ -1,8 +1,8 @@
 /** The guide's table of incidents says what the drill asserts. */
 import { readFileSync } from "node:fs"
 import { expect, it } from "vitest"
-import type { Exception } from "./judge.js"
-import { incidents } from "./table.js"
+import type { Exception } from "./judge.ts"
+import { incidents } from "./table.ts"
 
 /** Semicolons separate a cell's incidents, and "**Redis** restarts, or freezes" stands for two. */
 const namesIn = (cell: string) =>

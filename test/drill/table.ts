@@ -1,14 +1,14 @@
 /** The rows of the drill, and the cases that run for each change. */
-import type { Incident } from "./Incident.js"
-import * as Congestion from "./incidents/congestion.js"
-import * as Nodes from "./incidents/nodes.js"
-import * as Overload from "./incidents/overload.js"
-import * as Postgres from "./incidents/postgres.js"
-import * as Processes from "./incidents/processes.js"
-import * as Redis from "./incidents/redis.js"
-import * as Switchovers from "./incidents/switchovers.js"
-import type { Case } from "./run.js"
-import { backEnds, setUps } from "./setUps.js"
+import type { Incident } from "./Incident.ts"
+import * as Congestion from "./incidents/congestion.ts"
+import * as Nodes from "./incidents/nodes.ts"
+import * as Overload from "./incidents/overload.ts"
+import * as Postgres from "./incidents/postgres.ts"
+import * as Processes from "./incidents/processes.ts"
+import * as Redis from "./incidents/redis.ts"
+import * as Switchovers from "./incidents/switchovers.ts"
+import type { Case } from "./run.ts"
+import { backEnds, setUps } from "./setUps.ts"
 
 export const incidents: ReadonlyArray<Incident> = [
   ...Postgres.all,

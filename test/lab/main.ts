@@ -1,7 +1,7 @@
 /** Lists the laboratories, or runs one in this process: `npm run lab -- NAME [ARGUMENT...]`. */
 import process from "node:process"
 import { fileURLToPath } from "node:url"
-import { laboratories } from "./laboratories.js"
+import { laboratories } from "./laboratories.ts"
 
 const [name, ...args] = process.argv.slice(2)
 const chosen = laboratories.find((one) => one.name === name)

@@ -3,16 +3,16 @@
  * give each later service what the first has provided to it.
  */
 import { basename } from "node:path"
-import { FetchHttpClient } from "effect/http"
-import { Effect, Layer } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Effect, Layer } from "effect"
+import { FetchHttpClient } from "effect/http"
 import { type GhostDB, GhostDBLive, TestCluster } from "effect-ghostdb"
-import { publicDeclarations } from "../docs/public.js"
-import { patient } from "../support/patient.js"
-import { cachedName, results } from "../support/persistenceLayers.js"
-import { until } from "../support/until.js"
-import { rows, type Service } from "./rows.js"
-import { fetchAs, recordingNode } from "./senders.js"
+import { publicDeclarations } from "../docs/public.ts"
+import { patient } from "../support/patient.ts"
+import { cachedName, results } from "../support/persistenceLayers.ts"
+import { until } from "../support/until.ts"
+import { rows, type Service } from "./rows.ts"
+import { fetchAs, recordingNode } from "./senders.ts"
 
 /** The ways to build services one after the other, while the earlier ones stay open. */
 const programs = {
@@ -40,7 +40,7 @@ describe("each service keeps its own", () => {
   for (const [name, { lacksServer, services }] of Object.entries(rows)) {
     for (const [shape, program] of Object.entries(programs)) {
       for (const order of ["in order", "reversed"]) {
-        it.scopedLive.skipIf(lacksServer)(`${name}, ${shape}, ${order}`, () =>
+        it.live.skipIf(lacksServer)(`${name}, ${shape}, ${order}`, () =>
           Effect.flatMap(services, (all) => program(order === "reversed" ? [...all].reverse() : all)).pipe(
             Effect.scoped,
             Effect.provide(TestCluster.layer({ client: patient }))
@@ -57,7 +57,7 @@ describe("what a program provides on purpose applies", () => {
     RequestInit: Layer.succeed(FetchHttpClient.RequestInit, { headers: { sender: "own" } })
   }
   for (const [name, own] of Object.entries<Layer.Layer<never>>(given)) {
-    it.scopedLive(`GhostDBLive fetches and polls its URL with the program's ${name}`, () =>
+    it.live(`GhostDBLive fetches and polls its URL with the program's ${name}`, () =>
       Effect.gen(function* () {
         const { address, senders } = yield* recordingNode
         const live = GhostDBLive(`http://${address}/gdb.conf`, { pollInterval: "10 millis" })
@@ -71,7 +71,7 @@ describe("what a program provides on purpose applies", () => {
   }
 
   for (const [name, layer] of Object.entries(results.own)) {
-    it.scoped(`two of Persistence.${name} with one prefix share the program's one client and its entries`, () =>
+    it.effect(`two of Persistence.${name} with one prefix share the program's one client and its entries`, () =>
       Effect.gen(function* () {
         const seen: Array<string> = []
         const client = TestCluster.layer()

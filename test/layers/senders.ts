@@ -1,8 +1,8 @@
 /** Shows whose `fetch` or options a request was sent with, by its header `sender`. */
 import { Effect } from "effect"
 import { CacheNode } from "effect-ghostdb"
-import { requestListener } from "../../src/server/production/RequestListener.js"
-import { listen } from "../client/discovery/listen.js"
+import { requestListener } from "../../src/server/production/RequestListener.ts"
+import { listen } from "../client/discovery/listen.ts"
 
 /** A `fetch` that names a sender, as a service's own would add its token. */
 export const fetchAs =

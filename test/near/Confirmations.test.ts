@@ -1,14 +1,14 @@
 /** Which reads a confirmation serves, when replies are late, refused or lost. The test plays the channel. */
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import type { Confirm, Timed } from "../../src/core/backend/Channel.js"
-import * as Service from "../../src/core/backend/Service.js"
-import * as Fibers from "../../src/core/runtime/Fibers.js"
-import * as Confirmations from "../../src/near/Confirmations.js"
-import { start, within } from "../cache/tables/scenes.js"
-import { settle } from "../support/cache.js"
-import { recorder } from "../support/recorder.js"
-import { makeServer } from "./processes.js"
+import type { Confirm, Timed } from "../../src/core/backend/Channel.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import * as Fibers from "../../src/core/runtime/Fibers.ts"
+import * as Confirmations from "../../src/near/Confirmations.ts"
+import { start, within } from "../cache/tables/scenes.ts"
+import { settle } from "../support/cache.ts"
+import { recorder } from "../support/recorder.ts"
+import { makeServer } from "./processes.ts"
 
 const beforeFirstMessage = Effect.gen(function* () {
   const { db } = yield* (yield* makeServer()).connect()
@@ -32,7 +32,10 @@ const beforeFirstMessage = Effect.gen(function* () {
     rounds,
     step,
     /** Sends a round for which no read waits yet, and gives that wait. */
-    ahead: Effect.tap(Fibers.withCaller((caller) => Effect.succeed(Effect.suspend(confirmations.ahead(caller, undefined)!))), () => settle),
+    ahead: Effect.tap(
+      Fibers.withCaller((caller) => Effect.succeed(Effect.suspend(confirmations.ahead(caller, undefined)!))),
+      () => settle
+    ),
     answer: (at: number) => Effect.suspend(() => receive({ _tag: "Keys", keys: [], confirms: rounds[at]![0] })),
     refuse: (at: number, reason?: string) => step(() => rounds[at]![1](reason))
   }
@@ -40,7 +43,7 @@ const beforeFirstMessage = Effect.gen(function* () {
 
 const listening = Effect.tap(beforeFirstMessage, ({ receive }) => receive({ _tag: "Keys", keys: [] }))
 
-it.scoped("no read waits for a channel before its first message, or after its end", () =>
+it.effect("no read waits for a channel before its first message, or after its end", () =>
   Effect.gen(function* () {
     const { confirmations, read, reads, receive, rounds, step } = yield* beforeFirstMessage
     yield* Effect.all([read(), receive({ _tag: "Keys", keys: [] }), read()])
@@ -50,7 +53,7 @@ it.scoped("no read waits for a channel before its first message, or after its en
   })
 )
 
-it.scoped("no read waits for a round that the channel may have lost, and the next read gets a new one", () =>
+it.effect("no read waits for a round that the channel may have lost, and the next read gets a new one", () =>
   Effect.gen(function* () {
     const { ahead, answer, read, reads, receive } = yield* listening
     const wait = yield* ahead
@@ -61,7 +64,7 @@ it.scoped("no read waits for a round that the channel may have lost, and the nex
   })
 )
 
-it.scoped("a refusal ends only the reads of its round, and the next round leaves at once", () =>
+it.effect("a refusal ends only the reads of its round, and the next round leaves at once", () =>
   Effect.gen(function* () {
     const { answer, read, reads, refuse } = yield* listening
     yield* Effect.all([read(), read(), refuse(0)])
@@ -71,7 +74,7 @@ it.scoped("a refusal ends only the reads of its round, and the next round leaves
   })
 )
 
-it.scoped("a read waits for the round that it has sent ahead, and sends no second one", () =>
+it.effect("a read waits for the round that it has sent ahead, and sends no second one", () =>
   Effect.gen(function* () {
     const { ahead, answer, read, reads, rounds } = yield* listening
     yield* Effect.flatMap(ahead, read)
@@ -81,7 +84,7 @@ it.scoped("a read waits for the round that it has sent ahead, and sends no secon
   })
 )
 
-it.scoped("a late reply to an earlier round takes no confirmation back", () =>
+it.effect("a late reply to an earlier round takes no confirmation back", () =>
   Effect.gen(function* () {
     const { ahead, answer, read, reads } = yield* listening
     const [, wait] = yield* Effect.all([ahead, ahead, answer(1), answer(0)])
@@ -90,7 +93,7 @@ it.scoped("a late reply to an earlier round takes no confirmation back", () =>
   })
 )
 
-it.scoped("a read does not wait for a confirmation that has come just before its wait", () =>
+it.effect("a read does not wait for a confirmation that has come just before its wait", () =>
   Effect.gen(function* () {
     const { answer, confirmations, read, reads } = yield* listening
     const wait = yield* Fibers.withCaller((caller) => Effect.succeed(confirmations.ahead(caller, undefined)!()))
@@ -99,7 +102,7 @@ it.scoped("a read does not wait for a confirmation that has come just before its
   })
 )
 
-it.scoped("a patient read is not held behind a round that its reader has given up", () =>
+it.effect("a patient read is not held behind a round that its reader has given up", () =>
   Effect.gen(function* () {
     const { answer, confirmations, read, reads } = yield* listening
     const patient = Fibers.withCaller((caller) => confirmations.confirm(caller, 60_000))
@@ -108,7 +111,7 @@ it.scoped("a patient read is not held behind a round that its reader has given u
   }).pipe(Effect.provide(recorder().layer))
 )
 
-it.scoped("a confirmation that has come in time does not make the channel count as silent later", () =>
+it.effect("a confirmation that has come in time does not make the channel count as silent later", () =>
   Effect.gen(function* () {
     const { answer, read, reads } = yield* listening
     yield* Effect.all([read(), answer(0), within(600, Effect.void), read()])
@@ -116,7 +119,7 @@ it.scoped("a confirmation that has come in time does not make the channel count 
   })
 )
 
-it.scoped("the log blames no lost round on a reason that a confirmation has disproved", () => {
+it.effect("the log blames no lost round on a reason that a confirmation has disproved", () => {
   const { layer, lines } = recorder()
   return Effect.gen(function* () {
     const { ahead, answer, read, reads, receive, refuse } = yield* listening
@@ -125,7 +128,7 @@ it.scoped("the log blames no lost round on a reason that a confirmation has disp
   }).pipe(Effect.provide(layer))
 })
 
-it.scoped("no read waits for a silent channel again only because it has refused a probe", () =>
+it.effect("no read waits for a silent channel again only because it has refused a probe", () =>
   Effect.gen(function* () {
     const { read, reads, refuse } = yield* listening
     yield* Effect.all([read(), within(600, Effect.void), refuse(1), read()])
@@ -133,7 +136,7 @@ it.scoped("no read waits for a silent channel again only because it has refused 
   }).pipe(Effect.provide(recorder().layer))
 )
 
-it.scoped("a read stays behind the round that another read waits for, when an earlier one is answered", () =>
+it.effect("a read stays behind the round that another read waits for, when an earlier one is answered", () =>
   Effect.gen(function* () {
     const { ahead, answer, read, rounds } = yield* listening
     yield* Effect.all([ahead, read(), read(), answer(0)])
@@ -141,7 +144,7 @@ it.scoped("a read stays behind the round that another read waits for, when an ea
   })
 )
 
-it.scoped.each([
+it.effect.each([
   ["share a round once rounds are quick again", "answered", 1],
   ["share a round after a slow one that was refused", "refused", 1],
   ["do not wait for each other while rounds are slow, whatever else is answered", "overtaken", 2]

@@ -1,12 +1,12 @@
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Duration, Effect, Fiber, Layer, Metric, Option, Schema } from "effect"
 import { ClientMetrics, GhostDB, KeyError, NearCache, type NearCacheOptions, TestCluster } from "effect-ghostdb"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import { observedOnRedis } from "../redis/observed.js"
-import { settle } from "../support/cache.js"
-import { inMemory, Nodes, observedOverHttp } from "../support/clusters.js"
-import { defectOf } from "../support/exits.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import { observedOnRedis } from "../redis/observed.ts"
+import { settle } from "../support/cache.ts"
+import { inMemory, Nodes, observedOverHttp } from "../support/clusters.ts"
+import { defectOf } from "../support/exits.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 /** A near cache in front of the cluster. The cluster stays available as `GhostDB`. */
 const near = (options: Partial<NearCacheOptions> = {}) =>
@@ -34,18 +34,22 @@ describe("NearCache: races", () => {
     const context = yield* Layer.build(NearCache.layer({ capacity: 10, ttl: 60 }))
     const through = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(effect, context)
     const slowly = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-      cluster
-        .inject(cluster.nodes[0]!, { latency: "100 millis" })
-        .pipe(Effect.andThen(effect), Effect.tap(() => cluster.heal()), Effect.tap(() => TestClock.adjust("100 millis")))
+      cluster.inject(cluster.nodes[0]!, { latency: "100 millis" }).pipe(
+        Effect.andThen(effect),
+        Effect.tap(() => cluster.heal()),
+        Effect.tap(() => TestClock.adjust("100 millis"))
+      )
     return { db: yield* GhostDB, through, slowly, read: through(GhostDB.get("race")) }
   })
 
-  it.scoped("the results of concurrent gets are held, even if one of them is interrupted", () =>
+  it.effect("the results of concurrent gets are held, even if one of them is interrupted", () =>
     Effect.gen(function* () {
       const { db, read, slowly, through } = yield* withLatency
       yield* db.put("race", 1)
       const get = Effect.tap(Effect.forkChild(read), () => settle)
-      const fibers = yield* slowly(Effect.tap(Effect.all([get, get, get]), ([first]) => Effect.andThen(Fiber.interrupt(first), Fiber.await(first))))
+      const fibers = yield* slowly(
+        Effect.tap(Effect.all([get, get, get]), ([first]) => Effect.andThen(Fiber.interrupt(first), Fiber.await(first)))
+      )
       expect(yield* Fiber.join(fibers[1])).toEqual(Option.some(1))
       yield* db.put("race", 2)
       expect(yield* read).toEqual(Option.some(1))
@@ -54,7 +58,7 @@ describe("NearCache: races", () => {
     }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
   )
 
-  it.scoped("an interrupted write drops the value, and the key is held again after twice the deadline", () =>
+  it.effect("an interrupted write drops the value, and the key is held again after twice the deadline", () =>
     Effect.gen(function* () {
       const { db, read, slowly, through } = yield* withLatency
       yield* db.put("race", 1)
@@ -79,7 +83,7 @@ for (const [name, layer, isSkipped] of [
 ] as const) {
   describe.skipIf(isSkipped)(`NearCache: ${name}`, () => {
     withLayer(layer)((it) => {
-      it.scoped("serves a value that was read from memory, until its TTL ends", () =>
+      it.effect("serves a value that was read from memory, until its TTL ends", () =>
         Effect.gen(function* () {
           const nodes = yield* Nodes
           const { direct, near: through, stats } = yield* near({ ttl: Duration.millis(1500) })
@@ -103,7 +107,7 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.scoped("this process's own writes are seen at once", () =>
+      it.effect("this process's own writes are seen at once", () =>
         Effect.gen(function* () {
           const { direct, near: through } = yield* near()
           const get = through(GhostDB.get("own"))
@@ -124,7 +128,7 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.scoped("holds neither misses nor failures", () =>
+      it.effect("holds neither misses nor failures", () =>
         Effect.gen(function* () {
           const { direct, near: through, stats } = yield* near()
           expect(yield* through(GhostDB.get("absent"))).toEqual(Option.none())
@@ -137,7 +141,7 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.scoped("holds at most its capacity, and drops the least recently used", () =>
+      it.effect("holds at most its capacity, and drops the least recently used", () =>
         Effect.gen(function* () {
           const { direct, near: through, stats } = yield* near({ capacity: 3 })
           const get = (key: string) => through(GhostDB.get(`lru:${key}`))
@@ -152,7 +156,7 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.scoped("`clear` drops what this process holds, and nothing else", () =>
+      it.effect("`clear` drops what this process holds, and nothing else", () =>
         Effect.gen(function* () {
           const { clear, direct, near: through, stats } = yield* near()
           yield* direct.put("cleared", 1)
@@ -164,7 +168,7 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.scoped("values are shared, and therefore deeply frozen", () =>
+      it.effect("values are shared, and therefore deeply frozen", () =>
         Effect.gen(function* () {
           const { direct, near: through } = yield* near()
           yield* direct.put("frozen", { a: [{ b: 1 }] })
@@ -177,7 +181,7 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.scoped("the other commands are the cluster's own", () =>
+      it.effect("the other commands are the cluster's own", () =>
         Effect.gen(function* () {
           const { direct, near: through } = yield* near()
           expect(yield* through(GhostDB.ping)).toEqual(yield* direct.ping)
@@ -189,7 +193,7 @@ for (const [name, layer, isSkipped] of [
         })
       )
 
-      it.scoped("stores use it, and locks bypass it", () =>
+      it.effect("stores use it, and locks bypass it", () =>
         Effect.gen(function* () {
           const { direct, near: through, stats } = yield* near()
           const numbers = GhostDB.forSchema(Schema.Number, { prefix: "near:", ttl: 1, expiry: "exact" })

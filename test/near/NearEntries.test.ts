@@ -1,7 +1,7 @@
 /** The records of a near cache, when a key has changed since a caller last looked. */
 import { expect, it } from "@effect/vitest"
-import { Hit, Miss } from "../../src/core/model/Answer.js"
-import * as NearEntries from "../../src/near/NearEntries.js"
+import { Hit, Miss } from "../../src/core/model/Answer.ts"
+import * as NearEntries from "../../src/near/NearEntries.ts"
 
 const setUp = () => {
   const time = { now: 0 }

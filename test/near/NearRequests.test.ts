@@ -1,13 +1,13 @@
 /** Concurrent gets through a near cache. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Exit, Fiber, Layer, Option, Schema, Scope, Latch } from "effect"
+import { Effect, Exit, Fiber, Latch, Layer, Option, Schema, Scope } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
-import * as Service from "../../src/core/backend/Service.js"
-import { Hit } from "../../src/core/model/Answer.js"
-import { NearRequests } from "../../src/near/NearRequests.js"
-import { start } from "../cache/tables/scenes.js"
-import { settle } from "../support/cache.js"
+import * as Service from "../../src/core/backend/Service.ts"
+import { Hit } from "../../src/core/model/Answer.ts"
+import { NearRequests } from "../../src/near/NearRequests.ts"
+import { start } from "../cache/tables/scenes.ts"
+import { settle } from "../support/cache.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)
 const putAll = (value: string) => GhostDB.putMany(keys.map((key) => [key, value] as const))
@@ -38,7 +38,7 @@ const keyOfEach = Effect.gen(function* () {
 })
 
 describe("concurrent gets through a near cache", () => {
-  it.scoped(
+  it.effect(
     "one that joins a getMany is answered with its own key, and slower keys do not prolong how long it is held",
     () =>
       Effect.gen(function* () {
@@ -69,7 +69,7 @@ describe("concurrent gets through a near cache", () => {
   )
 
   for (const name of ["get", "getMany"] as const) {
-    it.scoped(`a get that joins an abandoned ${name} ends by its own deadline`, () =>
+    it.effect(`a get that joins an abandoned ${name} ends by its own deadline`, () =>
       Effect.gen(function* () {
         const cluster = yield* TestCluster
         yield* putAll("value")
@@ -93,7 +93,7 @@ describe("concurrent gets through a near cache", () => {
     )
   }
 
-  it.scoped("a shared request is interrupted only when its last caller is", () =>
+  it.effect("a shared request is interrupted only when its last caller is", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
       yield* db.put("key", 1)
@@ -130,7 +130,7 @@ describe("concurrent gets through a near cache", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("the end of a request for an overwritten key leaves the next one joinable", () =>
+  it.effect("the end of a request for an overwritten key leaves the next one joinable", () =>
     Effect.gen(function* () {
       let asked = 0
       const gate = yield* Latch.make(false)
@@ -201,7 +201,7 @@ describe("a later get sends a request of its own", () => {
       Effect.map(Effect.all([get(), get("strict")]), () => requests.write("key"))
   }
   for (const [state, before] of Object.entries(cases)) {
-    it.scoped(`if the earlier one ${state}`, () =>
+    it.effect(`if the earlier one ${state}`, () =>
       Effect.gen(function* () {
         const scene = yield* setUp()
         expect(yield* Effect.andThen(before(scene), scene.next)).toMatchObject({ value: 3 })
@@ -209,7 +209,7 @@ describe("a later get sends a request of its own", () => {
     )
   }
 
-  it.scoped("where the runtime may drop the earlier caller's work", () =>
+  it.effect("where the runtime may drop the earlier caller's work", () =>
     Effect.gen(function* () {
       const { get, next } = yield* setUp(true)
       expect(yield* Effect.andThen(get(), next)).toMatchObject({ value: 2 })

@@ -1,11 +1,11 @@
 /** The polls and confirmations of one node through its failures. The test plays the node. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Fiber, Queue, Clock } from "effect"
-import type { Reply } from "../../src/core/model/Wire.js"
-import * as NodeWrites from "../../src/near/NodeWrites.js"
-import { start } from "../cache/tables/scenes.js"
-import { settle } from "../support/cache.js"
+import { Clock, Effect, Fiber, Queue } from "effect"
+import type { Reply } from "../../src/core/model/Wire.ts"
+import * as NodeWrites from "../../src/near/NodeWrites.ts"
+import { start } from "../cache/tables/scenes.ts"
+import { settle } from "../support/cache.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const news = (Next: string, Keys: ReadonlyArray<string> | null, rest: object = {}): Reply => ({
   status: 200,
@@ -46,7 +46,7 @@ const following = Effect.gen(function* () {
   return { ...lines, checks, confirm, confirmBy, poll, reports }
 })
 
-it.scoped("a confirmation reports each of its replies: keys, a flush, and what the node owes", () =>
+it.effect("a confirmation reports each of its replies: keys, a flush, and what the node owes", () =>
   Effect.gen(function* () {
     const { confirmBy, confirmations, reports } = yield* following
     const more = { More: true }
@@ -58,7 +58,7 @@ it.scoped("a confirmation reports each of its replies: keys, a flush, and what t
   })
 )
 
-it.scoped("only a poll that has brought all writes lets near caches answer for longer", () =>
+it.effect("only a poll that has brought all writes lets near caches answer for longer", () =>
   Effect.gen(function* () {
     const { poll, reports } = yield* following
     yield* Effect.forEach([news("1", ["a"], { More: true }), news("2", ["b"])], poll)
@@ -66,7 +66,7 @@ it.scoped("only a poll that has brought all writes lets near caches answer for l
   })
 )
 
-it.scoped("after each failed poll, nothing is confirmed until a poll has begun afresh", () =>
+it.effect("after each failed poll, nothing is confirmed until a poll has begun afresh", () =>
   Effect.gen(function* () {
     const { confirm, confirmBy, confirmations, poll, polls, reports } = yield* following
     for (const life of ["second", "third"]) {
@@ -81,7 +81,7 @@ it.scoped("after each failed poll, nothing is confirmed until a poll has begun a
   })
 )
 
-it.scoped("a node that cannot confirm is asked again once another has taken its place", () =>
+it.effect("a node that cannot confirm is asked again once another has taken its place", () =>
   Effect.gen(function* () {
     const { confirm, confirmBy, poll } = yield* following
     expect(yield* confirmBy(ofOlderNode)).toBe("Unable")
@@ -91,7 +91,7 @@ it.scoped("a node that cannot confirm is asked again once another has taken its 
   })
 )
 
-it.scoped("a write that both a confirmation and a poll bring drops its key once", () =>
+it.effect("a write that both a confirmation and a poll bring drops its key once", () =>
   Effect.gen(function* () {
     const { confirmBy, poll, reports } = yield* following
     yield* Effect.andThen(confirmBy(news("1", ["a"])), poll(news("1", ["a"])))
@@ -99,7 +99,7 @@ it.scoped("a write that both a confirmation and a poll bring drops its key once"
   })
 )
 
-it.scoped("the next poll does not wait while the node has more writes, or long while it owes some", () =>
+it.effect("the next poll does not wait while the node has more writes, or long while it owes some", () =>
   Effect.gen(function* () {
     const { confirmBy, polls } = yield* following
     yield* polls.answer(news("1", [], { More: true }), news("2", [], { More: true }))
@@ -114,7 +114,7 @@ it.scoped("the next poll does not wait while the node has more writes, or long w
   })
 )
 
-it.scoped("a failed poll closes both connections, which may hang, and lets the client look for the node", () =>
+it.effect("a failed poll closes both connections, which may hang, and lets the client look for the node", () =>
   Effect.gen(function* () {
     const { checks, confirmations, poll, polls } = yield* following
     yield* Effect.forEach([failure, ofOlderNode], poll)

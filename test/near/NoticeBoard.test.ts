@@ -1,14 +1,14 @@
 /** Two processes on the notice board, whose visits the test orders. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Fiber, Option, Clock, Latch } from "effect"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../src/core/backend/Service.js"
-import { type Report, trustTime } from "../../src/near/NodeWrites.js"
-import { NoticeBoard } from "../../src/near/NoticeBoard.js"
-import { start } from "../cache/tables/scenes.js"
-import { settle } from "../support/cache.js"
-import { makeServer, nearCacheOn, noAnswer, onWrites, type Server } from "./processes.js"
+import { Clock, Effect, Fiber, Latch, Option } from "effect"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import { type Report, trustTime } from "../../src/near/NodeWrites.ts"
+import { NoticeBoard } from "../../src/near/NoticeBoard.ts"
+import { start } from "../cache/tables/scenes.ts"
+import { settle } from "../support/cache.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { makeServer, nearCacheOn, noAnswer, onWrites, type Server } from "./processes.ts"
 
 const processOn = Effect.fnUntraced(function* (server: Server) {
   const network = yield* server.connect({ failOpen: true })
@@ -16,7 +16,9 @@ const processOn = Effect.fnUntraced(function* (server: Server) {
   // A channel may be made on a client with a near cache, which must not answer for the board.
   const { db } = yield* nearCacheOn(network.db)
   const board = new NoticeBoard(Service.backendOf(db), yield* Clock.Clock, (report) => reports.push(report))
-  const visit = Effect.flatMap(start(board.run()), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
+  const visit = Effect.flatMap(start(board.run()), (fiber) =>
+    Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
+  )
   yield* visit
   return {
     ...network,
@@ -45,7 +47,7 @@ const setUp = Effect.gen(function* () {
 })
 
 describe("a reader", () => {
-  it.scoped("hears of each write once, and its writer drops nothing for it", () =>
+  it.effect("hears of each write once, and its writer drops nothing for it", () =>
     Effect.gen(function* () {
       const { post, reader, writer } = yield* setUp
       for (const keys of [["a"], null, ["b"]]) {
@@ -55,7 +57,7 @@ describe("a reader", () => {
     })
   )
 
-  it.scoped("hears of single keys again after more than the board holds", () =>
+  it.effect("hears of single keys again after more than the board holds", () =>
     Effect.gen(function* () {
       const { post, reader, writer } = yield* setUp
       expect(yield* Effect.andThen(post(["k".repeat(70_000)]), reader.news)).toBe(null)
@@ -63,7 +65,7 @@ describe("a reader", () => {
     })
   )
 
-  it.scoped("drops nothing for a notice that has been rewritten, or that nobody removes", () =>
+  it.effect("drops nothing for a notice that has been rewritten, or that nobody removes", () =>
     Effect.gen(function* () {
       const { overwrite, post, reader, writer } = yield* setUp
       yield* Effect.all([post(["a"]), writer.visit, reader.visit, overwrite, reader.visit, writer.visit])
@@ -74,7 +76,7 @@ describe("a reader", () => {
     })
   )
 
-  it.scoped("drops everything after a pause in which a notice may have come and gone", () =>
+  it.effect("drops everything after a pause in which a notice may have come and gone", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp
       const after = (millis: number) => Effect.andThen(TestClock.adjust(millis), reader.news)
@@ -82,7 +84,7 @@ describe("a reader", () => {
     })
   )
 
-  it.scoped("answers no longer because the board's reply was slow", () =>
+  it.effect("answers no longer because the board's reply was slow", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp
       const gate = yield* Latch.make()
@@ -93,7 +95,7 @@ describe("a reader", () => {
     })
   )
 
-  it.scoped("stops answering when it cannot read the board, although its client fails open", () =>
+  it.effect("stops answering when it cannot read the board, although its client fails open", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp
       expect(yield* reader.during(() => noAnswer, reader.news)).toBe("Silent")
@@ -102,7 +104,7 @@ describe("a reader", () => {
 })
 
 describe("a write reaches the reader", () => {
-  it.scoped("although its notice is overwritten before the writer has seen it", () =>
+  it.effect("although its notice is overwritten before the writer has seen it", () =>
     Effect.gen(function* () {
       const { overwrite, post, reader, writer } = yield* setUp
       yield* Effect.all([post(["a"]), overwrite, writer.visit])
@@ -110,7 +112,7 @@ describe("a write reaches the reader", () => {
     })
   )
 
-  it.scoped("if it is made while the previous notice is on its way", () =>
+  it.effect("if it is made while the previous notice is on its way", () =>
     Effect.gen(function* () {
       const { post, reader, writer } = yield* setUp
       const writing = onWrites((send) => Effect.tap(send, () => writer.add(["b"])))
@@ -119,7 +121,7 @@ describe("a write reaches the reader", () => {
     })
   )
 
-  it.scoped("although the last notice of a process that ends is overwritten", () =>
+  it.effect("although the last notice of a process that ends is overwritten", () =>
     Effect.gen(function* () {
       const { overwrite, post, reader, writer } = yield* setUp
       yield* Effect.all([post(["a"]), overwrite, writer.board.leave()])
@@ -128,7 +130,7 @@ describe("a write reaches the reader", () => {
   )
 })
 
-it.scoped("a process ends after five visits, and at once if the board has been out of reach", () =>
+it.effect("a process ends after five visits, and at once if the board has been out of reach", () =>
   Effect.gen(function* () {
     const { overwrite, writer } = yield* setUp
     const overwriting = onWrites((send) => Effect.tap(send, () => overwrite))
@@ -138,7 +140,7 @@ it.scoped("a process ends after five visits, and at once if the board has been o
   })
 )
 
-it.scoped("a notice of all keys is not followed by those that it has replaced", () =>
+it.effect("a notice of all keys is not followed by those that it has replaced", () =>
   Effect.gen(function* () {
     const { post, reader, writer } = yield* setUp
     yield* Effect.all([post(["a"]), post(null), writer.visit])

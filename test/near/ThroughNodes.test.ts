@@ -1,7 +1,6 @@
-import * as TestClock from "../support/TestClock.js"
-import { FetchHttpClient } from "effect/http"
-import { Context, Effect, Layer, Option, Queue, Schedule, Schema, Stream, Clock } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Clock, Context, Effect, Layer, Option, Queue, Schedule, Schema, Stream } from "effect"
+import { FetchHttpClient } from "effect/http"
 import {
   Client,
   FetchTransport,
@@ -15,9 +14,10 @@ import {
   SocketTransport,
   TestCluster
 } from "effect-ghostdb"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Clocks from "../support/Clocks.js"
-import { until } from "../support/until.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Clocks from "../support/Clocks.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { until } from "../support/until.ts"
 
 const keys = Array.from({ length: 20 }, (_, i) => `key ${i * 7919}`)
 
@@ -57,7 +57,7 @@ const pass = (millis: number) =>
 
 describe("a near cache that hears of writes from the nodes", () => {
   for (const dialect of ["v1", "v2"] as const) {
-    it.scoped(`drops what any client writes, and nothing else: ${dialect}`, () =>
+    it.effect(`drops what any client writes, and nothing else: ${dialect}`, () =>
       Effect.gen(function* () {
         const { near, plain } = yield* start
         const [put = "", deleted = "", kept = ""] = keys
@@ -76,7 +76,7 @@ describe("a near cache that hears of writes from the nodes", () => {
     )
   }
 
-  it.scoped.each(["hang", "loseReply"] as const)("holds nothing within a second of a node's silence: %s", (fault) =>
+  it.effect.each(["hang", "loseReply"] as const)("holds nothing within a second of a node's silence: %s", (fault) =>
     Effect.gen(function* () {
       const { cluster, near } = yield* start
       const { heal } = yield* cluster.inject("node-2", fault)
@@ -89,7 +89,7 @@ describe("a near cache that hears of writes from the nodes", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("goes on without a dead node, and with it when it is back", () =>
+  it.effect("goes on without a dead node, and with it when it is back", () =>
     Effect.gen(function* () {
       const { cluster, near, plain } = yield* start
       const changes = (value: number) =>
@@ -112,7 +112,7 @@ describe("a near cache that hears of writes from the nodes", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("keeps no old value of a node that only the writer cannot reach", () =>
+  it.effect("keeps no old value of a node that only the writer cannot reach", () =>
     Effect.gen(function* () {
       const { cluster, near } = yield* start
       const writer = yield* cluster.client({ revive: Schedule.spaced("1 hour") })
@@ -132,7 +132,7 @@ describe("a near cache that hears of writes from the nodes", () => {
     "an HttpClient": Layer.provide(HttpClientTransport.layer, FetchHttpClient.layer)
   })) {
     const isReplaced = name === "sockets"
-    it.scopedLive(`hears a node that is added${isReplaced ? ", and one that takes its place" : ""}, over ${name}`, () =>
+    it.live(`hears a node that is added${isReplaced ? ", and one that takes its place" : ""}, over ${name}`, () =>
       Effect.gen(function* () {
         const nodes = (yield* NodeServer.cluster({ nodes: 3 })).map(({ address }) => address)
         const lists = yield* Queue.unbounded<ReadonlyArray<string>>()
@@ -152,7 +152,7 @@ describe("a near cache that hears of writes from the nodes", () => {
     )
   }
 
-  it.scoped("does not answer when its process has stood still for a second, though no timer has run", () => {
+  it.effect("does not answer when its process has stood still for a second, though no timer has run", () => {
     let millis = 0
     const clock = Clocks.make({ wall: () => millis, monotonic: () => BigInt(millis * 1e6), sleep: () => Effect.never })
     return Effect.gen(function* () {
@@ -171,7 +171,7 @@ describe("near caches on nodes that cannot tell", () => {
   const another = Effect.flatMap(TestCluster, (cluster) => Effect.flatMap(cluster.client(), nearOf))
 
   for (const dialect of ["v1", "v2", "raft"] as const) {
-    it.scoped(`tell each other of keys, tags and a flush: ${dialect}`, () =>
+    it.effect(`tell each other of keys, tags and a flush: ${dialect}`, () =>
       Effect.gen(function* () {
         const { near } = yield* start
         const { db } = yield* another
@@ -192,7 +192,7 @@ describe("near caches on nodes that cannot tell", () => {
     )
   }
 
-  it.scoped("rewrite an invalidation notice that was overwritten, and remove it after a few seconds", () =>
+  it.effect("rewrite an invalidation notice that was overwritten, and remove it after a few seconds", () =>
     Effect.gen(function* () {
       const { near, plain } = yield* start
       const board = Effect.map(plain.get(ReservedKeys.notices), Option.getOrNull)
@@ -207,7 +207,7 @@ describe("near caches on nodes that cannot tell", () => {
     }).pipe(Effect.provide(published))
   )
 
-  it.scoped("hear of the last writes of a process, however many", () =>
+  it.effect("hear of the last writes of a process, however many", () =>
     Effect.gen(function* () {
       const { near, plain } = yield* start
       yield* Effect.scoped(Effect.tap(another, ({ db }) => db.put(keys[0] ?? "", 2)))
@@ -220,7 +220,7 @@ describe("near caches on nodes that cannot tell", () => {
     }).pipe(Effect.provide(published))
   )
 
-  it.scoped("replace notices that together outgrow the board by one for all keys", () =>
+  it.effect("replace notices that together outgrow the board by one for all keys", () =>
     Effect.gen(function* () {
       const { near, plain } = yield* start
       for (const letter of "abc") yield* Effect.andThen(near.db.put(letter.repeat(25_000), 1), pass(200))
@@ -228,7 +228,7 @@ describe("near caches on nodes that cannot tell", () => {
     }).pipe(Effect.provide(published))
   )
 
-  it.scoped("hold nothing while they cannot read the notices, though their client fails open", () =>
+  it.effect("hold nothing while they cannot read the notices, though their client fails open", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const near = yield* nearOf(yield* cluster.client({ failOpen: true }))
@@ -240,7 +240,7 @@ describe("near caches on nodes that cannot tell", () => {
     }).pipe(Effect.provide(published))
   )
 
-  it.scopedLive("tell each other through a gateway", () =>
+  it.live("tell each other through a gateway", () =>
     Effect.gen(function* () {
       const { address } = yield* Gateway.make()
       const process = Effect.flatMap(Client.make({ nodes: [address] }), nearOf)

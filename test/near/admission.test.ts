@@ -1,13 +1,13 @@
 /** A near cache that has room for a fifth of the lists that are read, each of which has 50 tags of its own. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import * as Service from "../../src/core/backend/Service.js"
-import { Hit, Miss } from "../../src/core/model/Answer.js"
-import * as NearEntries from "../../src/near/NearEntries.js"
-import { inProcess } from "../support/clusters.js"
-import { makeServer, type NearOptions, nearCacheOn } from "./processes.js"
+import * as Service from "../../src/core/backend/Service.ts"
+import { Hit, Miss } from "../../src/core/model/Answer.ts"
+import * as NearEntries from "../../src/near/NearEntries.ts"
+import { inProcess } from "../support/clusters.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { makeServer, type NearOptions, nearCacheOn } from "./processes.ts"
 
 const tags = (_: unknown, id: number) => Array.from({ length: 50 }, (_, at) => `user:${id}:${at}`)
 const lists = GhostDB.store("list", Schema.Number, { key: Schema.Number, ttl: "1 hour", tags })
@@ -34,7 +34,7 @@ const limits = { capacity: { capacity: 210 }, maxBytes: { capacity: 100_000, max
 
 for (const [limit, options] of Object.entries(limits)) {
   describe(`beyond its ${limit}`, () => {
-    it.scoped("it keeps what it has, and asks for the ends of few versions", () =>
+    it.effect("it keeps what it has, and asks for the ends of few versions", () =>
       Effect.gen(function* () {
         const { asked, isHeld } = yield* overrun(options)
         const held = yield* Effect.forEach([...ids, ...ids], isHeld)
@@ -43,13 +43,13 @@ for (const [limit, options] of Object.entries(limits)) {
       })
     )
 
-    it.scoped("it takes in a list that is read often", () =>
+    it.effect("it takes in a list that is read often", () =>
       Effect.flatMap(overrun(options), ({ isHeld }) =>
         Effect.map(Effect.replicateEffect(isHeld(10), 8), (held) => expect([held[1], held[7]]).toEqual([false, true]))
       )
     )
 
-    it.scoped("it follows a new working set in which no list comes twice in a row", () =>
+    it.effect("it follows a new working set in which no list comes twice in a row", () =>
       Effect.gen(function* () {
         const { isHeld, run } = yield* overrun(options)
         yield* run(Effect.replicateEffect(Effect.forEach([10, 11], list), 8))
@@ -57,7 +57,7 @@ for (const [limit, options] of Object.entries(limits)) {
       })
     )
 
-    it.scoped("it takes in any list once others have expired", () =>
+    it.effect("it takes in any list once others have expired", () =>
       Effect.gen(function* () {
         const { isHeld } = yield* overrun(options)
         yield* TestClock.adjust("2 minutes")
@@ -67,7 +67,7 @@ for (const [limit, options] of Object.entries(limits)) {
   })
 }
 
-it.scoped("a batch that is not taken in leaves no entry that is older than what it has read", () =>
+it.effect("a batch that is not taken in leaves no entry that is older than what it has read", () =>
   Effect.gen(function* () {
     const { db, isHeld, run } = yield* overrun(limits.capacity)
     const held = yield* Effect.filter(ids, isHeld)
@@ -87,7 +87,7 @@ it.scoped("a batch that is not taken in leaves no entry that is older than what 
   })
 )
 
-it.scoped("a consistent read that is not taken in gets nothing from a near cache beneath", () =>
+it.effect("a consistent read that is not taken in gets nothing from a near cache beneath", () =>
   Effect.gen(function* () {
     const { db, isHeld, run } = yield* overrun({ capacity: 2000 })
     const above = yield* nearCacheOn(yield* run(GhostDB), { capacity: 10, consistent: true })

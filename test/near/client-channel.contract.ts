@@ -2,9 +2,9 @@
 import { expect } from "@effect/vitest"
 import { Context, Effect, Layer, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, NearCache } from "effect-ghostdb"
-import { inProcess } from "../support/clusters.js"
-import { until } from "../support/until.js"
-import { ofTenant } from "../support/wrappers.js"
+import { inProcess } from "../support/clusters.ts"
+import { until } from "../support/until.ts"
+import { ofTenant } from "../support/wrappers.ts"
 
 /** This is the layer that the README shows. */
 export const Near = NearCache.layer({ capacity: 10_000, consistent: true, shareValues: true })

@@ -1,6 +1,5 @@
 /** A consistent near cache with its defaults. `test/redis/client-channel.test.ts` has the forms of Redis. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Layer } from "effect"
 import {
   CacheNode,
@@ -12,11 +11,12 @@ import {
   GhostDBTest,
   NearCache
 } from "effect-ghostdb"
-import { settle } from "../support/cache.js"
-import { inProcess } from "../support/clusters.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import { recorder } from "../support/recorder.js"
-import { expectConsistent, inFrontOf, Near, price, prices } from "./client-channel.contract.js"
+import { settle } from "../support/cache.ts"
+import { inProcess } from "../support/clusters.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { expectConsistent, inFrontOf, Near, price, prices } from "./client-channel.contract.ts"
 
 const stats = Effect.flatMap(NearCache, (near) => near.stats)
 
@@ -30,7 +30,7 @@ const Test = Layer.provide(Near, GhostDBTest)
 
 describe("a consistent near cache without further options", () => {
   const clients: Record<string, Layer.Layer<GhostDB>> = { GhostDBTest, GhostDBMemory: GhostDBMemory() }
-  it.scoped.each(Object.entries(clients))("listens to %s", ([, client]) =>
+  it.effect.each(Object.entries(clients))("listens to %s", ([, client]) =>
     Effect.provide(
       Effect.flatMap(GhostDB, (db) => expectConsistent(db, db)),
       client
@@ -95,7 +95,7 @@ describe("over a client that cannot confirm, it warns once and never answers", (
     return Effect.provide(check("{ ...client, get }", [1, 1, 1, 2], hiding), GhostDBTest)
   })
 
-  it.scoped.each([
+  it.effect.each([
     ["a server that reports no writes", "Go servers", false],
     ["a Worker", "between requests", true]
   ] as const)("%s", ([, reason, isolatesCallers]) =>

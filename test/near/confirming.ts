@@ -1,11 +1,11 @@
 /** Processes with a consistent near cache, whose long polls never return. So only confirmations tell it of writes. */
 import { Effect, Schema } from "effect"
 import { GhostDB, Invalidations } from "effect-ghostdb"
-import { start } from "../cache/tables/scenes.js"
-import { settle } from "../support/cache.js"
-import { inProcess } from "../support/clusters.js"
-import { makeServer, type NearOptions, nearCacheOn, type Trouble } from "./processes.js"
-import type { Call } from "./writers.js"
+import { start } from "../cache/tables/scenes.ts"
+import { settle } from "../support/cache.ts"
+import { inProcess } from "../support/clusters.ts"
+import { makeServer, type NearOptions, nearCacheOn, type Trouble } from "./processes.ts"
+import type { Call } from "./writers.ts"
 
 export const consistent = { invalidations: Invalidations.throughNodes, consistent: true }
 

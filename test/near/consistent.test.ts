@@ -1,19 +1,19 @@
 /** A consistent near cache on a node in memory. `test/redis/consistent.test.ts` has what needs Redis. */
 import { createServer, get, type IncomingMessage } from "node:http"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
-import * as TestClock from "../support/TestClock.js"
-import { HttpRouter, HttpServer, HttpServerRequest, HttpServerResponse } from "effect/http"
-import { Deferred, Effect, Fiber, Layer, Option, Queue, Schema, Stream, Latch, SchemaGetter } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Deferred, Effect, Fiber, Latch, Layer, Option, Queue, Schema, SchemaGetter, Stream } from "effect"
+import { HttpRouter, HttpServer, HttpServerRequest, HttpServerResponse } from "effect/http"
 import { GhostDB, type GhostDBService, GhostDBTest, Invalidations, NearCache, TestCluster } from "effect-ghostdb"
-import { start, within } from "../cache/tables/scenes.js"
-import { table } from "../cache/tables/table.js"
-import { all as concurrently, settle } from "../support/cache.js"
-import { inProcess } from "../support/clusters.js"
-import { recorder } from "../support/recorder.js"
-import { consistent, onConfirmations, price, prices, twoProcesses, withPrice } from "./confirming.js"
-import { type NearOptions, nearCacheOn, noAnswer } from "./processes.js"
-import { type Call, distinct, writers } from "./writers.js"
+import { start, within } from "../cache/tables/scenes.ts"
+import { table } from "../cache/tables/table.ts"
+import { all as concurrently, settle } from "../support/cache.ts"
+import { inProcess } from "../support/clusters.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { consistent, onConfirmations, price, prices, twoProcesses, withPrice } from "./confirming.ts"
+import { type NearOptions, nearCacheOn, noAnswer } from "./processes.ts"
+import { type Call, distinct, writers } from "./writers.ts"
 
 const { together } = NearCache
 
@@ -80,7 +80,7 @@ describe("another process's write", () => {
     })
   )
 
-  it.scoped("is seen behind more writes than one reply holds", () =>
+  it.effect("is seen behind more writes than one reply holds", () =>
     Effect.gen(function* () {
       const { raise, reader, writer } = yield* withPrice()
       for (let at = 0; at < 12; at++) yield* writer(GhostDB.put(`${at % 2}`.padEnd(9000, "x"), 1))
@@ -89,7 +89,7 @@ describe("another process's write", () => {
     })
   )
 
-  it.scoped("is seen through a wrapper, and above another near cache", () =>
+  it.effect("is seen through a wrapper, and above another near cache", () =>
     Effect.gen(function* () {
       const { near, raise } = yield* withPrice({})
       const above = yield* nearCacheOn(near.db, consistent)
@@ -101,7 +101,7 @@ describe("another process's write", () => {
     })
   )
 
-  it.scoped("is seen above another near cache that is above a wrapper", () =>
+  it.effect("is seen above another near cache that is above a wrapper", () =>
     Effect.gen(function* () {
       const { network, raise } = yield* withPrice()
       const lower = yield* nearCacheOn({ ...network.db, get: (key) => network.db.get(key) }, {})
@@ -112,7 +112,7 @@ describe("another process's write", () => {
     })
   )
 
-  it.scoped("is seen on each of several nodes, while they leave and return in turn", () =>
+  it.effect("is seen on each of several nodes, while they leave and return in turn", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const near = yield* nearCacheOn(yield* cluster.client(), consistent)
@@ -135,7 +135,7 @@ describe("another process's write", () => {
     }).pipe(Effect.provide([TestCluster.layer({ nodes: 3 }), recorder().layer]))
   )
 
-  it.scoped("is seen by each near cache of a channel, whichever of them asks, also after one has closed", () =>
+  it.effect("is seen by each near cache of a channel, whichever of them asks, also after one has closed", () =>
     Effect.gen(function* () {
       const { network, writer } = yield* twoProcesses()
       const invalidations = yield* inProcess(network.db)(Invalidations.throughNodes)
@@ -151,7 +151,7 @@ describe("another process's write", () => {
   )
 })
 
-it.scoped("a slow read of one key does not load what a later caller has stored meanwhile", () =>
+it.effect("a slow read of one key does not load what a later caller has stored meanwhile", () =>
   Effect.gen(function* () {
     const { network, reader } = yield* twoProcesses()
     const slow = yield* network.inFlight(reader(prices.getOrElse("tea", Effect.succeed(1))))
@@ -160,7 +160,7 @@ it.scoped("a slow read of one key does not load what a later caller has stored m
   })
 )
 
-it.scoped("nor does a batch that has waited for the slow lookup of another key", () =>
+it.effect("nor does a batch that has waited for the slow lookup of another key", () =>
   Effect.gen(function* () {
     const { network, reader } = yield* twoProcesses()
     const batch = prices.getOrElseMany(["tea", "coffee"], (keys) =>
@@ -176,7 +176,7 @@ describe("round trips", () => {
   const five = Effect.all([price, price, price, price, price])
   const two = Effect.all([price, prices.get("tea")], concurrently)
 
-  it.scoped.each([
+  it.effect.each([
     ["five reads", five, 5],
     ["five reads together", together(five), 1],
     ["concurrent reads", two, 1],
@@ -195,7 +195,7 @@ describe("round trips", () => {
     })
   )
 
-  it.scoped("a wrapper reads a batch in forks, but the request around it keeps its confirmation", () =>
+  it.effect("a wrapper reads a batch in forks, but the request around it keeps its confirmation", () =>
     Effect.gen(function* () {
       const { near, requestsOf } = yield* withPrice()
       const wrapper: GhostDBService = { ...near.db, get: (key) => near.db.get(key) }
@@ -206,7 +206,7 @@ describe("round trips", () => {
     })
   )
 
-  it.scoped("five reads behind the middleware of an HTTP server, which sees each earlier write", () =>
+  it.effect("five reads behind the middleware of an HTTP server, which sees each earlier write", () =>
     Effect.gen(function* () {
       const { raise, reader, requestsOf } = yield* withPrice()
       const url = yield* serve(Effect.map(Effect.orDie(reader(five)), (read) => HttpServerResponse.text(read.join(""))))
@@ -215,7 +215,7 @@ describe("round trips", () => {
     })
   )
 
-  it.scoped("a request whose first read needs the node gets its confirmation meanwhile", () =>
+  it.effect("a request whose first read needs the node gets its confirmation meanwhile", () =>
     Effect.gen(function* () {
       const { network, reader, requestsOf } = yield* withPrice()
       expect(yield* requestsOf(GhostDB.get("new"))).toEqual({ confirmations: 0, gets: 1 })
@@ -232,7 +232,7 @@ describe("round trips", () => {
 describe("the confirmation beside a fill", () => {
   const miss = (load: Call<unknown>, key = "new") => prices.getOrElse(key, Effect.as(load, 0))
 
-  it.scoped("spares the request's next read its round trip", () =>
+  it.effect("spares the request's next read its round trip", () =>
     Effect.gen(function* () {
       const { network, reader } = yield* withPrice()
       const next = network.during(
@@ -247,16 +247,18 @@ describe("the confirmation beside a fill", () => {
     })
   )
 
-  it.scoped.each(["load", "encoding"])("covers a write that the %s has waited for", (step) =>
+  it.effect.each(["load", "encoding"])("covers a write that the %s has waited for", (step) =>
     Effect.gen(function* () {
       const { raise, reader } = yield* withPrice()
       const [isWaiting, gate] = [yield* Latch.make(), yield* Latch.make()]
       const waitIn = (name: string) =>
         Effect.as(name === step ? Effect.andThen(isWaiting.open, gate.await) : Effect.void, 0)
-      const slow = Schema.Number.pipe(Schema.decodeTo(Schema.Number, {
-  decode: SchemaGetter.transformEffect((n) => Effect.succeed(n)),
-  encode: SchemaGetter.transformEffect(() => waitIn("encoding"))
-}))
+      const slow = Schema.Number.pipe(
+        Schema.decodeTo(Schema.Number, {
+          decode: SchemaGetter.transformEffect((n) => Effect.succeed(n)),
+          encode: SchemaGetter.transformEffect(() => waitIn("encoding"))
+        })
+      )
       const first = GhostDB.store("slow", slow, { ttl: "1 hour" }).getOrElse("new", waitIn("load"))
       const request = yield* start(reader(together(Effect.andThen(first, price))))
       yield* Effect.all([isWaiting.await, settle, raise, gate.open])
@@ -264,7 +266,7 @@ describe("the confirmation beside a fill", () => {
     })
   )
 
-  it.scoped.each([
+  it.effect.each([
     ["outside a request", miss(settle), 0],
     ["for an inner load", together(miss(Effect.andThen(miss(settle, "inner"), settle))), 2],
     ["for a load that stores nothing", together(Effect.exit(miss(Effect.andThen(settle, Effect.die("no"))))), 1]
@@ -290,7 +292,7 @@ describe("a confirmation of a request", () => {
   const readAfter = (wait: Effect.Effect<unknown>) => Effect.andThen(wait, price)
   const turn = Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
-  it.scoped.each([
+  it.effect.each([
     ["serves its later reads", price, 1],
     ["outlasts a step that does not wait", readAfter(Effect.sync(() => {})), 1],
     ["ends with a wait for a callback", readAfter(turn), 2],
@@ -307,7 +309,7 @@ describe("a confirmation of a request", () => {
     ["does not serve a nested request", together(price), 2]
   ] as const)("%s", ([, then, expected]) => Effect.map(afterWrite(then), (read) => expect(read).toBe(expected)))
 
-  it.scoped("ends with a fork that has ended while the request waited for its near cache", () =>
+  it.effect("ends with a fork that has ended while the request waited for its near cache", () =>
     Effect.gen(function* () {
       const { network, raise, reader } = yield* withPrice()
       const hasReplied = yield* Latch.make()
@@ -322,7 +324,7 @@ describe("a confirmation of a request", () => {
     })
   )
 
-  it.scoped("ends with a wait for another request that the same confirmation has answered", () =>
+  it.effect("ends with a wait for another request that the same confirmation has answered", () =>
     Effect.gen(function* () {
       const { reader, requestsOf } = yield* withPrice()
       const done = yield* Deferred.make<void>()
@@ -335,11 +337,11 @@ describe("a confirmation of a request", () => {
     })
   )
 
-  it.scoped("ends after a second", () =>
+  it.effect("ends after a second", () =>
     Effect.map(afterWrite(price, TestClock.adjust(1001)), (read) => expect(read).toBe(2))
   )
 
-  it.scoped("ends when a handler behind the middleware has called another service", () =>
+  it.effect("ends when a handler behind the middleware has called another service", () =>
     Effect.gen(function* () {
       const { raise, reader } = yield* withPrice()
       const service = yield* serve(Effect.as(Effect.orDie(raise), HttpServerResponse.empty()))
@@ -349,7 +351,7 @@ describe("a confirmation of a request", () => {
     })
   )
 
-  it.scoped("ends with the request, even if its context is used again", () =>
+  it.effect("ends with the request, even if its context is used again", () =>
     Effect.gen(function* () {
       const { raise, reader } = yield* withPrice()
       const context = yield* together(Effect.andThen(reader(price), Effect.context<never>()))
@@ -358,14 +360,14 @@ describe("a confirmation of a request", () => {
     })
   )
 
-  it.scoped("does not return with its context inside a nested request", () =>
+  it.effect("does not return with its context inside a nested request", () =>
     Effect.gen(function* () {
       const again = Effect.flatMap(Effect.context<GhostDB>(), (context) => together(Effect.provide(price, context)))
       expect(yield* afterWrite(again)).toBe(2)
     })
   )
 
-  it.scoped.each(["a stream", "an upgrade"])("ends when the response begins, as %s", (kind) =>
+  it.effect.each(["a stream", "an upgrade"])("ends when the response begins, as %s", (kind) =>
     Effect.gen(function* () {
       const { raise, reader } = yield* withPrice()
       const [isAnswering, isWritten] = [yield* Latch.make(), yield* Latch.make()]
@@ -390,7 +392,7 @@ describe("a confirmation of a request", () => {
     })
   )
 
-  it.scoped.each(["put", "refresh", "flush", "fork"] as const)("ends with its own %s through another client", (way) =>
+  it.effect.each(["put", "refresh", "flush", "fork"] as const)("ends with its own %s through another client", (way) =>
     Effect.gen(function* () {
       const { raise, reader, writer } = yield* withPrice()
       const write: Call<unknown> = {
@@ -404,7 +406,7 @@ describe("a confirmation of a request", () => {
     })
   )
 
-  it.scoped("does not serve a later caller of the same key", () =>
+  it.effect("does not serve a later caller of the same key", () =>
     Effect.gen(function* () {
       const { network, raise, reader } = yield* withPrice()
       // The absent key keeps the request's lookup in flight, so that the later caller could join it.
@@ -419,7 +421,7 @@ describe("a confirmation of a request", () => {
 })
 
 describe("a channel that does not confirm", () => {
-  it.scoped("costs one readTimeout while it is silent, and serves again when it answers", () =>
+  it.effect("costs one readTimeout while it is silent, and serves again when it answers", () =>
     Effect.gen(function* () {
       const { network, raise, reader, requestsOf, writer } = yield* withPrice()
       const gate = yield* Latch.make()
@@ -440,7 +442,7 @@ describe("a channel that does not confirm", () => {
     })
   )
 
-  it.scoped.each(["slow", "slow, and fails in between"])("is not waited for again while it is %s", (trouble) =>
+  it.effect.each(["slow", "slow, and fails in between"])("is not waited for again while it is %s", (trouble) =>
     Effect.gen(function* () {
       const { network, reader } = yield* withPrice()
       let [sent, time] = [0, 0]
@@ -458,7 +460,7 @@ describe("a channel that does not confirm", () => {
     })
   )
 
-  it.scoped("costs no wait when it fails", () =>
+  it.effect("costs no wait when it fails", () =>
     Effect.gen(function* () {
       const { network, raise, reader, requestsOf } = yield* withPrice()
       yield* raise
@@ -469,7 +471,7 @@ describe("a channel that does not confirm", () => {
     })
   )
 
-  it.scoped("does not keep a read waiting when the near cache closes", () =>
+  it.effect("does not keep a read waiting when the near cache closes", () =>
     Effect.gen(function* () {
       const { network, raise } = yield* withPrice()
       const read = yield* Effect.scoped(
@@ -484,7 +486,7 @@ describe("a channel that does not confirm", () => {
     })
   )
 
-  it.scoped("of an older node is asked once, and the log says so", () => {
+  it.effect("of an older node is asked once, and the log says so", () => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       const { network, raise, reader, requestsOf } = yield* withPrice()
@@ -495,7 +497,7 @@ describe("a channel that does not confirm", () => {
     }).pipe(Effect.provide(layer))
   })
 
-  it.scoped("of GhostDB's Go servers leaves all reads to them, and the log says so", () => {
+  it.effect("of GhostDB's Go servers leaves all reads to them, and the log says so", () => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       const near = yield* nearCacheOn(yield* (yield* TestCluster).client(), consistent)
@@ -508,7 +510,7 @@ describe("a channel that does not confirm", () => {
     }).pipe(Effect.provide([TestCluster.layer({ nodes: 1, emulateQuirks: true }), layer]))
   })
 
-  it.scoped("is refused if it never could", () =>
+  it.effect("is refused if it never could", () =>
     Effect.gen(function* () {
       const defectOf = (options: NearOptions) =>
         Effect.catchDefect(

@@ -4,13 +4,13 @@ import { setImmediate } from "node:timers/promises"
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { afterEach, describe, expect, it, vi } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { Hit } from "../../src/core/model/Answer.js"
-import * as NearEntries from "../../src/near/NearEntries.js"
-import { SweepTimer } from "../../src/near/SweepTimer.js"
-import { makeServer, type NearOptions, nearCacheOn } from "./processes.js"
+import { Hit } from "../../src/core/model/Answer.ts"
+import * as NearEntries from "../../src/near/NearEntries.ts"
+import { SweepTimer } from "../../src/near/SweepTimer.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { makeServer, type NearOptions, nearCacheOn } from "./processes.ts"
 
 const start = Effect.fnUntraced(function* (options: NearOptions) {
   const client = yield* (yield* makeServer()).connect()
@@ -29,7 +29,7 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-it.scoped("values, absences, tag versions and verdicts count until they expire", () =>
+it.effect("values, absences, tag versions and verdicts count until they expire", () =>
   Effect.gen(function* () {
     const { bytes, run, stats } = yield* start({ ttl: 60, absenceTtl: 5, shareValues: true })
     yield* run(Effect.all([readList, putAndGet("short", 10), GhostDB.get("absent")]))
@@ -44,7 +44,7 @@ it.scoped("values, absences, tag versions and verdicts count until they expire",
   })
 )
 
-it.scoped("an expired entry makes room before a valid one that was used less recently", () =>
+it.effect("an expired entry makes room before a valid one that was used less recently", () =>
   Effect.gen(function* () {
     const { readsOf, run } = yield* start({ capacity: 2 })
     yield* run(Effect.all([putAndGet("long", 60), putAndGet("short", 5)]))
@@ -54,7 +54,7 @@ it.scoped("an expired entry makes room before a valid one that was used less rec
   })
 )
 
-it.scoped("an idle process lets go of expired values, also of decoded ones, and its timer ends with the layer", () =>
+it.effect("an idle process lets go of expired values, also of decoded ones, and its timer ends with the layer", () =>
   Effect.gen(function* () {
     setFlagsFromString("--expose-gc")
     const collect: () => void = runInNewContext("gc")
@@ -80,7 +80,7 @@ it.scoped("an idle process lets go of expired values, also of decoded ones, and 
   })
 )
 
-it.scoped("a test's fake timers get no timer to run", () =>
+it.effect("a test's fake timers get no timer to run", () =>
   Effect.gen(function* () {
     const { run, stats } = yield* start({ ttl: 60 })
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })

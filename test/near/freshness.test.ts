@@ -1,12 +1,12 @@
 /** A near cache holds nothing past its expiry, and blocks no one. */
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Duration, Effect, Equal, Fiber, Layer, Option, Queue, Schema, Stream, Clock } from "effect"
+import { Clock, Duration, Effect, Equal, Fiber, Layer, Option, Queue, Schema, Stream } from "effect"
 import { GhostDB, type GhostDBService, Invalidations, NearCache, type NearCacheOptions } from "effect-ghostdb"
-import * as Clocks from "../support/Clocks.js"
-import { counter, settle } from "../support/cache.js"
-import { anotherProcess, inMemory, inProcess, Nodes } from "../support/clusters.js"
-import { recorder } from "../support/recorder.js"
+import * as Clocks from "../support/Clocks.ts"
+import { counter, settle } from "../support/cache.ts"
+import { anotherProcess, inMemory, inProcess, Nodes } from "../support/clusters.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const exact = GhostDB.store("n", Schema.Number, { ttl: 5 })
 const server = GhostDB.forSchema(Schema.Number, { prefix: "s:", ttl: 5 })
@@ -26,7 +26,7 @@ const process = (db: GhostDBService, options: Partial<NearCacheOptions> = {}) =>
 
 describe("near cache", () => {
   withLayer(inMemory())((it) => {
-    it.scoped("an entry is not held longer when the wall clock is set back", () =>
+    it.effect("an entry is not held longer when the wall clock is set back", () =>
       Effect.gen(function* () {
         const db = yield* GhostDB
         const { clock, step } = yield* Clocks.settable
@@ -42,7 +42,7 @@ describe("near cache", () => {
       })
     )
 
-    it.scoped("8 processes with near caches and a lock: one refreshes, and all see its value", () =>
+    it.effect("8 processes with near caches and a lock: one refreshes, and all see its value", () =>
       Effect.gen(function* () {
         const db = yield* GhostDB
         const { effect, state } = yield* counter
@@ -67,7 +67,7 @@ describe("near cache", () => {
       })
     )
 
-    it.scoped("an interrupted put that takes effect later is seen", () =>
+    it.effect("an interrupted put that takes effect later is seen", () =>
       Effect.gen(function* () {
         const db = yield* GhostDB
         // The node processes the request after its caller has gone.
@@ -90,7 +90,7 @@ describe("near cache", () => {
       })
     )
 
-    it.scoped("misses are held for their own TTL, if one is set", () =>
+    it.effect("misses are held for their own TTL, if one is set", () =>
       Effect.gen(function* () {
         const nodes = yield* Nodes
         const db = yield* GhostDB
@@ -108,7 +108,7 @@ describe("near cache", () => {
       })
     )
 
-    it.scoped("holds at most its limit of bytes", () =>
+    it.effect("holds at most its limit of bytes", () =>
       Effect.gen(function* () {
         const db = yield* GhostDB
         const context = yield* Layer.build(NearCache.layer({ capacity: 1000, maxBytes: 10_000, ttl: 30 }))
@@ -127,7 +127,7 @@ describe("near cache", () => {
       })
     )
 
-    it.scoped("invalidations notify other processes of writes, flushes and expired tags", () =>
+    it.effect("invalidations notify other processes of writes, flushes and expired tags", () =>
       Effect.gen(function* () {
         const db = yield* GhostDB
         const invalidations = yield* Invalidations.inProcess
@@ -150,7 +150,7 @@ describe("near cache", () => {
       })
     )
 
-    it.scoped("holds nothing while the stream of invalidations is silent, or after it has failed", () =>
+    it.effect("holds nothing while the stream of invalidations is silent, or after it has failed", () =>
       Effect.gen(function* () {
         const db = yield* GhostDB
         const messages = yield* Queue.unbounded<Invalidations.Invalidation>()
@@ -183,7 +183,7 @@ describe("near cache", () => {
       })
     )
 
-    it.scoped("a channel that fails or hangs blocks no one", () =>
+    it.effect("a channel that fails or hangs blocks no one", () =>
       Effect.gen(function* () {
         const invalidations = yield* Invalidations.inProcess
         for (const publish of [() => Effect.die("broken"), () => Effect.never]) {

@@ -1,17 +1,17 @@
 /** What a near cache holds and for how long, and which callers share a request. `../cache/tables/table.ts` explains a row. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Fiber, Layer, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { Miss } from "../../src/core/model/Answer.js"
-import * as NearEntries from "../../src/near/NearEntries.js"
-import { start } from "../cache/tables/scenes.js"
-import { table } from "../cache/tables/table.js"
-import { inProcess } from "../support/clusters.js"
-import { recorder } from "../support/recorder.js"
-import { passingOn } from "../support/wrappers.js"
-import { makeServer, nearCacheOn, noAnswer } from "./processes.js"
-import type { Call } from "./writers.js"
+import { Miss } from "../../src/core/model/Answer.ts"
+import * as NearEntries from "../../src/near/NearEntries.ts"
+import { start } from "../cache/tables/scenes.ts"
+import { table } from "../cache/tables/table.ts"
+import { inProcess } from "../support/clusters.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { passingOn } from "../support/wrappers.ts"
+import { makeServer, nearCacheOn, noAnswer } from "./processes.ts"
+import type { Call } from "./writers.ts"
 
 const exact = GhostDB.store("exact", Schema.Number, { ttl: 5 })
 const plain = GhostDB.forSchema(Schema.Number, { prefix: "plain:", ttl: 5 })
@@ -125,9 +125,7 @@ describe("a read", () => {
           const { finish } = yield* inFlight(run(reads.getSomes))
           const results: Array<unknown> = []
           const joining = start(Effect.tap(run(read), (value) => Effect.sync(() => results.push(value))))
-          const requests = yield* readsOf(
-            Effect.flatMap(joining, (fiber) => Effect.andThen(finish, Fiber.join(fiber)))
-          )
+          const requests = yield* readsOf(Effect.flatMap(joining, (fiber) => Effect.andThen(finish, Fiber.join(fiber))))
           return [requests, ...results, yield* Effect.andThen(replace, run(read))]
         })
       )
@@ -194,7 +192,7 @@ describe("a caller with other needs than the get in flight", () => {
   )
 })
 
-it.scoped("an entry that is held costs no request for a tag that is only guessed from its key", () =>
+it.effect("an entry that is held costs no request for a tag that is only guessed from its key", () =>
   Effect.gen(function* () {
     const { db, readsOf } = yield* (yield* makeServer()).connect()
     const { run } = yield* nearCacheOn(db)

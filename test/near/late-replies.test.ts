@@ -1,24 +1,24 @@
 /** What a near cache does with a reply or a message when something has changed since its request. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Result, Fiber, Option, Queue, Stream, Latch } from "effect"
+import { Effect, Fiber, Latch, Option, Queue, Result, Stream } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
-import type { Backend, KeyResult, Read } from "../../src/core/backend/Backend.js"
-import type { Invalidations, Timed } from "../../src/core/backend/Channel.js"
-import * as Guesses from "../../src/core/backend/Guesses.js"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../src/core/backend/Service.js"
-import { Hit } from "../../src/core/model/Answer.js"
-import { NoMoreServers } from "../../src/core/model/GhostDBError.js"
-import { inProcess } from "../../src/near/Invalidations.js"
-import { start } from "../cache/tables/scenes.js"
-import { settle } from "../support/cache.js"
-import { counted, watch } from "./local/todos.js"
-import { makeServer, type NearOptions, nearCacheOn, noAnswer, onWrites } from "./processes.js"
+import type { Backend, KeyResult, Read } from "../../src/core/backend/Backend.ts"
+import type { Invalidations, Timed } from "../../src/core/backend/Channel.ts"
+import * as Guesses from "../../src/core/backend/Guesses.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import { Hit } from "../../src/core/model/Answer.ts"
+import { NoMoreServers } from "../../src/core/model/GhostDBError.ts"
+import { inProcess } from "../../src/near/Invalidations.ts"
+import { start } from "../cache/tables/scenes.ts"
+import { settle } from "../support/cache.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { counted, watch } from "./local/todos.ts"
+import { makeServer, type NearOptions, nearCacheOn, noAnswer, onWrites } from "./processes.ts"
 
 const valueOf = (key: string) => Effect.map(GhostDB.get(key), Option.getOrNull)
 
-it.scoped.each(["put", "flush"] as const)("nothing is held for two deadlines after a failed %s", (command) =>
+it.effect.each(["put", "flush"] as const)("nothing is held for two deadlines after a failed %s", (command) =>
   Effect.gen(function* () {
     const { db, during, readsOf } = yield* (yield* makeServer()).connect({ deadline: "1 second" })
     const { run } = yield* nearCacheOn(db)
@@ -31,7 +31,7 @@ it.scoped.each(["put", "flush"] as const)("nothing is held for two deadlines aft
   })
 )
 
-it.scoped("a writer learns that a client which fails open has dropped its write, and so can retry it", () =>
+it.effect("a writer learns that a client which fails open has dropped its write, and so can retry it", () =>
   Effect.gen(function* () {
     const { db, during } = yield* (yield* makeServer()).connect({ failOpen: true })
     const near = Service.backendOf((yield* nearCacheOn(db)).db)
@@ -61,7 +61,7 @@ describe("a tag's version that is read again, on a server that says its end only
     return { ...scene, server, readAgain: scene.near.get(key, { fresh: true }) }
   })
 
-  it.scoped("is held until its known end if it is unchanged", () =>
+  it.effect("is held until its known end if it is unchanged", () =>
     Effect.gen(function* () {
       const { readAgain, size } = yield* holding
       const after = (millis: number) => Effect.andThen(TestClock.adjust(millis), size)
@@ -69,7 +69,7 @@ describe("a tag's version that is read again, on a server that says its end only
     })
   )
 
-  it.scoped("is not held if it has changed, and neither is the old one", () =>
+  it.effect("is not held if it has changed, and neither is the old one", () =>
     Effect.gen(function* () {
       const { readAgain, server, size } = yield* holding
       server.version = "new"
@@ -77,7 +77,7 @@ describe("a tag's version that is read again, on a server that says its end only
     })
   )
 
-  it.scoped("is not held if its end has passed while the reply was on its way", () =>
+  it.effect("is not held if its end has passed while the reply was on its way", () =>
     Effect.gen(function* () {
       const { gate, readAgain, size } = yield* holding
       const read = yield* Effect.andThen(gate.close, start(readAgain))
@@ -86,7 +86,7 @@ describe("a tag's version that is read again, on a server that says its end only
     })
   )
 
-  it.scoped("comes with its end for a near cache above, which may not know it", () =>
+  it.effect("comes with its end for a near cache above, which may not know it", () =>
     Effect.gen(function* () {
       const { near } = yield* holding
       expect(yield* near.get(key, { fresh: true, withTimeLeft: true })).toMatchObject({ timeLeft: 5000 })
@@ -94,14 +94,14 @@ describe("a tag's version that is read again, on a server that says its end only
   )
 })
 
-it.scoped("a key that a read has not waited for is not held as absent", () =>
+it.effect("a key that a read has not waited for is not held as absent", () =>
   Effect.gen(function* () {
     const { near, size } = yield* onServer(() => Guesses.unread)
     expect(yield* Effect.andThen(near.get("key"), size)).toBe(0)
   })
 )
 
-it.scoped(
+it.effect(
   "an absence is held without its fence, which a later load could not store with, and only if the read allows",
   () =>
     Effect.gen(function* () {
@@ -113,7 +113,7 @@ it.scoped(
     })
 )
 
-it.scoped("the echo of a process's own flush does not end the silence of its channel", () =>
+it.effect("the echo of a process's own flush does not end the silence of its channel", () =>
   Effect.gen(function* () {
     const { db, readsOf } = yield* (yield* makeServer()).connect()
     const invalidations = yield* inProcess
@@ -123,7 +123,7 @@ it.scoped("the echo of a process's own flush does not end the silence of its cha
   })
 )
 
-it.scoped("an early failure of a key is not final, since a client that fails open replaces it", () =>
+it.effect("an early failure of a key is not final, since a client that fails open replaces it", () =>
   Effect.gen(function* () {
     const plain = Service.backendOf((yield* (yield* makeServer()).connect()).db)
     const getMany: Backend["getMany"] = (keys, options) =>
@@ -153,7 +153,7 @@ describe("a consistent near cache", () => {
     return { ...network, near, tell, written }
   })
 
-  it.scoped("drops the keys that a confirmation names before it answers", () =>
+  it.effect("drops the keys that a confirmation names before it answers", () =>
     Effect.gen(function* () {
       const { db, near, written } = yield* setUp()
       yield* db.put("key", 2)
@@ -162,7 +162,7 @@ describe("a consistent near cache", () => {
     })
   )
 
-  it.scoped("answers after a confirmation, although the last poll is long ago", () =>
+  it.effect("answers after a confirmation, although the last poll is long ago", () =>
     Effect.gen(function* () {
       const { near, readsOf, tell } = yield* setUp()
       yield* Effect.all([tell({ _tag: "Keys", keys: [], until: 1000 }), TestClock.adjust(2000)])
@@ -170,7 +170,7 @@ describe("a consistent near cache", () => {
     })
   )
 
-  it.scoped("tells a near cache above it the end of a value that it shares", () =>
+  it.effect("tells a near cache above it the end of a value that it shares", () =>
     Effect.gen(function* () {
       const { db, near } = yield* setUp({}, { shareValues: true })
       yield* db.put("short", 1, 5)
@@ -178,7 +178,7 @@ describe("a consistent near cache", () => {
     })
   )
 
-  it.scoped("takes nothing from a near cache beneath it for a confirmed read that it has no room for", () =>
+  it.effect("takes nothing from a near cache beneath it for a confirmed read that it has no room for", () =>
     Effect.gen(function* () {
       const { db } = yield* (yield* makeServer()).connect()
       const lower = yield* nearCacheOn(db)
@@ -191,7 +191,7 @@ describe("a consistent near cache", () => {
     })
   )
 
-  it.scoped("holds no lock, even for a read that trusts memory", () =>
+  it.effect("holds no lock, even for a read that trusts memory", () =>
     Effect.gen(function* () {
       const { near } = yield* setUp()
       yield* near.clear
@@ -200,7 +200,7 @@ describe("a consistent near cache", () => {
     })
   )
 
-  it.scoped("holds no absence if its channel may miss the first write of a key", () =>
+  it.effect("holds no absence if its channel may miss the first write of a key", () =>
     Effect.gen(function* () {
       const { db, near } = yield* setUp({ missesNewKeys: true })
       const read = near.run(valueOf("new"))
@@ -208,7 +208,7 @@ describe("a consistent near cache", () => {
     })
   )
 
-  it.scoped.each([
+  it.effect.each([
     ["local while its channel hears every write", {}, {}, true],
     ["shared while its channel is silent", {}, { silent: true }, false],
     ["shared while its channel leaves a server out", {}, { isPartial: true }, false],
@@ -222,7 +222,7 @@ describe("a consistent near cache", () => {
     })
   )
 
-  it.scoped("ends its local values when the marker is reported", () =>
+  it.effect("ends its local values when the marker is reported", () =>
     Effect.gen(function* () {
       const { near, tell } = yield* setUp()
       const { read } = yield* Effect.andThen(watch(near.db), counted(near.db))

@@ -1,18 +1,18 @@
 /** What the channel through nodes tells near caches while its nodes come, go and fail. The test plays the nodes. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { DateTime, Effect, Fiber, Option, Queue, Stream, Latch } from "effect"
-import type { Backend, Line } from "../../src/core/backend/Backend.js"
-import type { Timed } from "../../src/core/backend/Channel.js"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../src/core/backend/Service.js"
-import type { Topology } from "../../src/core/model/Topology.js"
-import type { Reply } from "../../src/core/model/Wire.js"
-import { trustTime } from "../../src/near/NodeWrites.js"
-import * as ThroughNodes from "../../src/near/ThroughNodes.js"
-import { start } from "../cache/tables/scenes.js"
-import { settle } from "../support/cache.js"
-import { makeServer } from "./processes.js"
+import { DateTime, Effect, Fiber, Latch, Option, Queue, Stream } from "effect"
+import type { Backend, Line } from "../../src/core/backend/Backend.ts"
+import type { Timed } from "../../src/core/backend/Channel.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import type { Topology } from "../../src/core/model/Topology.ts"
+import type { Reply } from "../../src/core/model/Wire.ts"
+import { trustTime } from "../../src/near/NodeWrites.ts"
+import * as ThroughNodes from "../../src/near/ThroughNodes.ts"
+import { start } from "../cache/tables/scenes.ts"
+import { settle } from "../support/cache.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { makeServer } from "./processes.ts"
 
 let position = 0
 
@@ -88,7 +88,7 @@ const silence = { _tag: "All", silent: true }
 const afresh = { _tag: "All", until: expect.any(Number) }
 
 describe("near caches drop everything", () => {
-  it.scoped("when a node has been away, however briefly, and not when nothing has changed", () =>
+  it.effect("when a node has been away, however briefly, and not when nothing has changed", () =>
     Effect.gen(function* () {
       const { change, heard } = yield* setUp
       const back = heard(change(topologyOf("ab", { since: 1 })))
@@ -96,7 +96,7 @@ describe("near caches drop everything", () => {
     })
   )
 
-  it.scoped("when a dead node joins or leaves the list, and learn whether it goes unheard", () =>
+  it.effect("when a dead node joins or leaves the list, and learn whether it goes unheard", () =>
     Effect.gen(function* () {
       const { change, heard } = yield* setUp
       expect(yield* heard(change(topologyOf("ab", { dead: "c" })))).toEqual([{ ...afresh, isPartial: true }])
@@ -104,14 +104,14 @@ describe("near caches drop everything", () => {
     })
   )
 
-  it.scoped("when they subscribe, if a node has been dead from the start", () =>
+  it.effect("when they subscribe, if a node has been dead from the start", () =>
     Effect.gen(function* () {
       const { subscribe } = yield* beginningWith(topologyOf("ab", { dead: "c" }))
       expect(yield* subscribe).toEqual([{ ...afresh, isPartial: true }])
     })
   )
 
-  it.scoped("when they subscribe after a report, and only then", () =>
+  it.effect("when they subscribe after a report, and only then", () =>
     Effect.gen(function* () {
       const { answer, subscribe } = yield* setUp
       const first = (...replies: ReadonlyArray<Reply>) =>
@@ -125,7 +125,7 @@ describe("near caches drop everything", () => {
 })
 
 describe("near caches hold nothing, and get no confirmation,", () => {
-  it.scoped("until a new node has answered", () =>
+  it.effect("until a new node has answered", () =>
     Effect.gen(function* () {
       const { answer, change, confirms, heard } = yield* setUp
       expect([yield* heard(change(topologyOf("abc"))), yield* confirms]).toEqual([[silence], "refused"])
@@ -133,14 +133,14 @@ describe("near caches hold nothing, and get no confirmation,", () => {
     })
   )
 
-  it.scoped("while no node is live", () =>
+  it.effect("while no node is live", () =>
     Effect.gen(function* () {
       const { change, confirms, heard } = yield* setUp
       expect([yield* heard(change(topologyOf("", { dead: "ab" }))), yield* confirms]).toEqual([[silence], "refused"])
     })
   )
 
-  it.scoped("while a node owes writes to a live one", () =>
+  it.effect("while a node owes writes to a live one", () =>
     Effect.gen(function* () {
       const { answer, confirms, heard } = yield* setUp
       expect(yield* heard(answer("a", news([], ["c"])))).toMatchObject([{ _tag: "Keys" }])
@@ -149,7 +149,7 @@ describe("near caches hold nothing, and get no confirmation,", () => {
     })
   )
 
-  it.scoped("until they have read the notice board anew, each time that they need it", () =>
+  it.effect("until they have read the notice board anew, each time that they need it", () =>
     Effect.gen(function* () {
       const { answer, confirms, during, heard } = yield* setUp
       const withoutBoard = <E>(effect: Effect.Effect<unknown, E>) => heard(during(() => Effect.never, effect))
@@ -159,7 +159,7 @@ describe("near caches hold nothing, and get no confirmation,", () => {
   )
 })
 
-it.scoped("no confirmation leaves a node out before the near caches know that it has gone", () =>
+it.effect("no confirmation leaves a node out before the near caches know that it has gone", () =>
   Effect.gen(function* () {
     const { change, confirms, heard, releases } = yield* setUp
     const meanwhile = yield* Effect.andThen(Effect.all([releases.close, change(topologyOf("a"))]), confirms)
@@ -168,14 +168,14 @@ it.scoped("no confirmation leaves a node out before the near caches know that it
   })
 )
 
-it.scoped("a late reply of a node that has gone does not bring it back", () =>
+it.effect("a late reply of a node that has gone does not bring it back", () =>
   Effect.gen(function* () {
     const { answer, change, heard } = yield* setUp
     expect(yield* Effect.andThen(change(topologyOf("a")), heard(answer("b", failure)))).toEqual([])
   })
 )
 
-it.scoped("a busy node does not let near caches answer for the keys of one that hangs", () =>
+it.effect("a busy node does not let near caches answer for the keys of one that hangs", () =>
   Effect.gen(function* () {
     const { answer, heard } = yield* setUp
     const messages = yield* heard(Effect.all([answer("a", news(["one"])), answer("a", news(["two"]))]))
@@ -190,7 +190,7 @@ describe("other processes learn from the notice board", () => {
       Effect.map(db.get(ReservedKeys.notices), Option.getOrNull)
     )
 
-  it.scoped("of a write from before this process knew that it needs the board", () =>
+  it.effect("of a write from before this process knew that it needs the board", () =>
     Effect.gen(function* () {
       const scene = yield* setUp
       const publish = (key: string) => scene.channel.publish({ _tag: "Keys", keys: [key] })
@@ -200,7 +200,7 @@ describe("other processes learn from the notice board", () => {
     })
   )
 
-  it.scoped("to drop everything when the board may have moved to another node", () =>
+  it.effect("to drop everything when the board may have moved to another node", () =>
     Effect.gen(function* () {
       const scene = yield* setUp
       yield* Effect.all([scene.answer("a", failure), scene.answer("a", ofOlderNode), scene.change(topologyOf("a"))])
@@ -209,7 +209,7 @@ describe("other processes learn from the notice board", () => {
   )
 })
 
-it.scoped("near caches that share a channel hear at once of each other's writes while it needs the board", () =>
+it.effect("near caches that share a channel hear at once of each other's writes while it needs the board", () =>
   Effect.gen(function* () {
     const { answer, channel, heard } = yield* setUp
     yield* Effect.all([answer("a", failure), answer("a", ofOlderNode)])

@@ -1,13 +1,13 @@
 /** A read of which a consistent near cache has only some keys. Only confirmations tell these readers of writes. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Deferred, Effect, Result, Fiber, Option, Schema } from "effect"
+import { Deferred, Effect, Fiber, Option, Result, Schema } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
-import * as Service from "../../src/core/backend/Service.js"
-import { start } from "../cache/tables/scenes.js"
-import { consistent, onConfirmations, prices, twoProcesses, withPrice } from "./confirming.js"
-import { type NearOptions, noAnswer } from "./processes.js"
-import type { Call } from "./writers.js"
+import * as Service from "../../src/core/backend/Service.ts"
+import { start } from "../cache/tables/scenes.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { consistent, onConfirmations, prices, twoProcesses, withPrice } from "./confirming.ts"
+import { type NearOptions, noAnswer } from "./processes.ts"
+import type { Call } from "./writers.ts"
 
 const authors = Array.from({ length: 50 }, (_, at) => `user:${at}`)
 const lists = GhostDB.store("list", Schema.Number, { ttl: "1 hour" })
@@ -58,7 +58,7 @@ describe("a miss with 50 tags, of which one has changed", () => {
   }
   for (const [way, read] of Object.entries(ways)) {
     for (const who of ["writer", "reader"] as const) {
-      it.scoped(`reads one key in ${way}, after the ${who}'s write`, () =>
+      it.effect(`reads one key in ${way}, after the ${who}'s write`, () =>
         Effect.gen(function* () {
           const processes = yield* holding()
           yield* processes[who](renameAuthor)
@@ -69,7 +69,7 @@ describe("a miss with 50 tags, of which one has changed", () => {
     }
   }
 
-  it.scoped("reads none if memory has the new version, and the next read takes only the entry", () =>
+  it.effect("reads none if memory has the new version, and the next read takes only the entry", () =>
     Effect.gen(function* () {
       const { counted, reader, writer } = yield* holding()
       yield* Effect.andThen(writer(renameAuthor), reader(list("a", 2)))
@@ -78,7 +78,7 @@ describe("a miss with 50 tags, of which one has changed", () => {
     })
   )
 
-  it.scoped("reads all if the near cache is not consistent", () =>
+  it.effect("reads all if the near cache is not consistent", () =>
     Effect.gen(function* () {
       const { counted, reader } = yield* holding({})
       yield* reader(renameAuthor)
@@ -86,7 +86,7 @@ describe("a miss with 50 tags, of which one has changed", () => {
     })
   )
 
-  it.scoped("renews the versions that would soon leave memory", () =>
+  it.effect("renews the versions that would soon leave memory", () =>
     Effect.gen(function* () {
       const { counted, reader, writer } = yield* holding({ ...consistent, ttl: "400 millis" })
       yield* Effect.all([TestClock.adjust(300), writer(renameAuthor), reader(Effect.replicateEffect(list("a", 2), 3))])
@@ -110,7 +110,7 @@ describe("a batch of three lists, each with ten tags of its own", () => {
     const expire = GhostDB.expireTags(changed.flatMap((key) => [`${key}3`, `${key}9`]))
     const expected = keys.map((key) => `${changed.includes(key) ? "new" : "old"} ${key}`)
 
-    it.scoped.each(["x y z", "x z", "y"])(`loads only the expired ${changed} if memory has %s`, (held) =>
+    it.effect.each(["x y z", "x z", "y"])(`loads only the expired ${changed} if memory has %s`, (held) =>
       Effect.gen(function* () {
         const { reader, writer } = yield* twoProcesses(consistent, roomy)
         yield* writer(batch("old"))
@@ -120,7 +120,7 @@ describe("a batch of three lists, each with ten tags of its own", () => {
       })
     )
 
-    it.scoped(`misses nothing if ${changed} is newer than two of its held versions`, () =>
+    it.effect(`misses nothing if ${changed} is newer than two of its held versions`, () =>
       Effect.gen(function* () {
         const { counted, overtaken, writer } = yield* holding({ ...consistent, capacity: 1000 })
         const ofAllTags = lists.getOrElse("all", Effect.succeed(1), { tags: keys.flatMap(tagsOf) })
@@ -133,7 +133,7 @@ describe("a batch of three lists, each with ten tags of its own", () => {
   }
 })
 
-it.scoped("each key gets its own value, whether it was held, fetched, or dropped by the confirmation", () =>
+it.effect("each key gets its own value, whether it was held, fetched, or dropped by the confirmation", () =>
   Effect.gen(function* () {
     const { near, reader, writer } = yield* twoProcesses(consistent, roomy)
     const keys = [..."abcdefghijkl"]
@@ -146,7 +146,7 @@ it.scoped("each key gets its own value, whether it was held, fetched, or dropped
 )
 
 describe("an entry from the server", () => {
-  it.scoped("is ended by a write that only the confirmation beside its read reports", () =>
+  it.effect("is ended by a write that only the confirmation beside its read reports", () =>
     Effect.gen(function* () {
       const { counted, writer } = yield* holding()
       yield* writer(Effect.andThen(list("c", 1), renameAuthor))
@@ -154,7 +154,7 @@ describe("an entry from the server", () => {
     })
   )
 
-  it.scoped("is not compared with memory if it has too few tags to be worth a confirmation", () =>
+  it.effect("is not compared with memory if it has too few tags to be worth a confirmation", () =>
     Effect.gen(function* () {
       const { reader, writer } = yield* withPrice()
       yield* writer(Effect.andThen(prices.put("coffee", 1), GhostDB.expireTags(["prices"])))
@@ -162,7 +162,7 @@ describe("an entry from the server", () => {
     })
   )
 
-  it.scoped("does not come from the request of an earlier read", () =>
+  it.effect("does not come from the request of an earlier read", () =>
     Effect.gen(function* () {
       const { network, reader, writer } = yield* withPrice()
       const read = reader(prices.getOrElse("coffee", Effect.succeed(0)))
@@ -172,7 +172,7 @@ describe("an entry from the server", () => {
     })
   )
 
-  it.scoped("is not compared with memory if the confirmation fails", () =>
+  it.effect("is not compared with memory if the confirmation fails", () =>
     Effect.gen(function* () {
       const { network, reader, writer } = yield* holding()
       yield* writer(Effect.andThen(list("c", 1), renameAuthor))
@@ -181,7 +181,7 @@ describe("an entry from the server", () => {
     })
   )
 
-  it.scoped("waits far less than a readTimeout for a confirmation that does not come", () =>
+  it.effect("waits far less than a readTimeout for a confirmation that does not come", () =>
     Effect.gen(function* () {
       const { network, reader, writer } = yield* holding()
       yield* writer(Effect.andThen(list("c", 1), renameAuthor))
@@ -194,7 +194,7 @@ describe("an entry from the server", () => {
     })
   )
 
-  it.scoped("that cannot be read takes no second request for its tags", () =>
+  it.effect("that cannot be read takes no second request for its tags", () =>
     Effect.gen(function* () {
       const { counted, network } = yield* holding()
       const named = lists.getOrElse("c", Effect.succeed(2), { extraTags: authors })
@@ -202,7 +202,7 @@ describe("an entry from the server", () => {
     })
   )
 
-  it.scoped("that is newer than a held version is judged by the server's version", () =>
+  it.effect("that is newer than a held version is judged by the server's version", () =>
     Effect.gen(function* () {
       const { overtaken } = yield* holding()
       expect(yield* overtaken(Effect.andThen(renameAuthor, list("c", 2)), list("c", 3))).toBe(2)
@@ -210,7 +210,7 @@ describe("an entry from the server", () => {
   )
 })
 
-it.scoped("a held version that is older than an ended entry is read again for its load", () =>
+it.effect("a held version that is older than an ended entry is read again for its load", () =>
   Effect.gen(function* () {
     const { overtaken, writer } = yield* holding()
     const read = (value: number) => lists.getOrElse("c", loading(value), { extraTags: ["own"] })
@@ -220,14 +220,14 @@ it.scoped("a held version that is older than an ended entry is read again for it
 )
 
 describe("a load under a version that was replaced after the confirmation", () => {
-  it.scoped("reads its parts from the server", () =>
+  it.effect("reads its parts from the server", () =>
     Effect.gen(function* () {
       const { overtaken } = yield* holding()
       expect(yield* overtaken(renameAuthor, lists.getOrElse("outer", list("a", 2)))).toBe(2)
     })
   )
 
-  it.scoped("gives its value to no late caller", () =>
+  it.effect("gives its value to no late caller", () =>
     Effect.gen(function* () {
       const { reader, writer } = yield* holding()
       const row = yield* Deferred.make<number>()
@@ -240,7 +240,7 @@ describe("a load under a version that was replaced after the confirmation", () =
   )
 })
 
-it.scoped("versions that the node has evicted still serve hits, but no load", () =>
+it.effect("versions that the node has evicted still serve hits, but no load", () =>
   Effect.gen(function* () {
     const { reader, writer } = yield* holding()
     yield* writer(GhostDB.putMany(Array.from({ length: 1000 }, (_, at) => [`filler:${at}`, 0] as const)))
@@ -254,7 +254,7 @@ describe("shareValues", () => {
   const rows = GhostDB.store("rows", Schema.Array(Schema.Number), { ttl: "1 hour" })
   const read = rows.getOrElse("a", Effect.succeed([1]))
 
-  it.scoped("keeps the value that the first hit has decoded", () =>
+  it.effect("keeps the value that the first hit has decoded", () =>
     Effect.gen(function* () {
       const { reader, requestsOf, writer } = yield* twoProcesses({ ...consistent, shareValues: true })
       yield* Effect.andThen(writer(read), requestsOf(NearCache.together(GhostDB.get("other"))))
@@ -263,7 +263,7 @@ describe("shareValues", () => {
     })
   )
 
-  it.scoped("does not keep the value of a late reply for a newer entry", () =>
+  it.effect("does not keep the value of a late reply for a newer entry", () =>
     Effect.gen(function* () {
       const { network, reader, requestsOf, writer } = yield* twoProcesses({ ...consistent, shareValues: true })
       const late = yield* Effect.andThen(writer(read), network.inFlight(reader(rows.getSomes(["a"]))))
@@ -274,7 +274,7 @@ describe("shareValues", () => {
     })
   )
 
-  it.scoped("gives a load its own copy", () =>
+  it.effect("gives a load its own copy", () =>
     Effect.gen(function* () {
       const { reader, writer } = yield* twoProcesses({ ...consistent, shareValues: true })
       const frozen = Effect.map(read, (value) => Number(Object.isFrozen(value)))

@@ -1,12 +1,12 @@
 /** How often a channel polls a busy node, by the test's clock. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Option, Stream } from "effect"
 import { CacheNode, Client, Invalidations } from "effect-ghostdb"
-import { settle } from "../support/cache.js"
-import { inProcess } from "../support/clusters.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import { nearCacheOn, noAnswer } from "./processes.js"
+import { settle } from "../support/cache.ts"
+import { inProcess } from "../support/clusters.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { nearCacheOn, noAnswer } from "./processes.ts"
 
 const step = Effect.all([settle, TestClock.adjust(25), settle])
 
@@ -32,7 +32,7 @@ const setUp = Effect.gen(function* () {
   return { client, invalidations, network, pollsIn, read }
 })
 
-it.scoped("polls are rare while confirmations flow, and frequent again afterwards", () =>
+it.effect("polls are rare while confirmations flow, and frequent again afterwards", () =>
   Effect.gen(function* () {
     const { pollsIn, read } = yield* setUp
     expect(yield* pollsIn(600, read)).toBe(2)
@@ -41,7 +41,7 @@ it.scoped("polls are rare while confirmations flow, and frequent again afterward
   })
 )
 
-it.scoped("a confirmation that fails brings the next poll forward", () =>
+it.effect("a confirmation that fails brings the next poll forward", () =>
   Effect.gen(function* () {
     const { network, pollsIn, read } = yield* setUp
     expect(yield* pollsIn(25, read)).toBe(0)
@@ -50,7 +50,7 @@ it.scoped("a confirmation that fails brings the next poll forward", () =>
   })
 )
 
-it.scoped("an ordinary near cache on the same channel hears of each write within 25 ms, from its start on", () =>
+it.effect("an ordinary near cache on the same channel hears of each write within 25 ms, from its start on", () =>
   Effect.gen(function* () {
     const { client, invalidations, pollsIn, read } = yield* setUp
     const ordinary = Effect.gen(function* () {
@@ -67,7 +67,7 @@ it.scoped("an ordinary near cache on the same channel hears of each write within
   })
 )
 
-it.scoped("a consistent near cache runs the stream with which a program has copied its channel", () =>
+it.effect("a consistent near cache runs the stream with which a program has copied its channel", () =>
   Effect.gen(function* () {
     const { client, invalidations } = yield* setUp
     const heard: Array<Invalidations.Invalidation> = []

@@ -2,7 +2,7 @@
  * Processes on one node in memory, each with a network that a test can disturb. A near cache runs beneath any wrapper
  * around the service, so only a transport can keep one of its requests in flight.
  */
-import { Context, Effect, Fiber, Layer, Schedule, Clock, Latch } from "effect"
+import { Clock, Context, Effect, Fiber, Latch, Layer, Schedule } from "effect"
 import {
   CacheNode,
   Client,
@@ -12,11 +12,11 @@ import {
   NearCache,
   type Transport
 } from "effect-ghostdb"
-import { start } from "../cache/tables/scenes.js"
-import { settle } from "../support/cache.js"
-import { inProcess } from "../support/clusters.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import { maxMemory } from "./writers.js"
+import { start } from "../cache/tables/scenes.ts"
+import { settle } from "../support/cache.ts"
+import { inProcess } from "../support/clusters.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import { maxMemory } from "./writers.ts"
 
 type Send = Effect.Effect<Transport.Reply>
 

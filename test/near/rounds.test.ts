@@ -4,14 +4,14 @@ import { afterEach, describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import { Client, GhostDB, NearCache, NodeServer, SocketTransport, TestCluster } from "effect-ghostdb"
 import { vi } from "vitest"
-import { Rounds } from "../../src/near/Rounds.js"
-import { start, within } from "../cache/tables/scenes.js"
-import { settle } from "../support/cache.js"
-import { consistent, onConfirmations, price, prices, withPrice } from "./confirming.js"
-import { nearCacheOn } from "./processes.js"
-import { expectSharing } from "./sharing.contract.js"
+import { Rounds } from "../../src/near/Rounds.ts"
+import { start, within } from "../cache/tables/scenes.ts"
+import { settle } from "../support/cache.ts"
+import { consistent, onConfirmations, price, prices, withPrice } from "./confirming.ts"
+import { nearCacheOn } from "./processes.ts"
+import { expectSharing } from "./sharing.contract.ts"
 
-it.scoped.each([1, 3])("16 concurrent requests share their confirmations on %i nodes", (count) =>
+it.effect.each([1, 3])("16 concurrent requests share their confirmations on %i nodes", (count) =>
   Effect.gen(function* () {
     const nodes = (yield* NodeServer.cluster({ nodes: count })).map(({ address }) => address)
     yield* expectSharing(yield* Client.make({ nodes }))
@@ -21,7 +21,7 @@ it.scoped.each([1, 3])("16 concurrent requests share their confirmations on %i n
 describe("a round in flight", () => {
   const lateReply = (wait: Effect.Effect<void>) => onConfirmations((send) => Effect.tap(send, () => wait))
 
-  it.scoped("holds later reads back, which share the next round", () =>
+  it.effect("holds later reads back, which share the next round", () =>
     Effect.gen(function* () {
       const { network, reader, requestsOf } = yield* withPrice()
       const first = yield* network.heldUp(lateReply, reader(price))
@@ -31,7 +31,7 @@ describe("a round in flight", () => {
     })
   )
 
-  it.scoped("does not hold back the first confirmation that a request waits for after its write", () =>
+  it.effect("does not hold back the first confirmation that a request waits for after its write", () =>
     Effect.gen(function* () {
       const { network, raise, reader } = yield* withPrice()
       const first = yield* network.heldUp(lateReply, reader(price))
@@ -41,7 +41,7 @@ describe("a round in flight", () => {
     })
   )
 
-  it.scoped("holds a writer's further confirmations back", () =>
+  it.effect("holds a writer's further confirmations back", () =>
     Effect.gen(function* () {
       const { network, reader } = yield* withPrice()
       const gate = yield* Latch.make()
@@ -53,7 +53,7 @@ describe("a round in flight", () => {
     })
   )
 
-  it.scoped("does not cover a read that began after it was sent", () =>
+  it.effect("does not cover a read that began after it was sent", () =>
     Effect.gen(function* () {
       const { network, raise, reader } = yield* withPrice()
       const first = yield* network.heldUp(lateReply, reader(price))
@@ -62,7 +62,7 @@ describe("a round in flight", () => {
     })
   )
 
-  it.scoped("does not hold a lone caller back, whose last request has sent it beside a miss", () =>
+  it.effect("does not hold a lone caller back, whose last request has sent it beside a miss", () =>
     Effect.gen(function* () {
       const { network, reader } = yield* withPrice()
       yield* network.heldUp(lateReply, reader(NearCache.together(GhostDB.get("absent"))))
@@ -70,7 +70,7 @@ describe("a round in flight", () => {
     })
   )
 
-  it.scoped("takes a lone caller one round trip for each read", () =>
+  it.effect("takes a lone caller one round trip for each read", () =>
     Effect.gen(function* () {
       const { network, reader } = yield* withPrice()
       const delayed = onConfirmations((send) => Effect.delay(send, 1))
@@ -79,7 +79,7 @@ describe("a round in flight", () => {
     })
   )
 
-  it.scoped("holds no read back whose timeout is too short for two rounds", () =>
+  it.effect("holds no read back whose timeout is too short for two rounds", () =>
     Effect.gen(function* () {
       const { network, reader } = yield* withPrice()
       const far = onConfirmations((send) => Effect.delay(send, 300))
@@ -89,7 +89,7 @@ describe("a round in flight", () => {
     })
   )
 
-  it.scoped("that is never answered costs all reads one readTimeout, and holds nothing back afterwards", () =>
+  it.effect("that is never answered costs all reads one readTimeout, and holds nothing back afterwards", () =>
     Effect.gen(function* () {
       const { network, raise, reader, requestsOf } = yield* withPrice()
       const first = yield* network.heldUp(lateReply, reader(price))
@@ -101,7 +101,7 @@ describe("a round in flight", () => {
     })
   )
 
-  it.scoped.each(["node-1", "node-2", "node-3"])("covers no read until %s has answered too", (node) =>
+  it.effect.each(["node-1", "node-2", "node-3"])("covers no read until %s has answered too", (node) =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const { run, stats } = yield* nearCacheOn(yield* cluster.client(), consistent)

@@ -3,9 +3,9 @@ import { setImmediate } from "node:timers"
 import { expect } from "@effect/vitest"
 import { Effect } from "effect"
 import { type GhostDBService, NearCache } from "effect-ghostdb"
-import { inProcess } from "../support/clusters.js"
-import { until } from "../support/until.js"
-import { inFrontOf, price, prices } from "./client-channel.contract.js"
+import { inProcess } from "../support/clusters.ts"
+import { until } from "../support/until.ts"
+import { inFrontOf, price, prices } from "./client-channel.contract.ts"
 
 /**
  * Begins 16 requests in one turn of the event loop. Each has a callback of its own, as in a server, so microtasks run
@@ -13,7 +13,8 @@ import { inFrontOf, price, prices } from "./client-channel.contract.js"
  */
 const burst = <A, E>(request: Effect.Effect<A, E>) =>
   Effect.flatMap(Effect.context(), (runtime) => {
-    const serve = () => new Promise<A>((resolve) => setImmediate(() => resolve(Effect.runPromiseWith(runtime)(request))))
+    const serve = () =>
+      new Promise<A>((resolve) => setImmediate(() => resolve(Effect.runPromiseWith(runtime)(request))))
     return Effect.promise(() => Promise.all(Array.from({ length: 16 }, serve)))
   })
 

@@ -6,12 +6,12 @@
 import { describe } from "@effect/vitest"
 import { Effect, Fiber, Layer, Option, type Scope } from "effect"
 import { type CacheNode, GhostDB, type GhostDBOptions, type GhostDBService, Invalidations } from "effect-ghostdb"
-import { start } from "../cache/tables/scenes.js"
-import { table, without } from "../cache/tables/table.js"
-import { settle } from "../support/cache.js"
-import { anotherProcess, inProcess } from "../support/clusters.js"
-import { pass } from "../support/logged.js"
-import { ofTenant } from "../support/wrappers.js"
+import { start } from "../cache/tables/scenes.ts"
+import { table, without } from "../cache/tables/table.ts"
+import { settle } from "../support/cache.ts"
+import { anotherProcess, inProcess } from "../support/clusters.ts"
+import { pass } from "../support/logged.ts"
+import { ofTenant } from "../support/wrappers.ts"
 import {
   keyspaceSize,
   makeServer,
@@ -20,8 +20,8 @@ import {
   noAnswer,
   onWrites,
   type Trouble
-} from "./processes.js"
-import { all, distinct, type Name, type State, type Writer, writers } from "./writers.js"
+} from "./processes.ts"
+import { all, distinct, type Name, type State, type Writer, writers } from "./writers.ts"
 
 const rule = table(writers, Layer.empty)
 
@@ -66,7 +66,9 @@ const outdatedBy = ({ isByTag }: Writer) => (isByTag === true ? "\\u0001" : "")
 const atOnce = <E, R>(write: Effect.Effect<unknown, E, R>) =>
   Effect.gen(function* () {
     const fiber = yield* start(write)
-    yield* Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))) ? Fiber.join(fiber) : Effect.die(new Error("the write waits"))
+    yield* Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe())))
+      ? Fiber.join(fiber)
+      : Effect.die(new Error("the write waits"))
   })
 
 type Ways = ReadonlyArray<Name>
@@ -278,7 +280,10 @@ const onBroker = Effect.fnUntraced(function* (way: Writer) {
   const unsteady: Unsteady = {
     ...scene,
     inOutage: (effect) =>
-      Effect.andThen(setDown(true), Effect.tap(effect, () => Effect.andThen(settle, setDown(false))))
+      Effect.andThen(
+        setDown(true),
+        Effect.tap(effect, () => Effect.andThen(settle, setDown(false)))
+      )
   }
   return unsteady
 })

@@ -1,15 +1,15 @@
 /** How long a near cache holds values, and whether its callers share them. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { DateTime, Effect, Layer, Option, Schema, SchemaGetter } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { backendOf } from "../../src/core/backend/Service.js"
-import { freezeData } from "../../src/core/model/JsonValue.js"
-import { ownPrefix } from "../redis/observed.js"
-import { isInstalled } from "../redis/programs.js"
-import { shared } from "../redis/shared.js"
-import { inProcess } from "../support/clusters.js"
+import { backendOf } from "../../src/core/backend/Service.ts"
+import { freezeData } from "../../src/core/model/JsonValue.ts"
+import { ownPrefix } from "../redis/observed.ts"
+import { isInstalled } from "../redis/programs.ts"
+import { shared } from "../redis/shared.ts"
+import { inProcess } from "../support/clusters.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const near = (options: { readonly shareValues?: boolean; readonly dialect?: "v1" | "v2" | "raft" } = {}) =>
   NearCache.layer({ capacity: 10, ttl: "1 hour", shareValues: options.shareValues }).pipe(
@@ -20,7 +20,7 @@ const hits = Effect.flatMap(NearCache, ({ stats }) => Effect.map(stats, ({ hits 
 
 describe("a near cache", () => {
   for (const dialect of ["v1", "v2", "raft"] as const) {
-    it.scoped(`holds another process's entry only as long as a ${dialect} node does`, () =>
+    it.effect(`holds another process's entry only as long as a ${dialect} node does`, () =>
       Effect.gen(function* () {
         yield* inProcess(yield* (yield* TestCluster).client())(
           GhostDB.putMany(
@@ -93,10 +93,12 @@ describe("the bytes of a shared value", () => {
   /** Reads a list of numbers, each of which decodes to an item, until it is in memory. */
   const hold = (decode: (number: number) => unknown, maxBytes = 1_000_000) =>
     Effect.gen(function* () {
-      const Item = Schema.Number.pipe(Schema.decodeTo(Schema.Unknown, {
-  decode: SchemaGetter.transform(decode),
-  encode: SchemaGetter.transform(() => 1)
-}))
+      const Item = Schema.Number.pipe(
+        Schema.decodeTo(Schema.Unknown, {
+          decode: SchemaGetter.transform(decode),
+          encode: SchemaGetter.transform(() => 1)
+        })
+      )
       const store = GhostDB.store("list", Schema.Array(Item), { ttl: 60 })
       const read = store.getOrElse("a", Effect.succeed(Array.from({ length }, () => decode(1))))
       yield* Effect.repeat(read, { times: 3 })
@@ -138,7 +140,7 @@ describe("the bytes of a shared value", () => {
 })
 
 describe.skipIf(!isInstalled)("Redis", () => {
-  it.scopedLive("says how long an entry has left", () =>
+  it.live("says how long an entry has left", () =>
     Effect.gen(function* () {
       const [port] = yield* shared("server")
       const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}`, prefix: ownPrefix() })

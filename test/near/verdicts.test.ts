@@ -1,15 +1,15 @@
 /** An entry with tags in a near cache's memory, which keeps its verdict while memory has the same tag versions. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, NearCache } from "effect-ghostdb"
-import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.js"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../src/core/backend/Service.js"
-import { recorder } from "../support/recorder.js"
-import { consistent, twoProcesses } from "./confirming.js"
-import { type NearOptions, nearCacheOn, noAnswer, onWrites } from "./processes.js"
-import type { Call } from "./writers.js"
+import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { consistent, twoProcesses } from "./confirming.ts"
+import { type NearOptions, nearCacheOn, noAnswer, onWrites } from "./processes.ts"
+import type { Call } from "./writers.ts"
 
 /** The verdict that a near cache keeps for the price of tea. */
 const verdictIn = (db: GhostDBService) => {
@@ -45,7 +45,7 @@ const holding = Effect.fnUntraced(function* (read: Call<unknown>, near: NearOpti
 
 for (const [way, read] of Object.entries(ways)) {
   describe(way, () => {
-    it.scoped("compares no tags again, and counts the entry and its tags as hits", () =>
+    it.effect("compares no tags again, and counts the entry and its tags as hits", () =>
       Effect.gen(function* () {
         const { near, requestsOf } = yield* holding(read)
         const [before, verdict] = [yield* near.stats, verdictIn(near.db)]
@@ -63,7 +63,7 @@ for (const [way, read] of Object.entries(ways)) {
       )
     }
     for (const [end, write] of Object.entries(ends)) {
-      it.scoped(`misses once ${end}, also if memory has the tag again`, () =>
+      it.effect(`misses once ${end}, also if memory has the tag again`, () =>
         Effect.gen(function* () {
           const { reader, writer } = yield* holding(read)
           yield* writer(write)
@@ -73,7 +73,7 @@ for (const [way, read] of Object.entries(ways)) {
       )
     }
 
-    it.scoped.each(options.tags)("misses while the expiry of the tag %s waits for its retry", (tag) =>
+    it.effect.each(options.tags)("misses while the expiry of the tag %s waits for its retry", (tag) =>
       Effect.gen(function* () {
         const { network, reader } = yield* holding(read)
         const failing = onWrites(() => noAnswer)
@@ -82,7 +82,7 @@ for (const [way, read] of Object.entries(ways)) {
       }).pipe(Effect.provide(recorder().layer))
     )
 
-    it.scoped("misses when the entry's own time is up", () =>
+    it.effect("misses when the entry's own time is up", () =>
       Effect.gen(function* () {
         const { reader } = yield* holding(read, {})
         yield* TestClock.adjust("2 hours")
@@ -94,7 +94,7 @@ for (const [way, read] of Object.entries(ways)) {
 
 const price = ways.getOrElse!
 
-it.scoped("another store judges the entry for itself", () =>
+it.effect("another store judges the entry for itself", () =>
   Effect.gen(function* () {
     const { reader } = yield* holding(price)
     const next = GhostDB.store("price", Schema.Number, { ...options, version: 2 })
@@ -102,7 +102,7 @@ it.scoped("another store judges the entry for itself", () =>
   })
 )
 
-it.scoped("a batch reads only the keys that memory cannot answer", () =>
+it.effect("a batch reads only the keys that memory cannot answer", () =>
   Effect.gen(function* () {
     const { reader, requestsOf, writer } = yield* holding(price, {})
     yield* writer(prices.put("coffee", 2))
@@ -115,7 +115,7 @@ it.scoped("a batch reads only the keys that memory cannot answer", () =>
   })
 )
 
-it.scoped("a read that goes to the server leaves its request confirmed, and other entries their verdicts", () =>
+it.effect("a read that goes to the server leaves its request confirmed, and other entries their verdicts", () =>
   Effect.gen(function* () {
     const { near, requestsOf, writer } = yield* holding(price)
     yield* writer(prices.put("coffee", 2))
@@ -128,7 +128,7 @@ it.scoped("a read that goes to the server leaves its request confirmed, and othe
 
 const extraTags = ["sale", "summer"]
 
-it.scoped.each(extraTags)("a tag that only the call names shares the entry's confirmation, and ends it: %s", (tag) =>
+it.effect.each(extraTags)("a tag that only the call names shares the entry's confirmation, and ends it: %s", (tag) =>
   Effect.gen(function* () {
     const read = prices.getOrElse("tea", Effect.succeed(0), { extraTags })
     const { reader, requestsOf, writer } = yield* holding(read)
@@ -138,7 +138,7 @@ it.scoped.each(extraTags)("a tag that only the call names shares the entry's con
   })
 )
 
-it.scoped.each([...options.tags, ...extraTags])("a read misses while the outbox hides its held tag %s", (tag) =>
+it.effect.each([...options.tags, ...extraTags])("a read misses while the outbox hides its held tag %s", (tag) =>
   Effect.gen(function* () {
     const read = prices.getOrElse("tea", Effect.succeed(0), { extraTags })
     const { near, reader } = yield* holding(read)
@@ -147,7 +147,7 @@ it.scoped.each([...options.tags, ...extraTags])("a read misses while the outbox 
   })
 )
 
-it.scoped("a read that skips memory holds a changed version at once, and insists on no leader", () =>
+it.effect("a read that skips memory holds a changed version at once, and insists on no leader", () =>
   Effect.gen(function* () {
     const { network, writer } = yield* twoProcesses({})
     const backend = Service.backendOf(network.db)
@@ -174,7 +174,7 @@ describe("maxBytes", () => {
       return { bytes: yield* near.bytes, gets: (yield* requestsOf(price)).gets }
     })
 
-  it.scoped("counts a verdict, once", () =>
+  it.effect("counts a verdict, once", () =>
     Effect.gen(function* () {
       const [fetched, judged, again] = yield* Effect.forEach([1, 2, 5], (reads) => bytesAfter(reads))
       expect(judged!.bytes).toBeGreaterThan(fetched!.bytes + 500)
@@ -182,7 +182,7 @@ describe("maxBytes", () => {
     })
   )
 
-  it.scoped("keeps no verdict in the place of the entry's own tags", () =>
+  it.effect("keeps no verdict in the place of the entry's own tags", () =>
     Effect.gen(function* () {
       const [fetched, judged] = yield* Effect.forEach([1, 2], (reads) => bytesAfter(reads))
       for (const reads of [2, 3])

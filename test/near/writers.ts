@@ -1,8 +1,8 @@
 /** The columns of the near cache's table: every way to change what a read finds. */
-import { Effect, Result, Option, type Scope } from "effect"
+import { Effect, Option, Result, type Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { byTag, invalidators, storeOf } from "../cache/tables/invalidators.js"
-import { namesOf } from "../cache/tables/table.js"
+import { byTag, invalidators, storeOf } from "../cache/tables/invalidators.ts"
+import { namesOf } from "../cache/tables/table.ts"
 
 export type Call<A> = Effect.Effect<A, unknown, GhostDB | Scope.Scope>
 

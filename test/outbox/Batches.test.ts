@@ -1,20 +1,20 @@
 /** What a process does when a note meets it twice, or changes while it is applied. The test plays both servers. */
 // @ts-nocheck: The fakes have only the members that a batch uses.
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Result, Exit, Scope } from "effect"
-import * as AppliedNotes from "../../src/outbox/apply/AppliedNotes.js"
-import * as Batches from "../../src/outbox/apply/Batches.js"
-import { LocalLeases } from "../../src/outbox/apply/LocalLeases.js"
-import * as Settle from "../../src/outbox/apply/Settle.js"
-import { held, pass, started, stopTime } from "./stoppedTime.js"
-import { setLimits } from "./timeLimits.js"
+import { Effect, Exit, Result, Scope } from "effect"
+import * as AppliedNotes from "../../src/outbox/apply/AppliedNotes.ts"
+import * as Batches from "../../src/outbox/apply/Batches.ts"
+import { LocalLeases } from "../../src/outbox/apply/LocalLeases.ts"
+import * as Settle from "../../src/outbox/apply/Settle.ts"
+import { held, pass, started, stopTime } from "./stoppedTime.ts"
+import { setLimits } from "./timeLimits.ts"
 
 const health = { count: () => Effect.void, failed: () => Effect.void }
 
 const noteOf = (id, more = {}) => ({ id, noted: "", rule: "users", xid: id, rows: [id], replicas: null, ...more })
 
 const test = (name, setUp, body) =>
-  it.scopedLive(name, () => Effect.flatMap(Effect.andThen(stopTime, setUp), Effect.fnUntraced(body)))
+  it.live(name, () => Effect.flatMap(Effect.andThen(stopTime, setUp), Effect.fnUntraced(body)))
 
 describe("a note that this process is applying", () => {
   const setUp = Effect.map(setLimits({ localLease: 500 }), () => {
@@ -43,7 +43,7 @@ describe("a note that this process is applying", () => {
     expect(names()).toEqual(["hung", "second"])
   })
 
-  it.scopedLive("does not hold up a writer who is about to wait when it is released", () =>
+  it.live("does not hold up a writer who is about to wait when it is released", () =>
     Effect.gen(function* () {
       const [clock, leases, releases] = [yield* stopTime, new LocalLeases(), []]
       yield* started(leases.hold([noteOf("1")], (release) => releases.push(release) && Effect.never))

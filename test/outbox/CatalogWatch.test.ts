@@ -1,10 +1,10 @@
 /** When a layer reads its installation again, and what it keeps of a check that fails. The database is a stand-in. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Exit } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as CatalogWatch from "../../src/outbox/check/CatalogWatch.js"
-import { checkInterval } from "../../src/outbox/check/Health.js"
+import * as CatalogWatch from "../../src/outbox/check/CatalogWatch.ts"
+import { checkInterval } from "../../src/outbox/check/Health.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const setUp = Effect.gen(function* () {
   const database = {

@@ -1,10 +1,10 @@
 /** When a waiting writer's run looks again, and when it ends. The database gives prepared answers. */
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { catchUp, type Run } from "../../src/outbox/apply/CatchUp.js"
-import type { Window } from "../../src/outbox/apply/Search.js"
-import * as Waits from "../../src/outbox/apply/Waits.js"
-import { setLimits } from "./timeLimits.js"
+import { catchUp, type Run } from "../../src/outbox/apply/CatchUp.ts"
+import type { Window } from "../../src/outbox/apply/Search.ts"
+import * as Waits from "../../src/outbox/apply/Waits.ts"
+import { setLimits } from "./timeLimits.ts"
 
 const idle = { hasProgressed: false, hasPostponed: false, isContested: false, outage: undefined }
 const nothing = { found: [], next: 20, exactVersion: "first", hasPositions: true, needsWork: false }
@@ -99,7 +99,7 @@ it.live("a run for ignored columns leaves out the earlier notes once they are ma
   })
 )
 
-it.scopedLive("a run gives up only if neither it nor another process makes progress", () =>
+it.live("a run gives up only if neither it nor another process makes progress", () =>
   Effect.gen(function* () {
     yield* setLimits({ progress: -1 })
     const own = { ...leased(), settled: { hasProgressed: true } }
@@ -109,7 +109,7 @@ it.scopedLive("a run gives up only if neither it nor another process makes progr
   })
 )
 
-it.scopedLive("a writer whose run fails after a failover hides the tables for the notes of all transactions", () =>
+it.live("a writer whose run fails after a failover hides the tables for the notes of all transactions", () =>
   Effect.gen(function* () {
     const hidden: Array<unknown> = []
     const looks = [Effect.succeed({ taken: [], rest: { ...nothing, next: 5 } }), Effect.fail("no answer")]

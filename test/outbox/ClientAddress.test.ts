@@ -2,7 +2,7 @@
 import { PgClient } from "@effect/sql-pg"
 import { expect, it } from "@effect/vitest"
 import { Redacted } from "effect"
-import { sameAs } from "../../src/outbox/apply/ClientAddress.js"
+import { sameAs } from "../../src/outbox/apply/ClientAddress.ts"
 
 const client = (config: string | object) => ({
   [PgClient.TypeId]: PgClient.TypeId,

@@ -1,6 +1,6 @@
 /** The bound of a transaction's commit time, by recent snapshots. */
 import { expect, it } from "@effect/vitest"
-import { CommitTimes } from "../../src/outbox/apply/CommitTimes.js"
+import { CommitTimes } from "../../src/outbox/apply/CommitTimes.ts"
 
 const upTo = (next: number, ...running: ReadonlyArray<number>) => ({ next, running })
 

@@ -1,7 +1,7 @@
 /** Who gets a claim, over hours and days. */
 import * as FastCheck from "fast-check"
 import { expect, it } from "vitest"
-import * as Election from "../../src/outbox/check/claims/Election.js"
+import * as Election from "../../src/outbox/check/claims/Election.ts"
 
 /** A check by a cache at some hour, while the caches in `running` have layers. Its address is its first letter, and `m…` is a `GhostDBMemory`. */
 type Check = readonly [hour: number, cache: string, ...running: ReadonlyArray<string>]

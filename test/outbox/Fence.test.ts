@@ -1,7 +1,7 @@
 /** A layer changes a note only under the claims' present epoch. `claims.test.ts` has the fence in the SQL. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Fence from "../../src/outbox/apply/Fence.js"
+import * as Fence from "../../src/outbox/apply/Fence.ts"
 
 const holder = (epoch: string, more = {}) => ({ epoch, guests: [], unrecorded: [], ...more })
 

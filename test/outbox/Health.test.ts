@@ -1,11 +1,11 @@
 /** When the outbox warns. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect } from "effect"
-import * as Health from "../../src/outbox/check/Health.js"
-import { timeLimits } from "../../src/tables/connection/TimeLimits.js"
-import { recorder } from "../support/recorder.js"
-import { ofUsers } from "./support.js"
+import * as Health from "../../src/outbox/check/Health.ts"
+import { timeLimits } from "../../src/tables/connection/TimeLimits.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { ofUsers } from "./support.ts"
 
 const logOf = (program: (health: Health.Health) => Effect.Effect<unknown>) =>
   Effect.gen(function* () {

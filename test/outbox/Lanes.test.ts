@@ -2,8 +2,8 @@
 // @ts-nocheck: The fakes have only the members that the lanes use.
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Cursor from "../../src/outbox/apply/Cursor.js"
-import * as Lanes from "../../src/outbox/apply/Lanes.js"
+import * as Cursor from "../../src/outbox/apply/Cursor.ts"
+import * as Lanes from "../../src/outbox/apply/Lanes.ts"
 
 /** The lanes of one rule. The server's `error` and `meanwhile` apply to its next query, and each query takes an id. */
 const setUp = (initial = {}) => {

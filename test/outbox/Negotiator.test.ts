@@ -1,11 +1,11 @@
 /** What a layer concludes if the claims or its cache change while it waits for either. The database is a stand-in. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Result, Exit, Fiber, Scope, Latch } from "effect"
+import { Effect, Exit, Fiber, Latch, Result, Scope } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Negotiator from "../../src/outbox/check/claims/Negotiator.js"
-import * as Names from "../../src/outbox/declare/Names.js"
-import { settle } from "../support/cache.js"
-import { setLimits } from "./timeLimits.js"
+import * as Negotiator from "../../src/outbox/check/claims/Negotiator.ts"
+import * as Names from "../../src/outbox/declare/Names.ts"
+import { settle } from "../support/cache.ts"
+import { setLimits } from "./timeLimits.ts"
 
 const rule = Outbox.table("members")
 const queue = Names.queue(rule.name)
@@ -58,7 +58,7 @@ const layerOf = ({ query }: ReturnType<typeof makeDatabase>, { backend } = makeC
     return { ...claims, role, warnings, stop: Scope.close(scope, Exit.void) }
   })
 
-it.scopedLive("of two caches that propose at once, the later one finds that it is a guest, and stops running", () =>
+it.live("of two caches that propose at once, the later one finds that it is a guest, and stops running", () =>
   Effect.gen(function* () {
     const database = makeDatabase()
     const [slow, fast] = [yield* layerOf(database), yield* layerOf(database)]
@@ -67,7 +67,7 @@ it.scopedLive("of two caches that propose at once, the later one finds that it i
   })
 )
 
-it.scopedLive("a further process of the holder's cache counts as running from its first update on", () =>
+it.live("a further process of the holder's cache counts as running from its first update on", () =>
   Effect.gen(function* () {
     const [database, cache] = [makeDatabase(), makeCache()]
     const [first, second] = [yield* layerOf(database, cache), yield* layerOf(database, cache)]
@@ -76,7 +76,7 @@ it.scopedLive("a further process of the holder's cache counts as running from it
   })
 )
 
-it.scopedLive("a layer is a guest after a failure, unless the last claims that it has read were its own", () =>
+it.live("a layer is a guest after a failure, unless the last claims that it has read were its own", () =>
   Effect.gen(function* () {
     const database = makeDatabase()
     const layer = yield* layerOf(database)
@@ -95,7 +95,7 @@ it.scopedLive("a layer is a guest after a failure, unless the last claims that i
   })
 )
 
-it.scopedLive("an update waits for the one before it, whose late answer would undo it", () =>
+it.live("an update waits for the one before it, whose late answer would undo it", () =>
   Effect.gen(function* () {
     const [database, answer] = [makeDatabase(), yield* Latch.make()]
     const layer = yield* layerOf(database)
@@ -107,7 +107,7 @@ it.scopedLive("an update waits for the one before it, whose late answer would un
   })
 )
 
-it.scopedLive("a cache that answers only in part decides nothing, and its layer checks when it has answered", () =>
+it.live("a cache that answers only in part decides nothing, and its layer checks when it has answered", () =>
   Effect.gen(function* () {
     const [database, cache] = [makeDatabase(), makeCache()]
     yield* Effect.flatMap(layerOf(database, cache), ({ role, stop }) => Effect.andThen(role, stop))
@@ -124,7 +124,7 @@ it.scopedLive("a cache that answers only in part decides nothing, and its layer 
   })
 )
 
-it.scopedLive("a layer whose cache was flushed keeps its id, and gets its claim back from a stand-in", () =>
+it.live("a layer whose cache was flushed keeps its id, and gets its claim back from a stand-in", () =>
   Effect.gen(function* () {
     const [database, cache] = [makeDatabase(), makeCache()]
     const [holder, standIn] = [yield* layerOf(database, cache), yield* layerOf(database)]
@@ -133,7 +133,7 @@ it.scopedLive("a layer whose cache was flushed keeps its id, and gets its claim 
   })
 )
 
-it.scopedLive("a stop does not wait for a database that has just failed", () =>
+it.live("a stop does not wait for a database that has just failed", () =>
   Effect.gen(function* () {
     yield* setLimits({ check: Infinity })
     const database = makeDatabase()

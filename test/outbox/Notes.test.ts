@@ -2,9 +2,9 @@
 // @ts-nocheck: The fakes have only the members that the queries use.
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Notes from "../../src/outbox/apply/Notes.js"
-import * as QueryFunction from "../../src/outbox/apply/QueryFunction.js"
-import { xidSpan } from "../../src/outbox/declare/Names.js"
+import * as Notes from "../../src/outbox/apply/Notes.ts"
+import * as QueryFunction from "../../src/outbox/apply/QueryFunction.ts"
+import { xidSpan } from "../../src/outbox/declare/Names.ts"
 
 it.effect("a peek does not pass for complete once the ids of notes have wrapped around", () =>
   Effect.gen(function* () {

@@ -2,8 +2,8 @@
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Databases from "../../src/cache/entry/Databases.js"
-import * as OwnDatabase from "../../src/outbox/check/OwnDatabase.js"
+import * as Databases from "../../src/cache/entry/Databases.ts"
+import * as OwnDatabase from "../../src/outbox/check/OwnDatabase.ts"
 
 /** The server's starts have numbers from 1. In a step `2>1`, the layer meets an entry of start 2, and checks on start 1. */
 const warningsAfter = (steps: string) =>

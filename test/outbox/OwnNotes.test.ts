@@ -2,7 +2,7 @@
 // @ts-nocheck: The fakes have only the members that a transaction uses.
 import { expect, it } from "@effect/vitest"
 import { Effect, Result } from "effect"
-import * as OwnNotes from "../../src/outbox/apply/OwnNotes.js"
+import * as OwnNotes from "../../src/outbox/apply/OwnNotes.ts"
 
 const outage = Result.fail({ _tag: "NoMoreServers" })
 
@@ -53,21 +53,21 @@ const setUp = ({ down = [], schema = "ghostdb" } = {}) =>
 
 const both = ["names", "pages"]
 
-it.scoped("a transaction has invalidated when it returns, although the outbox has just moved", () =>
+it.effect("a transaction has invalidated when it returns, although the outbox has just moved", () =>
   Effect.gen(function* () {
     const { end } = yield* setUp({ schema: "public" })
     expect(yield* end(true)).toEqual({ removed: both, deleted: both, stuck: [], retries: 0 })
   })
 )
 
-it.scoped("a commit that has failed keeps its notes, since it may still happen", () =>
+it.effect("a commit that has failed keeps its notes, since it may still happen", () =>
   Effect.gen(function* () {
     const { end } = yield* setUp()
     expect(yield* end(false)).toEqual({ removed: both, deleted: [], stuck: [], retries: 2 })
   })
 )
 
-it.scoped.each([true, false])(
+it.effect.each([true, false])(
   "an outage keeps the later rules' notes too, and only a commit ends hits: %s",
   (isCommitted) =>
     Effect.gen(function* () {

@@ -1,15 +1,16 @@
 /** A layer on a congested pool of Effect SQL, whose queue only grows while its tables miss. */
-import { SqlClient } from "effect/sql"
-import { Deferred, Effect, Exit, Fiber, Scope, Latch } from "effect"
+
 import { describe, expect, it, layer } from "@effect/vitest"
+import { Deferred, Effect, Exit, Fiber, Latch, Scope } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Reservations from "../../src/outbox/connection/Reservations.js"
-import type { Failure, Pool } from "../../src/tables/connection/Pool.js"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
-import { held, pass, started, stopTime } from "./stoppedTime.js"
-import { isolated, isStarted, outage, run, serverLayer, start, withSingleWrites } from "./support.js"
-import { defaults, setLimits } from "./timeLimits.js"
+import * as Reservations from "../../src/outbox/connection/Reservations.ts"
+import type { Failure, Pool } from "../../src/tables/connection/Pool.ts"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import { held, pass, started, stopTime } from "./stoppedTime.ts"
+import { isolated, isStarted, outage, run, serverLayer, start, withSingleWrites } from "./support.ts"
+import { defaults, setLimits } from "./timeLimits.ts"
 
 /** A layer that reserves ahead in a pool, which serves its queue only when the test says so. */
 const congested = Effect.gen(function* () {
@@ -46,7 +47,7 @@ const congested = Effect.gen(function* () {
 })
 
 describe("a reservation", () => {
-  it.scopedLive("goes back unused, or serves all queries that wait", () =>
+  it.live("goes back unused, or serves all queries that wait", () =>
     Effect.gen(function* () {
       const { query, returned, serve } = yield* congested
       yield* Effect.andThen(serve(1), returned(2))
@@ -56,7 +57,7 @@ describe("a reservation", () => {
     })
   )
 
-  it.scopedLive("serves no query after one that has failed", () =>
+  it.live("serves no query after one that has failed", () =>
     Effect.gen(function* () {
       const { query, returned, serve } = yield* congested
       const next = yield* Effect.andThen(query(Effect.fail("broken")), query())
@@ -65,7 +66,7 @@ describe("a reservation", () => {
     })
   )
 
-  it.scopedLive("that fails ends only its own query", () =>
+  it.live("that fails ends only its own query", () =>
     Effect.gen(function* () {
       const { query, serve } = yield* congested
       const timeout = Exit.fail(new Outbox.DriverError({ cause: "timeout" }))
@@ -78,7 +79,7 @@ describe("a reservation", () => {
     })
   )
 
-  it.scopedLive("is not ended by a query that the pool has refused earlier", () =>
+  it.live("is not ended by a query that the pool has refused earlier", () =>
     Effect.gen(function* () {
       const { query, returned, serve } = yield* congested
       const refused = yield* query()
@@ -89,7 +90,7 @@ describe("a reservation", () => {
     })
   )
 
-  it.scopedLive("goes back at once if an earlier one has served its query", () =>
+  it.live("goes back at once if an earlier one has served its query", () =>
     Effect.gen(function* () {
       const { query, returned, serve } = yield* congested
       const [isRunning, mayEnd] = [yield* Latch.make(), yield* Latch.make()]
@@ -102,7 +103,7 @@ describe("a reservation", () => {
     })
   )
 
-  it.scopedLive("is made ahead only after an urgent query has waited long, and until the queue is gone", () =>
+  it.live("is made ahead only after an urgent query has waited long, and until the queue is gone", () =>
     Effect.gen(function* () {
       yield* stopTime
       const queue: Array<{ answer: () => Effect.Effect<void> }> = []

@@ -1,11 +1,11 @@
 /** When the runs of waiting writers start, and who shares them. */
 import { expect, it } from "@effect/vitest"
 import { Deferred, Effect, Exit, Fiber, Scope } from "effect"
-import type { Run } from "../../src/outbox/apply/CatchUp.js"
-import * as Runs from "../../src/outbox/apply/Runs.js"
-import { until } from "../support/until.js"
-import { pass, stopTime } from "./stoppedTime.js"
-import { setLimits } from "./timeLimits.js"
+import type { Run } from "../../src/outbox/apply/CatchUp.ts"
+import * as Runs from "../../src/outbox/apply/Runs.ts"
+import { until } from "../support/until.ts"
+import { pass, stopTime } from "./stoppedTime.ts"
+import { setLimits } from "./timeLimits.ts"
 
 /** Two runs start at once. Each ends when the test says so. */
 const setUp = Effect.gen(function* () {
@@ -40,7 +40,7 @@ const setUp = Effect.gen(function* () {
   }
 })
 
-it.scopedLive("a few writers get a run at once, and all further ones share the next, however long they wait", () =>
+it.live("a few writers get a run at once, and all further ones share the next, however long they wait", () =>
   Effect.gen(function* () {
     yield* setLimits({ query: 1 })
     const { hasStarted, isRefused, started, starts, write } = yield* setUp
@@ -54,7 +54,7 @@ it.scopedLive("a few writers get a run at once, and all further ones share the n
   })
 )
 
-it.scopedLive("slow runs are overtaken once the database has room", () =>
+it.live("slow runs are overtaken once the database has room", () =>
   Effect.gen(function* () {
     const { hasStarted, isRefused, started, state, write } = yield* setUp
     const [, , third] = yield* write(1, 2, 3)
@@ -66,7 +66,7 @@ it.scopedLive("slow runs are overtaken once the database has room", () =>
   })
 )
 
-it.scopedLive("a writer who has queued behind a query's timeout does not wait for a second one", () =>
+it.live("a writer who has queued behind a query's timeout does not wait for a second one", () =>
   Effect.gen(function* () {
     const { hasStarted, started, write } = yield* setUp
     const [, answered, queued] = yield* write(1, 2, 3)
@@ -78,7 +78,7 @@ it.scopedLive("a writer who has queued behind a query's timeout does not wait fo
   })
 )
 
-it.scopedLive("a run is overtaken only for a writer, and only after its head start or the latest run's end", () =>
+it.live("a run is overtaken only for a writer, and only after its head start or the latest run's end", () =>
   Effect.gen(function* () {
     yield* stopTime
     const { started, starts, state, write } = yield* setUp
@@ -94,7 +94,7 @@ it.scopedLive("a run is overtaken only for a writer, and only after its head sta
   })
 )
 
-it.scopedLive("a queued writer gives up only after a whole timeout, and only while the queries fail", () =>
+it.live("a queued writer gives up only after a whole timeout, and only while the queries fail", () =>
   Effect.gen(function* () {
     yield* Effect.andThen(stopTime, setLimits({ query: 200 }))
     const { started, write } = yield* setUp
@@ -105,7 +105,7 @@ it.scopedLive("a queued writer gives up only after a whole timeout, and only whi
   })
 )
 
-it.scopedLive("no run overtakes one whose query holds up the closing layer", () =>
+it.live("no run overtakes one whose query holds up the closing layer", () =>
   Effect.gen(function* () {
     yield* stopTime
     const [starts, scope] = [[] as Array<number>, yield* Scope.make()]

@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import type * as Notes from "../../src/outbox/apply/Notes.js"
-import * as Search from "../../src/outbox/apply/Search.js"
+import type * as Notes from "../../src/outbox/apply/Notes.ts"
+import * as Search from "../../src/outbox/apply/Search.ts"
 
 it.effect("a search of no lanes leaves a cursor from which a peek can start", () =>
   Effect.gen(function* () {

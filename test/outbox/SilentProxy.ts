@@ -1,8 +1,8 @@
 /** A proxy before PostgreSQL whose connections can fall silent without closing, as they do after a failover. */
 import * as Net from "node:net"
 import { Effect } from "effect"
-import { listening } from "../support/listening.js"
-import type * as Postgres from "../support/postgres.js"
+import { listening } from "../support/listening.ts"
+import type * as Postgres from "../support/postgres.ts"
 
 export const before = (direct: Postgres.Server) =>
   Effect.gen(function* () {

@@ -1,12 +1,12 @@
 /** When the layer's queries count as stalled. */
 import { assert, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber } from "effect"
-import * as Stalls from "../../src/outbox/apply/Stalls.js"
-import * as Pool from "../../src/tables/connection/Pool.js"
-import * as Session from "../../src/tables/connection/Session.js"
-import { until } from "../support/until.js"
-import { pass, stopTime } from "./stoppedTime.js"
-import { defaults, setLimits } from "./timeLimits.js"
+import * as Stalls from "../../src/outbox/apply/Stalls.ts"
+import * as Pool from "../../src/tables/connection/Pool.ts"
+import * as Session from "../../src/tables/connection/Session.ts"
+import { until } from "../support/until.ts"
+import { pass, stopTime } from "./stoppedTime.ts"
+import { defaults, setLimits } from "./timeLimits.ts"
 
 /** A session whose query `hang` gets its connection's answer only with `answer`, and whose query `fail` fails. */
 const setUp = Effect.gen(function* () {
@@ -42,7 +42,7 @@ const setUp = Effect.gen(function* () {
   return { session, isStalled, stallsWithin, answer, watch }
 })
 
-it.scopedLive("a query that is pending for half a second stalls the layer, until any query is answered", () =>
+it.live("a query that is pending for half a second stalls the layer, until any query is answered", () =>
   Effect.gen(function* () {
     const { isStalled, session, watch } = yield* setUp
     const began = performance.now()
@@ -56,7 +56,7 @@ it.scopedLive("a query that is pending for half a second stalls the layer, until
   })
 )
 
-it.scopedLive("a failed query does not", () =>
+it.live("a failed query does not", () =>
   Effect.gen(function* () {
     const { session, stallsWithin } = yield* setUp
     yield* Effect.flip(session("fail"))
@@ -64,7 +64,7 @@ it.scopedLive("a failed query does not", () =>
   })
 )
 
-it.scopedLive("a slow query does not while others are answered", () =>
+it.live("a slow query does not while others are answered", () =>
   Effect.gen(function* () {
     const { session, stallsWithin } = yield* setUp
     yield* Effect.forkDetach(session("hang"))
@@ -72,7 +72,7 @@ it.scopedLive("a slow query does not while others are answered", () =>
   })
 )
 
-it.scopedLive("a pause of the process does not", () =>
+it.live("a pause of the process does not", () =>
   Effect.gen(function* () {
     const { answer, session, stallsWithin } = yield* setUp
     const query = yield* Effect.forkDetach(session("hang"))
@@ -83,7 +83,7 @@ it.scopedLive("a pause of the process does not", () =>
   })
 )
 
-it.scopedLive("a stall is noticed although its only writer has stopped asking", () =>
+it.live("a stall is noticed although its only writer has stopped asking", () =>
   Effect.gen(function* () {
     yield* stopTime
     const { isStalled, session, watch } = yield* setUp

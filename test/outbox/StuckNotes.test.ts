@@ -2,19 +2,19 @@
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDB, GhostDBTest, TestCluster } from "effect-ghostdb"
-import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.js"
-import * as FailOpen from "../../src/core/backend/FailOpen.js"
-import * as ReadGroups from "../../src/core/backend/ReadGroups.js"
-import * as Service from "../../src/core/backend/Service.js"
-import * as Fibers from "../../src/core/runtime/Fibers.js"
-import type { Notes } from "../../src/outbox/apply/Notes.js"
-import { settle } from "../../src/outbox/apply/Settle.js"
-import * as StuckNotes from "../../src/outbox/apply/StuckNotes.js"
-import * as Health from "../../src/outbox/check/Health.js"
-import * as DeclaredTable from "../../src/tables/declare/DeclaredTable.js"
-import * as TableTags from "../../src/tables/declare/TableTags.js"
-import { refuse } from "../support/logged.js"
-import { recorder } from "../support/recorder.js"
+import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.ts"
+import * as FailOpen from "../../src/core/backend/FailOpen.ts"
+import * as ReadGroups from "../../src/core/backend/ReadGroups.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import * as Fibers from "../../src/core/runtime/Fibers.ts"
+import type { Notes } from "../../src/outbox/apply/Notes.ts"
+import { settle } from "../../src/outbox/apply/Settle.ts"
+import * as StuckNotes from "../../src/outbox/apply/StuckNotes.ts"
+import * as Health from "../../src/outbox/check/Health.ts"
+import * as DeclaredTable from "../../src/tables/declare/DeclaredTable.ts"
+import * as TableTags from "../../src/tables/declare/TableTags.ts"
+import { refuse } from "../support/logged.ts"
+import { recorder } from "../support/recorder.ts"
 
 const tables = ["users", "teams", "posts"]
 const rules = tables.map((name) => ({ ...DeclaredTable.make(name, {}, {}), name }))
@@ -53,7 +53,7 @@ const setUp = Effect.gen(function* () {
 })
 
 const test = (name: string, body: (list: Effect.Success<typeof setUp>) => Effect.Effect<void>) =>
-  it.scoped(name, () => Effect.provide(Effect.flatMap(setUp, body), GhostDBTest))
+  it.effect(name, () => Effect.provide(Effect.flatMap(setUp, body), GhostDBTest))
 
 const of = (...xids: ReadonlyArray<number>) => StuckNotes.rangeOf(xids.map(String))
 
@@ -127,7 +127,7 @@ test("a report from the server's next transaction on is not taken for a failover
     expect(yield* hiddenWith({ teams: [5] })).toEqual([])
   }))
 
-it.scoped("a batch that the cache refuses reports each transaction of each of its tables", () =>
+it.effect("a batch that the cache refuses reports each transaction of each of its tables", () =>
   Effect.gen(function* () {
     const { hiddenWith, ...stuck } = yield* setUp
     const backend = FailOpen.strict(Service.backendOf(yield* GhostDB))

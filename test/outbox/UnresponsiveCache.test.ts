@@ -1,10 +1,10 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Result } from "effect"
-import * as UnresponsiveCache from "../../src/outbox/apply/UnresponsiveCache.js"
-import * as Health from "../../src/outbox/check/Health.js"
-import { until } from "../support/until.js"
-import { held, pass, started, stopTime } from "./stoppedTime.js"
-import { setLimits } from "./timeLimits.js"
+import * as UnresponsiveCache from "../../src/outbox/apply/UnresponsiveCache.ts"
+import * as Health from "../../src/outbox/check/Health.ts"
+import { until } from "../support/until.ts"
+import { held, pass, started, stopTime } from "./stoppedTime.ts"
+import { setLimits } from "./timeLimits.ts"
 
 it.live("a writer in a caller's way goes on waiting while Redis confirms one probe's removal after the other", () =>
   Effect.gen(function* () {
@@ -60,7 +60,7 @@ const setUp = Effect.gen(function* () {
   return { probes, removals, state, warnings, write }
 })
 
-it.scopedLive("a writer gives way only once a removal is overdue, and Redis gets no second one meanwhile", () =>
+it.live("a writer gives way only once a removal is overdue, and Redis gets no second one meanwhile", () =>
   Effect.gen(function* () {
     const { removals, write } = yield* setUp
     const [writer] = yield* Effect.all([write(5000), pass(450)])
@@ -71,7 +71,7 @@ it.scopedLive("a writer gives way only once a removal is overdue, and Redis gets
   })
 )
 
-it.scopedLive("a writer does not give way to a removal that was only queued behind large replies", () =>
+it.live("a writer does not give way to a removal that was only queued behind large replies", () =>
   Effect.gen(function* () {
     const { removals, state, write } = yield* setUp
     state.delay = 420
@@ -82,7 +82,7 @@ it.scopedLive("a writer does not give way to a removal that was only queued behi
   })
 )
 
-it.scopedLive("probes remove their keys only now and then, and a confirmed removal is never overdue", () =>
+it.live("probes remove their keys only now and then, and a confirmed removal is never overdue", () =>
   Effect.gen(function* () {
     const { removals, write } = yield* setUp
     const [writer] = yield* Effect.all([write(700), pass(60)])
@@ -93,7 +93,7 @@ it.scopedLive("probes remove their keys only now and then, and a confirmed remov
   })
 )
 
-it.scopedLive("probes stay with the keys of a silent server, and writers wait again as soon as it is back", () =>
+it.live("probes stay with the keys of a silent server, and writers wait again as soon as it is back", () =>
   Effect.gen(function* () {
     const { probes, removals, state, warnings, write } = yield* setUp
     state.isDown = true
@@ -107,7 +107,7 @@ it.scopedLive("probes stay with the keys of a silent server, and writers wait ag
   })
 )
 
-it.scopedLive("writers wait again once a stall has ended", () =>
+it.live("writers wait again once a stall has ended", () =>
   Effect.gen(function* () {
     const { state, write } = yield* setUp
     state.isStalled = true

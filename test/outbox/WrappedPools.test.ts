@@ -1,10 +1,10 @@
 /** A search for a pool's backends does not trust what has changed during its query. `drivers/other-database` has real pools. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect } from "effect"
-import * as Writers from "../../src/cache/transactions/Writers.js"
-import { checkInterval } from "../../src/outbox/check/Health.js"
-import * as WrappedPools from "../../src/outbox/check/WrappedPools.js"
+import * as Writers from "../../src/cache/transactions/Writers.ts"
+import { checkInterval } from "../../src/outbox/check/Health.ts"
+import * as WrappedPools from "../../src/outbox/check/WrappedPools.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 /** The warnings after some writes. Each search runs `meanwhile`, which gives the backends of the layer's database. */
 const warningsAfter = (meanwhile: (state: { pids: Array<number>; identity: string }) => ReadonlyArray<number>) =>

@@ -1,9 +1,10 @@
 /** The outbox with inheritance, tables that become partitions, row-level security and locks. */
-import { SqlClient } from "effect/sql"
-import { Effect, Layer } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Layer } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { isInstalled } from "../support/postgres.js"
+import { isInstalled } from "../support/postgres.ts"
 import {
   count,
   drained,
@@ -18,7 +19,7 @@ import {
   serverLayer,
   start,
   value
-} from "./support.js"
+} from "./support.ts"
 
 const oneSession = { pool: { maxConnections: 1 } }
 

@@ -1,15 +1,16 @@
 /** On an audited layer, PostgreSQL says which tables a load has read, and one that it has not declared fails the test. */
-import * as Requests from "../support/Requests.js"
-import { SqlClient } from "effect/sql"
-import { Effect, Exit, Layer, Request, Schema } from "effect"
+
 import { describe, expect, layer } from "@effect/vitest"
+import { Effect, Exit, Layer, Request, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as TablesRead from "../../src/tables/audit/TablesRead.js"
-import * as Pool from "../../src/tables/connection/Pool.js"
-import { defectOf } from "../support/exits.js"
-import * as Postgres from "../support/postgres.js"
-import { recorder } from "../support/recorder.js"
+import * as TablesRead from "../../src/tables/audit/TablesRead.ts"
+import * as Pool from "../../src/tables/connection/Pool.ts"
+import { defectOf } from "../support/exits.ts"
+import * as Postgres from "../support/postgres.ts"
+import * as Requests from "../support/Requests.ts"
+import { recorder } from "../support/recorder.ts"
 import {
   connect,
   inTransaction,
@@ -22,7 +23,7 @@ import {
   start,
   track,
   value
-} from "./support.js"
+} from "./support.ts"
 
 const users = Outbox.table("users", { id: "integer" })
 const todos = Outbox.table("todos", { org_id: "integer" })
@@ -268,7 +269,8 @@ describe.skipIf(!Postgres.isInstalled)("the tables of a load", () => {
           Effect.andThen(
             Effect.orDie(sql`select name from users`),
             Effect.forEach(requests, (request) => Requests.succeed(request, "Ann"), { discard: true })
-          ))
+          )
+        )
         const nameOf = (id: string) => Request.tagged<Name>("Name")({ id })
         const inBatch = <E, R>(read: (id: string) => Effect.Effect<unknown, E, R>) =>
           Effect.forEach(["x", "y"], read, { concurrency: "unbounded" })

@@ -1,11 +1,12 @@
 /** The triggers and the layer among stalls, large transactions and conflicts, and on a database that is idle. */
-import { SqlClient } from "effect/sql"
-import { Duration, Effect, Fiber, Layer, Schema, Clock } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Clock, Duration, Effect, Fiber, Layer, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Clocks from "../support/Clocks.js"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
+import * as Clocks from "../support/Clocks.ts"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
 import {
   becomesHealthy,
   connect,
@@ -26,7 +27,7 @@ import {
   session,
   start,
   value
-} from "./support.js"
+} from "./support.ts"
 
 /** Whether a transaction of these statements has more subtransactions than a snapshot can list. */
 const overflows = (...statements: ReadonlyArray<string>) =>

@@ -1,12 +1,12 @@
 /** Processes of the service in `roles.ts` that have different caches on one database. */
-import { Context, Duration, Effect, Exit, Layer, Logger, Scope, Clock, Latch } from "effect"
+import { Clock, Context, Duration, Effect, Exit, Latch, Layer, Logger, Scope } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Service from "../../src/core/backend/Service.js"
-import { checkInterval } from "../../src/outbox/check/Health.js"
-import * as Clocks from "../support/Clocks.js"
-import { create, members } from "./roles.js"
-import { clusterLayer, noPolls, run } from "./support.js"
+import * as Service from "../../src/core/backend/Service.ts"
+import { checkInterval } from "../../src/outbox/check/Health.ts"
+import * as Clocks from "../support/Clocks.ts"
+import { create, members } from "./roles.ts"
+import { clusterLayer, noPolls, run } from "./support.ts"
 
 export const migrated = Effect.andThen(create(), run(Outbox.migration([members])))
 
@@ -47,7 +47,9 @@ export const processOf = <E>(
     const scope = yield* Effect.acquireRelease(Scope.make(), (own) => Scope.close(own, Exit.void))
     const client = yield* Scope.provide(Layer.build(cache.layer), scope)
     const on = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(Effect.provide(effect, client), logger)
-    yield* on(Effect.provideService(Scope.provide(Layer.build(Outbox.layer(tables, noPolls)), scope), Clock.Clock, clock))
+    yield* on(
+      Effect.provideService(Scope.provide(Layer.build(Outbox.layer(tables, noPolls)), scope), Clock.Clock, clock)
+    )
     yield* polled.await
     const idleForAnHour = Effect.sync(() => {
       skipped += 3_600_000_000_000n

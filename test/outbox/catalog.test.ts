@@ -1,17 +1,18 @@
 /** A layer inspects its rules only when the catalog has changed, and misses no change by that. */
-import { SqlClient } from "effect/sql"
-import { Effect } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Effect } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Fingerprint from "../../src/outbox/check/Fingerprint.js"
-import * as Installation from "../../src/outbox/check/Installation.js"
-import type * as LostCommits from "../../src/outbox/check/LostCommits.js"
-import * as Names from "../../src/outbox/declare/Names.js"
-import * as Pool from "../../src/tables/connection/Pool.js"
-import * as Session from "../../src/tables/connection/Session.js"
-import * as Postgres from "../support/postgres.js"
-import { missedAfter, readersOf } from "./readers.js"
-import { isolated, notes, ofUsers, run, serverLayer, session, startIdle, withSingleWrites } from "./support.js"
+import * as Fingerprint from "../../src/outbox/check/Fingerprint.ts"
+import * as Installation from "../../src/outbox/check/Installation.ts"
+import type * as LostCommits from "../../src/outbox/check/LostCommits.ts"
+import * as Names from "../../src/outbox/declare/Names.ts"
+import * as Pool from "../../src/tables/connection/Pool.ts"
+import * as Session from "../../src/tables/connection/Session.ts"
+import * as Postgres from "../support/postgres.ts"
+import { missedAfter, readersOf } from "./readers.ts"
+import { isolated, notes, ofUsers, run, serverLayer, session, startIdle, withSingleWrites } from "./support.ts"
 
 const events = Outbox.table("events", { id: "integer" })
 const todos = Outbox.table("todos", { id: "integer", label: "text" })

@@ -1,12 +1,12 @@
 /** Short runs of the checker in `lab/database`, in the modes that have the outbox. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Checker from "../lab/database/Checker.js"
-import { judge, type Verdict } from "../lab/database/judge.js"
-import * as Alarms from "../lab/fresh/alarms.js"
-import * as Redis from "../redis/programs.js"
-import * as Postgres from "../support/postgres.js"
-import { program } from "../support/program.js"
+import * as Checker from "../lab/database/Checker.ts"
+import { judge, type Verdict } from "../lab/database/judge.ts"
+import * as Alarms from "../lab/fresh/alarms.ts"
+import * as Redis from "../redis/programs.ts"
+import * as Postgres from "../support/postgres.ts"
+import { program } from "../support/program.ts"
 
 const runUntil = (
   mode: string,
@@ -37,7 +37,7 @@ const hasMetAnOutage = ({ commits, hits, troubles }: Verdict) =>
 
 describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' writes and a lagging replica", () => {
   for (const cache of ["nodes", "redis"] as const) {
-    it.scopedLive.skipIf(cache === "redis" && !Redis.isInstalled)(`no old row outlives its note, on ${cache}`, () =>
+    it.live.skipIf(cache === "redis" && !Redis.isInstalled)(`no old row outlives its note, on ${cache}`, () =>
       Effect.gen(function* () {
         const verdict = yield* runUntil("troubles", cache, true, hasMetAnOutage)
         // How late a note is applied depends on the machine's speed, so only the long runs judge that.
@@ -46,7 +46,7 @@ describe.skipIf(!Postgres.isInstalled)("with kills, outages, other programs' wri
     )
   }
 
-  it.scopedLive("old rows stay without the outbox", () =>
+  it.live("old rows stay without the outbox", () =>
     Effect.gen(function* () {
       const { old } = yield* runUntil("troubles", "nodes", false, ({ commits, old }) => old > 0 || commits >= 5000)
       expect(old).toBeGreaterThan(0)
@@ -61,7 +61,7 @@ describe.skipIf(!Postgres.isInstalled)("with rules and no delete", () => {
     ["pages", "nodes"]
   ] as const) {
     const where = mode === "pages" ? "of a page, after single statements and Drizzle" : `on ${cache}`
-    it.scopedLive.skipIf(cache === "redis" && !Redis.isInstalled)(`no read is wrong, ${where}`, () =>
+    it.live.skipIf(cache === "redis" && !Redis.isInstalled)(`no read is wrong, ${where}`, () =>
       Effect.gen(function* () {
         const verdict = yield* runUntil(mode, cache, true, ({ commits, hits }) => commits >= 100 && hits >= 100)
         expect(verdict).toMatchObject({ wrong: 0, late: 0 })
@@ -72,7 +72,7 @@ describe.skipIf(!Postgres.isInstalled)("with rules and no delete", () => {
 
 describe.skipIf(!Postgres.isInstalled)("with a declared table", () => {
   for (const cache of ["nodes", "redis"] as const) {
-    const test = it.scopedLive.skipIf(cache === "redis" && !Redis.isInstalled)
+    const test = it.live.skipIf(cache === "redis" && !Redis.isInstalled)
     test(`no read is wrong through deploys, on ${cache}`, () =>
       Effect.gen(function* () {
         const verdict = yield* runUntil("deploy", cache, true, ({ deploys, hits }) => deploys >= 2 && hits >= 100)
@@ -99,7 +99,7 @@ it("the checker's judge grants no grace to a read that began after the note was 
   expect(judge([...events, ...reads], [first!, second!], 1000)).toMatchObject({ late: 1, lost: 1, wrong: 1 })
 })
 
-it.scopedLive.skipIf(!Postgres.isInstalled)("audits name a row whose invalidation was left out, and no other", () =>
+it.live.skipIf(!Postgres.isInstalled)("audits name a row whose invalidation was left out, and no other", () =>
   Effect.gen(function* () {
     const { verdict } = yield* Checker.start({
       postgres: yield* Postgres.start(),

@@ -1,17 +1,18 @@
 /** On an audited layer, a load that names a row's children by their own ids gets a warning, and its test passes. */
-import { SqlClient } from "effect/sql"
-import { Effect, Layer, type Scope } from "effect"
+
 import { describe, expect, it, layer } from "@effect/vitest"
 import { eq, relations } from "drizzle-orm"
 import { integer, pgTable } from "drizzle-orm/pg-core"
 import { drizzle } from "drizzle-orm/pglite"
+import { Effect, Layer, type Scope } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { recorder } from "../support/recorder.js"
-import * as Drivers from "./drivers/support.js"
-import { isolated, isStarted, noPolls, run, serverLayer, startIdle, track } from "./support.js"
-import { load, patience, reportOf, storeOf } from "./whereAudits.js"
+import * as Postgres from "../support/postgres.ts"
+import { recorder } from "../support/recorder.ts"
+import * as Drivers from "./drivers/support.ts"
+import { isolated, isStarted, noPolls, run, serverLayer, startIdle, track } from "./support.ts"
+import { load, patience, reportOf, storeOf } from "./whereAudits.ts"
 
 const schema = [
   "drop schema if exists archive cascade",

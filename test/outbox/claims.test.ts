@@ -1,21 +1,21 @@
 /** One cache takes a declared table's notes, and layers with other caches are guests. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import { SqlClient } from "effect/sql"
-import { Effect, Layer } from "effect"
 import { describe, expect, layer } from "@effect/vitest"
+import { Effect, Layer } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBMemory, GhostDBOff, GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Notes from "../../src/outbox/apply/Notes.js"
-import * as Installation from "../../src/outbox/check/Installation.js"
-import * as Names from "../../src/outbox/declare/Names.js"
-import * as Pool from "../../src/tables/connection/Pool.js"
-import * as Session from "../../src/tables/connection/Session.js"
-import { root } from "../docs/snippets.js"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
-import { cacheAt, migrated, processOf } from "./caches.js"
-import { entries, isCached, isProbeCached, members, role, warm } from "./roles.js"
+import * as Notes from "../../src/outbox/apply/Notes.ts"
+import * as Installation from "../../src/outbox/check/Installation.ts"
+import * as Names from "../../src/outbox/declare/Names.ts"
+import * as Pool from "../../src/tables/connection/Pool.ts"
+import * as Session from "../../src/tables/connection/Session.ts"
+import { root } from "../docs/snippets.ts"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import { cacheAt, migrated, processOf } from "./caches.ts"
+import { entries, isCached, isProbeCached, members, role, warm } from "./roles.ts"
 import {
   count,
   inTransaction,
@@ -29,8 +29,8 @@ import {
   track,
   value,
   withSingleWrites
-} from "./support.js"
-import { withLimits } from "./timeLimits.js"
+} from "./support.ts"
+import { withLimits } from "./timeLimits.ts"
 
 const set = (to: string) => run(`update members set role = '${to}'`)
 

@@ -1,13 +1,14 @@
 /** A writer returns when the cache has confirmed its notes, which are deleted behind it. */
-import { SqlClient } from "effect/sql"
-import { Effect, Fiber, Layer, Latch } from "effect"
+
 import { describe, expect, it, layer } from "@effect/vitest"
 import { PGlite } from "@electric-sql/pglite"
+import { Effect, Fiber, Latch, Layer } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
-import { pgPool, promised, startIdle as startOnDriver } from "./drivers/support.js"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import { pgPool, promised, startIdle as startOnDriver } from "./drivers/support.ts"
 import {
   cached,
   count,
@@ -30,8 +31,8 @@ import {
   users,
   value,
   withSingleWrites
-} from "./support.js"
-import { setLimits } from "./timeLimits.js"
+} from "./support.ts"
+import { setLimits } from "./timeLimits.ts"
 
 /**
  * Starts an idle layer on a pool of its own. Its deletes wait for `mayDelete`, and its first removal from the cache for
@@ -108,7 +109,7 @@ const meeting = Effect.gen(function* () {
   return { ...outbox, mayAnswer, writer }
 })
 
-it.scopedLive("on PGlite a writer leaves no delete, which could commit the transaction that it begins next", () =>
+it.live("on PGlite a writer leaves no delete, which could commit the transaction that it begins next", () =>
   Effect.gen(function* () {
     const driver = yield* Effect.acquireRelease(
       Effect.promise(() => PGlite.create()),
@@ -172,7 +173,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           const sharing = Outbox.rule({ name: "sharing", table: "users", tags: () => [] })
           yield* Effect.all([track, startIdle([sharing]), fill(users, [1])])
           const [hasBegun, mayWrite] = [yield* Latch.make(), yield* Latch.make()]
-          const writer = yield* Effect.forkChild(inTransaction(Effect.all([hasBegun.open, mayWrite.await, run(insert(1))])))
+          const writer = yield* Effect.forkChild(
+            inTransaction(Effect.all([hasBegun.open, mayWrite.await, run(insert(1))]))
+          )
           yield* Effect.all([hasBegun.await, startLayer(), mayWrite.open, Fiber.join(writer)])
           expect(yield* cached(users, [1])).toEqual([])
         }).pipe(isolated())

@@ -1,9 +1,9 @@
 /** The short run of the differential test, which `lab/differential/README.md` describes. */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
-import { generate } from "../lab/differential/generate.js"
-import * as Laboratory from "../lab/differential/Laboratory.js"
-import { report, titleOf } from "../lab/differential/report.js"
+import { generate } from "../lab/differential/generate.ts"
+import * as Laboratory from "../lab/differential/Laboratory.ts"
+import { report, titleOf } from "../lab/differential/report.ts"
 
 /** These have each driver and set-up, PgBouncer, tracked clients, and a layer without a connection. Release 0.6.0 differs on most of them. */
 const seeds = [3, 12, 13, 20, 21, 22, 50, 54, 60, 65, 79, 473, 2717]

@@ -1,16 +1,17 @@
 /** A process with a layer's trusted tables and nothing that runs by itself, so a test decides when it checks the catalog. */
-import { SqlClient } from "effect/sql"
+
 import { Effect } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
 import type * as Outbox from "effect-ghostdb/Outbox"
-import * as Outboxes from "../../src/cache/transactions/Outboxes.js"
-import * as Service from "../../src/core/backend/Service.js"
-import * as Health from "../../src/outbox/check/Health.js"
-import * as Installation from "../../src/outbox/check/Installation.js"
-import * as TrustedTables from "../../src/outbox/check/TrustedTables.js"
-import * as Pool from "../../src/tables/connection/Pool.js"
-import * as Session from "../../src/tables/connection/Session.js"
-import { until } from "../support/until.js"
+import * as Outboxes from "../../src/cache/transactions/Outboxes.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import * as Health from "../../src/outbox/check/Health.ts"
+import * as Installation from "../../src/outbox/check/Installation.ts"
+import * as TrustedTables from "../../src/outbox/check/TrustedTables.ts"
+import * as Pool from "../../src/tables/connection/Pool.ts"
+import * as Session from "../../src/tables/connection/Session.ts"
+import { until } from "../support/until.ts"
 
 export interface Options {
   /** By default, the process has a new client of the test's cluster. */

@@ -2,19 +2,19 @@
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { SqlClient } from "effect/sql"
-import { Duration, Effect, Layer, Schedule, Latch, Clock } from "effect"
 import { assert, describe, it, layer } from "@effect/vitest"
+import { Clock, Duration, Effect, Latch, Layer, Schedule } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../src/core/backend/Service.js"
-import * as LostCommits from "../../src/outbox/check/LostCommits.js"
-import * as Names from "../../src/outbox/declare/Names.js"
-import * as CountingProxy from "../support/CountingProxy.js"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
-import { create, entries, inService, isCached, members, role, serve, warm } from "./roles.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import * as LostCommits from "../../src/outbox/check/LostCommits.ts"
+import * as Names from "../../src/outbox/declare/Names.ts"
+import * as CountingProxy from "../support/CountingProxy.ts"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import { create, entries, inService, isCached, members, role, serve, warm } from "./roles.ts"
 import {
   connect,
   isolated,
@@ -27,8 +27,8 @@ import {
   serverLayer,
   value,
   withoutPeriods
-} from "./support.js"
-import { withLimits } from "./timeLimits.js"
+} from "./support.ts"
+import { withLimits } from "./timeLimits.ts"
 
 const promote = run("update members set role = 'admin'")
 

@@ -3,8 +3,8 @@ import { assert, describe, expect, it, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { GhostDB, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { expectMisses, logOf, missedAfter, readersOf } from "./readers.js"
+import * as Postgres from "../support/postgres.ts"
+import { expectMisses, logOf, missedAfter, readersOf } from "./readers.ts"
 import {
   count,
   hasLost,
@@ -19,8 +19,8 @@ import {
   track,
   value,
   withSingleWrites
-} from "./support.js"
-import { findingOf, load } from "./whereAudits.js"
+} from "./support.ts"
+import { findingOf, load } from "./whereAudits.ts"
 
 const ignoring = (ignoredColumns: unknown) => Outbox.table("users", { id: "integer" }, { ignoredColumns } as never)
 

@@ -2,9 +2,9 @@
 import { describe, expect, it, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import * as Drivers from "./drivers/support.js"
-import { notes, serverLayer } from "./support.js"
+import * as Postgres from "../support/postgres.ts"
+import * as Drivers from "./drivers/support.ts"
+import { notes, serverLayer } from "./support.ts"
 
 /** A text that PostgreSQL cannot compress, of 32 bytes for each part. */
 const noise = (parts: number) => `(select string_agg(md5(n::text), '') from generate_series(1, ${parts}) as n)`

@@ -5,10 +5,10 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Array as Arr, Effect, Layer } from "effect"
 import { Client, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { patient } from "../support/patient.js"
-import * as Postgres from "../support/postgres.js"
-import { program } from "../support/program.js"
-import { drained, isolated, noted, ofUsers, run, Server, serverLayer, start, users, value } from "./support.js"
+import { patient } from "../support/patient.ts"
+import * as Postgres from "../support/postgres.ts"
+import { program } from "../support/program.ts"
+import { drained, isolated, noted, ofUsers, run, Server, serverLayer, start, users, value } from "./support.ts"
 
 describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("draining processes", (it) => {

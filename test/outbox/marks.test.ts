@@ -1,15 +1,15 @@
 /** The marks of declared tables, without a database: what has changed, when a process finds it, and which step the cache refuses. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Context, Effect, Exit, Fiber, Layer, Logger, Option, Schema, Scope, Latch } from "effect"
+import { Context, Effect, Exit, Fiber, Latch, Layer, Logger, Option, Schema, Scope } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
-import * as FailOpen from "../../src/core/backend/FailOpen.js"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../src/core/backend/Service.js"
-import * as Health from "../../src/outbox/check/Health.js"
-import * as Reconciler from "../../src/outbox/check/marks/Reconciler.js"
-import { all, settle } from "../support/cache.js"
-import { until } from "../support/until.js"
+import * as FailOpen from "../../src/core/backend/FailOpen.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import * as Health from "../../src/outbox/check/Health.ts"
+import * as Reconciler from "../../src/outbox/check/marks/Reconciler.ts"
+import { all, settle } from "../support/cache.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { until } from "../support/until.ts"
 
 /** Two tables with two marks each. Only the first ever changes. */
 const findingsOf = (values: string, isReliable = true): ReadonlyArray<Reconciler.TableState> =>
@@ -95,10 +95,7 @@ const leftBy = (findings: ReadonlyArray<Reconciler.TableState>) =>
   )
 
 const inCluster = <A, E>(test: Effect.Effect<A, E, TestCluster | Scope.Scope>) =>
-  Effect.scoped(test).pipe(
-    Effect.provide(TestCluster.layer({ nodes: 1 })),
-    Effect.provide(Logger.layer([]))
-  )
+  Effect.scoped(test).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })), Effect.provide(Logger.layer([])))
 
 /** Runs a test once without a fault, and once for each step that the cache refuses. They wait for their retries together. */
 const whateverFails = (test: (refused: Step | "none") => Effect.Effect<void, never, TestCluster | Scope.Scope>) =>

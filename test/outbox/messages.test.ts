@@ -2,8 +2,8 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Cause, Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { isolated, messagesOf, ofUsers, run, serverLayer, startLogged } from "./support.js"
+import * as Postgres from "../support/postgres.ts"
+import { isolated, messagesOf, ofUsers, run, serverLayer, startLogged } from "./support.ts"
 
 const name = "line-items of all customers since 1990"
 const items = Outbox.table(name, { id: "integer" }, { schema: "shop" })

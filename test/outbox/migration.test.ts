@@ -2,8 +2,8 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Array as Arr, Effect, Fiber, Layer, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
 import {
   count,
   hasSessions,
@@ -15,7 +15,7 @@ import {
   Server,
   session,
   value
-} from "./support.js"
+} from "./support.ts"
 
 const ruleOf = (table: string, column = "id") =>
   Outbox.rule({ name: table, table, columns: { [column]: Schema.String }, tags: () => [] })

@@ -2,9 +2,9 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { recorder } from "../support/recorder.js"
-import { members, role, warm } from "./roles.js"
+import * as Postgres from "../support/postgres.ts"
+import { recorder } from "../support/recorder.ts"
+import { members, role, warm } from "./roles.ts"
 import {
   count,
   inTransaction,
@@ -17,7 +17,7 @@ import {
   serverLayer,
   start,
   value
-} from "./support.js"
+} from "./support.ts"
 
 const partitioned = run(
   "drop table users",

@@ -2,8 +2,8 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { isolated, run, serverLayer, start } from "./support.js"
+import * as Postgres from "../support/postgres.ts"
+import { isolated, run, serverLayer, start } from "./support.ts"
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour", tags: ["users"], namespace: "optional" })
 const rule = { name: "users", table: "users", columns: { id: Schema.String, team: Schema.NullOr(Schema.String) } }

@@ -1,14 +1,15 @@
 /** A request in `NearCache.together` reads its own SQL writes, even if another process has applied their notes. */
-import { SqlClient } from "effect/sql"
-import { Effect, Option, Clock } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Clock, Effect, Option } from "effect"
+import { SqlClient } from "effect/sql"
 import { NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as ReadGroups from "../../src/core/backend/ReadGroups.js"
-import * as Fibers from "../../src/core/runtime/Fibers.js"
-import { twoProcesses } from "../near/confirming.js"
-import * as Clocks from "../support/Clocks.js"
-import * as Postgres from "../support/postgres.js"
+import * as ReadGroups from "../../src/core/backend/ReadGroups.ts"
+import * as Fibers from "../../src/core/runtime/Fibers.ts"
+import { twoProcesses } from "../near/confirming.ts"
+import * as Clocks from "../support/Clocks.ts"
+import * as Postgres from "../support/postgres.ts"
 import {
   drained,
   inTransaction,
@@ -21,7 +22,7 @@ import {
   track,
   users,
   withSingleWrites
-} from "./support.js"
+} from "./support.ts"
 
 const insert = run("insert into users (id) values (1)")
 

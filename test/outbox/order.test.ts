@@ -1,11 +1,11 @@
 /** A page is made of a cached name, and each has a rule. The page's last removal must come after the name's. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Fiber, Layer, Schema, Latch } from "effect"
+import { Effect, Fiber, Latch, Layer, Schema } from "effect"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { batchSize } from "../../src/outbox/apply/Leases.js"
-import * as Postgres from "../support/postgres.js"
-import { poll } from "../support/until.js"
+import { batchSize } from "../../src/outbox/apply/Leases.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll } from "../support/until.ts"
 import {
   count,
   drained,
@@ -25,7 +25,7 @@ import {
   track,
   users,
   value
-} from "./support.js"
+} from "./support.ts"
 
 const pages = GhostDB.forSchema(Schema.String, { prefix: "page:", key: Schema.Number, expiry: "exact" })
 

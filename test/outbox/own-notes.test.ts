@@ -1,12 +1,13 @@
 /** A tracked transaction applies its own notes before it returns. The layers here never poll after their start. */
-import { SqlClient } from "effect/sql"
-import { Duration, Effect, Fiber, Layer, Schema, Latch, Clock } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Clock, Duration, Effect, Fiber, Latch, Layer, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Clocks from "../support/Clocks.js"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
+import * as Clocks from "../support/Clocks.ts"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
 import {
   becomesHealthy,
   cached,
@@ -28,7 +29,7 @@ import {
   track,
   users,
   value
-} from "./support.js"
+} from "./support.ts"
 
 /** Which of these users lose their entries by the time that the transaction returns. */
 const removedBy = <E, R>(body: Effect.Effect<unknown, E, R>, ids = [1, 2, 3, 4]) =>

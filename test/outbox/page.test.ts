@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs"
 import { assert, describe, expect, it, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { count, isolated, ofUsers, run, serverLayer, value } from "./support.js"
+import * as Postgres from "../support/postgres.ts"
+import { count, isolated, ofUsers, run, serverLayer, value } from "./support.ts"
 
 const migration = Outbox.migration([ofUsers("names")], { schema: "ghostdb" })
 

@@ -1,16 +1,16 @@
 /** The guide's example of row-level security runs as pasted, and with the outbox, for a role that is no superuser. */
 import { readFileSync } from "node:fs"
 import { inspect } from "node:util"
-import { SqlClient } from "effect/sql"
-import { Cause, Effect, Exit, Layer } from "effect"
 import { assert, describe, expect, layer } from "@effect/vitest"
+import { Cause, Effect, Exit, Layer } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { programWith, write } from "../docs/snippets.js"
-import * as Postgres from "../support/postgres.js"
-import { poll } from "../support/until.js"
-import { database, pgClient, promised } from "./drivers/support.js"
-import { isStarted, serverLayer } from "./support.js"
+import { programWith, write } from "../docs/snippets.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll } from "../support/until.ts"
+import { database, pgClient, promised } from "./drivers/support.ts"
+import { isStarted, serverLayer } from "./support.ts"
 
 const page = "examples/guide/tenants.md"
 

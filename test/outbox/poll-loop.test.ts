@@ -2,11 +2,11 @@
 // @ts-nocheck: The fakes have only the members that the loop uses.
 import { expect, it } from "@effect/vitest"
 import { Effect, Queue, Stream } from "effect"
-import * as Cursor from "../../src/outbox/apply/Cursor.js"
-import * as Drain from "../../src/outbox/apply/Drain.js"
-import * as Notifications from "../../src/outbox/apply/Notifications.js"
-import { held, pass, stopTime } from "./stoppedTime.js"
-import { defaults, setLimits } from "./timeLimits.js"
+import * as Cursor from "../../src/outbox/apply/Cursor.ts"
+import * as Drain from "../../src/outbox/apply/Drain.ts"
+import * as Notifications from "../../src/outbox/apply/Notifications.ts"
+import { held, pass, stopTime } from "./stoppedTime.ts"
+import { defaults, setLimits } from "./timeLimits.ts"
 
 const [names, pages] = [[], ["names"]].map((earlier, at) => ({
   lane: { rule: ["names", "pages"][at], earlier, isPostponed: false },
@@ -40,7 +40,7 @@ const setUp = (pollInterval = 3_600_000) =>
     return { batches, cache, peeks, polls, takes, wake, rules: () => batches.map(({ rule }) => rule) }
   })
 
-it.scopedLive("a commit during a poll gets one further poll, and does not wait for the pollInterval", () =>
+it.live("a commit during a poll gets one further poll, and does not wait for the pollInterval", () =>
   Effect.gen(function* () {
     const { polls, wake } = yield* setUp()
     yield* Effect.all([wake, polls[0].answer(none), pass(25)])
@@ -49,7 +49,7 @@ it.scopedLive("a commit during a poll gets one further poll, and does not wait f
   })
 )
 
-it.scopedLive("a lane whose cache hangs takes no further batch until that has answered", () =>
+it.live("a lane whose cache hangs takes no further batch until that has answered", () =>
   Effect.gen(function* () {
     const { batches, polls, rules } = yield* setUp()
     for (const at of [0, 1]) yield* Effect.all([polls[at].answer(many(names)), pass(210)])
@@ -59,7 +59,7 @@ it.scopedLive("a lane whose cache hangs takes no further batch until that has an
   })
 )
 
-it.scopedLive("notes that wait for an earlier rule are taken as soon as its batch has ended", () =>
+it.live("notes that wait for an earlier rule are taken as soon as its batch has ended", () =>
   Effect.gen(function* () {
     const { batches, polls, rules } = yield* setUp()
     yield* Effect.all([polls[0].answer(many(names, pages)), pass(50)])
@@ -70,7 +70,7 @@ it.scopedLive("notes that wait for an earlier rule are taken as soon as its batc
   })
 )
 
-it.scopedLive("a backlog is polled without a pause, and later commits share their polls again", () =>
+it.live("a backlog is polled without a pause, and later commits share their polls again", () =>
   Effect.gen(function* () {
     const { batches, polls, wake } = yield* setUp()
     yield* polls[0].answer(many(names))
@@ -82,7 +82,7 @@ it.scopedLive("a backlog is polled without a pause, and later commits share thei
   })
 )
 
-it.scopedLive("a backlog that makes no progress is not taken again without a pause", () =>
+it.live("a backlog that makes no progress is not taken again without a pause", () =>
   Effect.gen(function* () {
     const { batches, polls, rules, wake } = yield* setUp()
     yield* polls[0].answer(many(names))
@@ -92,7 +92,7 @@ it.scopedLive("a backlog that makes no progress is not taken again without a pau
   })
 )
 
-it.scopedLive("a poll that has left older notes out is soon followed by another", () =>
+it.live("a poll that has left older notes out is soon followed by another", () =>
   Effect.gen(function* () {
     const { polls } = yield* setUp()
     yield* Effect.all([polls[0].answer({ ...none, isPartial: true }), pass(210)])
@@ -100,7 +100,7 @@ it.scopedLive("a poll that has left older notes out is soon followed by another"
   })
 )
 
-it.scopedLive("while the cache is slow, even a few notes are taken lane by lane", () =>
+it.live("while the cache is slow, even a few notes are taken lane by lane", () =>
   Effect.gen(function* () {
     const { cache, polls, rules, takes } = yield* setUp()
     cache.isSlow = true
@@ -109,7 +109,7 @@ it.scopedLive("while the cache is slow, even a few notes are taken lane by lane"
   })
 )
 
-it.scopedLive("a slow poll leaves the notes to their writers first, and leases only those that are left then", () =>
+it.live("a slow poll leaves the notes to their writers first, and leases only those that are left then", () =>
   Effect.gen(function* () {
     const { peeks, polls, takes } = yield* setUp()
     yield* Effect.all([pass(100), polls[0].answer(few), pass(190)])
@@ -125,7 +125,7 @@ it.scopedLive("a slow poll leaves the notes to their writers first, and leases o
   })
 )
 
-it.scopedLive("a restored note is taken although this server has not reached its transaction", () =>
+it.live("a restored note is taken although this server has not reached its transaction", () =>
   Effect.gen(function* () {
     const { polls, takes } = yield* setUp()
     yield* Effect.all([polls[0].answer({ ...few, next: 5 }), pass(5)])
@@ -133,7 +133,7 @@ it.scopedLive("a restored note is taken although this server has not reached its
   })
 )
 
-it.scopedLive("a poll that fails brings the sweep forward, since another server may answer next", () =>
+it.live("a poll that fails brings the sweep forward, since another server may answer next", () =>
   Effect.gen(function* () {
     const { polls } = yield* setUp(6000)
     for (const at of [0, 1]) yield* Effect.all([polls[at].answer(none), pass(6010)])
@@ -143,7 +143,7 @@ it.scopedLive("a poll that fails brings the sweep forward, since another server 
   })
 )
 
-it.scopedLive("a sweep that fails is soon tried again, whatever has failed before the last success", () =>
+it.live("a sweep that fails is soon tried again, whatever has failed before the last success", () =>
   Effect.gen(function* () {
     const { polls, wake } = yield* setUp()
     const end = (way, value) => Effect.suspend(() => polls.at(-1)[way](value))
@@ -154,7 +154,7 @@ it.scopedLive("a sweep that fails is soon tried again, whatever has failed befor
   })
 )
 
-it.scopedLive("a listening layer notifies itself only until it has heard a notification", () =>
+it.live("a listening layer notifies itself only until it has heard a notification", () =>
   Effect.gen(function* () {
     yield* stopTime
     const [queue, notifies] = [yield* Queue.unbounded(), []]

@@ -5,7 +5,7 @@ import { assert, describe, layer, vi } from "@effect/vitest"
 import { Cause, Effect } from "effect"
 import { GhostDB, GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
+import * as Postgres from "../support/postgres.ts"
 import {
   database,
   fill,
@@ -19,8 +19,8 @@ import {
   startIdle,
   unawaited,
   withCache
-} from "./drivers/support.js"
-import { serverLayer } from "./support.js"
+} from "./drivers/support.ts"
+import { serverLayer } from "./support.ts"
 
 const name = "@prisma/orm-postgres"
 const isInstalled = existsSync(`node_modules/${name}`) || existsSync(`../node_modules/${name}`)

@@ -2,10 +2,10 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { isInstalled } from "../support/postgres.js"
-import { until } from "../support/until.js"
-import { database, items, pgClient, promised } from "./drivers/support.js"
-import { Server, serverLayer } from "./support.js"
+import { isInstalled } from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import { database, items, pgClient, promised } from "./drivers/support.ts"
+import { Server, serverLayer } from "./support.ts"
 
 /** Makes a database with the table `items`, and gives a function that runs a statement and gives its warnings. */
 const open = Effect.gen(function* () {

@@ -1,16 +1,17 @@
 /** How many round trips a writer's wait takes, and what becomes of a query whose connection breaks. */
-import { SqlClient } from "effect/sql"
-import { Effect, Fiber, Layer, Option, Clock } from "effect"
+
 import { assert, describe, it, layer } from "@effect/vitest"
+import { Clock, Effect, Fiber, Layer, Option } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Cursor from "../../src/outbox/apply/Cursor.js"
-import * as Notes from "../../src/outbox/apply/Notes.js"
-import * as Installation from "../../src/outbox/check/Installation.js"
-import * as Pool from "../../src/tables/connection/Pool.js"
-import * as Session from "../../src/tables/connection/Session.js"
-import * as Clocks from "../support/Clocks.js"
-import * as Postgres from "../support/postgres.js"
-import { poll, until } from "../support/until.js"
+import * as Cursor from "../../src/outbox/apply/Cursor.ts"
+import * as Notes from "../../src/outbox/apply/Notes.ts"
+import * as Installation from "../../src/outbox/check/Installation.ts"
+import * as Pool from "../../src/tables/connection/Pool.ts"
+import * as Session from "../../src/tables/connection/Session.ts"
+import * as Clocks from "../support/Clocks.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll, until } from "../support/until.ts"
 import {
   cached,
   count,
@@ -29,8 +30,8 @@ import {
   session,
   users,
   withoutPeriods
-} from "./support.js"
-import { withLimits } from "./timeLimits.js"
+} from "./support.ts"
+import { withLimits } from "./timeLimits.ts"
 
 const kill = "select pg_terminate_backend(pg_backend_pid())"
 
@@ -79,7 +80,10 @@ const observed = (rules: ReadonlyArray<Outbox.Rule>, isKilled: (at: number) => b
 const keepsWaiting = <A, E>(writer: Fiber.Fiber<A, E>, sent: ReadonlyArray<string>) =>
   Effect.gen(function* () {
     const enough = sent.length + 3
-    const exit = yield* poll(Effect.sync(() => Option.fromNullishOr(writer.pollUnsafe())), (exit) => Option.isSome(exit) || sent.length >= enough)
+    const exit = yield* poll(
+      Effect.sync(() => Option.fromNullishOr(writer.pollUnsafe())),
+      (exit) => Option.isSome(exit) || sent.length >= enough
+    )
     return Option.isNone(exit)
   })
 

@@ -1,10 +1,11 @@
 /** The layer's frequent queries run in a function that keeps their plans, and as texts wherever that cannot be called. */
-import { SqlClient } from "effect/sql"
-import { Effect, Exit } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Exit } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { startIdle } from "./drivers/support.js"
+import * as Postgres from "../support/postgres.ts"
+import { startIdle } from "./drivers/support.ts"
 import {
   cached,
   count,
@@ -18,7 +19,7 @@ import {
   users,
   value,
   withSingleWrites
-} from "./support.js"
+} from "./support.ts"
 
 const rules = [ofUsers()]
 

@@ -1,7 +1,7 @@
 /** What the compiler says to the slips that leave old values in a store, if they are made with `Outbox.query`. */
 import { beforeAll, expect, it } from "@effect/vitest"
-import { oldest } from "../../src/core/runtime/EffectInternals.js"
-import { type Compiled, compile } from "../support/compiler.js"
+import { oldest } from "../../src/core/runtime/EffectInternals.ts"
+import { type Compiled, compile } from "../support/compiler.ts"
 
 const isEffect3 = oldest.startsWith("3")
 const listOf = (kind: string, members: string) => `Schema.${kind}(${isEffect3 ? members : `[${members}]`})`

@@ -3,9 +3,9 @@ import { describe, expect, it, layer } from "@effect/vitest"
 import { Cause, Effect, Layer, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { options, todos, watch } from "../near/local/todos.js"
-import { counter } from "../support/cache.js"
-import * as Postgres from "../support/postgres.js"
+import { options, todos, watch } from "../near/local/todos.ts"
+import { counter } from "../support/cache.ts"
+import * as Postgres from "../support/postgres.ts"
 import {
   inTransaction,
   isolated,
@@ -16,7 +16,7 @@ import {
   track,
   value,
   withSingleWrites
-} from "./support.js"
+} from "./support.ts"
 
 const Near = NearCache.layer({ capacity: 1000, consistent: true })
 const Watched = Layer.provideMerge(Layer.effectDiscard(Effect.flatMap(GhostDB, watch)), GhostDBTest)

@@ -3,7 +3,7 @@ import { assert } from "@effect/vitest"
 import { Effect, Logger, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { run } from "./support.js"
+import { run } from "./support.ts"
 
 export const store = GhostDB.store("reader", Schema.Number, { ttl: "1 hour", readTimeout: "1 minute" })
 

@@ -1,16 +1,17 @@
 /** The guide's repository with its view counter, and its login session, with `PgCache` and with the outbox. */
-import { SqlClient } from "effect/sql"
-import { Cause, Effect, Exit, Layer, Redacted } from "effect"
+
 import { PgClient } from "@effect/sql-pg"
 import { describe, expect, layer } from "@effect/vitest"
+import { Cause, Effect, Exit, Layer, Redacted } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest, NearCache, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { programWith, write } from "../docs/snippets.js"
-import * as Postgres from "../support/postgres.js"
-import { poll } from "../support/until.js"
-import { database, promised } from "./drivers/support.js"
-import { serverLayer } from "./support.js"
+import { programWith, write } from "../docs/snippets.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll } from "../support/until.ts"
+import { database, promised } from "./drivers/support.ts"
+import { serverLayer } from "./support.ts"
 
 interface Posts {
   readonly list: (

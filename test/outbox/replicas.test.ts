@@ -1,13 +1,13 @@
 /** The outbox with replicas that are late, silent or down. */
 import { assert, describe, it, layer } from "@effect/vitest"
-import { Effect, Layer, Latch } from "effect"
+import { Effect, Latch, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Replicas from "../../src/outbox/apply/Replicas.js"
-import * as Health from "../../src/outbox/check/Health.js"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
-import * as SilentProxy from "./SilentProxy.js"
-import { held, pass, started, stopTime } from "./stoppedTime.js"
+import * as Replicas from "../../src/outbox/apply/Replicas.ts"
+import * as Health from "../../src/outbox/check/Health.ts"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import * as SilentProxy from "./SilentProxy.ts"
+import { held, pass, started, stopTime } from "./stoppedTime.ts"
 import {
   becomesHealthy,
   count,
@@ -28,8 +28,8 @@ import {
   startLogged,
   users,
   value
-} from "./support.js"
-import { growLimits, setLimits } from "./timeLimits.js"
+} from "./support.ts"
+import { growLimits, setLimits } from "./timeLimits.ts"
 
 /** A replica that has the outbox, and applies no further commit until it is resumed. */
 const pausedReplica = (rules: ReadonlyArray<Outbox.Rule>) =>
@@ -75,7 +75,7 @@ const heldReplica = Effect.gen(function* () {
   return { ask, key, queries }
 })
 
-it.scopedLive("a replica that has failed holds up no poll, until it has answered again", () =>
+it.live("a replica that has failed holds up no poll, until it has answered again", () =>
   Effect.gen(function* () {
     const { ask, key, queries } = yield* heldReplica
     yield* ask(false)
@@ -88,7 +88,7 @@ it.scopedLive("a replica that has failed holds up no poll, until it has answered
   })
 )
 
-it.scopedLive("a replica that answers in time is still asked beside other queries", () =>
+it.live("a replica that answers in time is still asked beside other queries", () =>
   Effect.gen(function* () {
     const { ask, key, queries } = yield* heldReplica
     yield* Effect.all([ask(true), ask(true), ask(true)])

@@ -2,14 +2,14 @@
 import { expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.js"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../src/core/backend/Service.js"
-import { SnapshotRestarts } from "../../src/core/backend/SnapshotRestarts.js"
-import * as Health from "../../src/outbox/check/Health.js"
-import * as Reconciler from "../../src/outbox/check/marks/Reconciler.js"
-import { recorder } from "../support/recorder.js"
-import { until } from "../support/until.js"
+import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import { SnapshotRestarts } from "../../src/core/backend/SnapshotRestarts.ts"
+import * as Health from "../../src/outbox/check/Health.ts"
+import * as Reconciler from "../../src/outbox/check/marks/Reconciler.ts"
+import { recorder } from "../support/recorder.ts"
+import { until } from "../support/until.ts"
 
 const tables = ["users", "teams"]
 const tagsOf = (table: string) => [`all ${table}`, `some ${table}`]
@@ -47,7 +47,7 @@ const processWith = Effect.fnUntraced(function* (...layers: ReadonlyArray<Readon
 
 const inCluster = Effect.provide([TestCluster.layer({ nodes: 1 }), recorder().layer])
 
-it.scoped.each([
+it.effect.each([
   ["one layer", [tables]],
   ["two layers", [["users"], ["teams"]]]
 ] as const)("each restart of each server hides and invalidates all tables of %s", ([, layers]) =>
@@ -62,7 +62,7 @@ it.scoped.each([
   }).pipe(inCluster)
 )
 
-it.scoped.each(["invalidation", "marks"])(
+it.effect.each(["invalidation", "marks"])(
   "a second restart counts while the first one's write of its %s returns",
   (write) =>
     Effect.gen(function* () {
@@ -76,7 +76,7 @@ it.scoped.each(["invalidation", "marks"])(
     }).pipe(inCluster)
 )
 
-it.scoped("a restart that another process has dealt with does not cancel an invalidation that is due", () =>
+it.effect("a restart that another process has dealt with does not cancel an invalidation that is due", () =>
   Effect.gen(function* () {
     const other = yield* processWith(tables)
     const { afterPuts, restarts, settled, update } = yield* processWith(tables)
@@ -89,7 +89,7 @@ it.scoped("a restart that another process has dealt with does not cancel an inva
   }).pipe(inCluster)
 )
 
-it.scoped.each(tables)("after a restart, a new mark of %s invalidates only that table", (changed) =>
+it.effect.each(tables)("after a restart, a new mark of %s invalidates only that table", (changed) =>
   Effect.gen(function* () {
     const { restarts, settled, update } = yield* processWith(tables)
     restarts.add("a", "first")

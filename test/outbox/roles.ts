@@ -2,8 +2,8 @@
 import { Effect, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { until } from "../support/until.js"
-import { isStarted, noPolls, run, value } from "./support.js"
+import { until } from "../support/until.ts"
+import { isStarted, noPolls, run, value } from "./support.ts"
 
 export const members = Outbox.table("members", { id: "integer" })
 

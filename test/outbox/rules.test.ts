@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { ofUsers, users } from "./support.js"
+import { ofUsers, users } from "./support.ts"
 
 const valid = { name: "users", table: "users", tags: () => ["users"] }
 

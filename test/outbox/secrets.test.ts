@@ -1,22 +1,22 @@
 /** Columns of the kind "secret": their readers are invalidated as exactly as others, and only hashes leave the table. */
 import { createHash } from "node:crypto"
 import { inspect } from "node:util"
-import { SqlClient } from "effect/sql"
-import { Effect, Layer, Redacted, Schema, References } from "effect"
 import { assert, describe, it, layer } from "@effect/vitest"
+import { Effect, Layer, Redacted, References, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import * as Secrets from "../../src/tables/declare/Secrets.js"
-import * as Programs from "../redis/programs.js"
-import * as Servers from "../redis/servers.js"
-import { patient } from "../support/patient.js"
-import * as Postgres from "../support/postgres.js"
-import { recording } from "../support/recordedSpans.js"
-import { recorder } from "../support/recorder.js"
-import * as Series from "../support/Series.js"
-import { poll } from "../support/until.js"
-import { expectMisses, logOf, readersOf } from "./readers.js"
+import * as Secrets from "../../src/tables/declare/Secrets.ts"
+import * as Programs from "../redis/programs.ts"
+import * as Servers from "../redis/servers.ts"
+import { patient } from "../support/patient.ts"
+import * as Postgres from "../support/postgres.ts"
+import { recording } from "../support/recordedSpans.ts"
+import { recorder } from "../support/recorder.ts"
+import * as Series from "../support/Series.ts"
+import { poll } from "../support/until.ts"
+import { expectMisses, logOf, readersOf } from "./readers.ts"
 import {
   connect,
   inTransaction,
@@ -28,7 +28,7 @@ import {
   startIdle,
   value,
   withSingleWrites
-} from "./support.js"
+} from "./support.ts"
 
 const sessions = Outbox.table("sessions", { token: "secret", owner: "integer" })
 

@@ -3,8 +3,8 @@
  * that hangs still ends with the outbox's own reason. Files share their process, so the defaults come back afterwards.
  */
 import { afterAll, beforeEach, expect } from "vitest"
-import { timeLimits } from "../../src/tables/connection/TimeLimits.js"
-import { defaults } from "./timeLimits.js"
+import { timeLimits } from "../../src/tables/connection/TimeLimits.ts"
+import { defaults } from "./timeLimits.ts"
 
 if (expect.getState().testPath?.includes("/test/outbox/")) {
   const outOfReach = Object.fromEntries(Object.keys(defaults).map((name) => [name, 60_000]))

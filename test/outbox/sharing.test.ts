@@ -1,14 +1,15 @@
 /** Programs whose tables have one name, in schemas of their own, must not keep old values because they share a queue. */
-import { SqlClient } from "effect/sql"
-import { Effect, Layer } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Layer } from "effect"
+import { SqlClient } from "effect/sql"
 import { TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
-import { logOf } from "./readers.js"
-import { create, entriesOf, inService, isCached, members, role, serve, warm } from "./roles.js"
-import { connect, isolated, ofUsers, run, Server, serverLayer, value, withSingleWrites } from "./support.js"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import { logOf } from "./readers.ts"
+import { create, entriesOf, inService, isCached, members, role, serve, warm } from "./roles.ts"
+import { connect, isolated, ofUsers, run, Server, serverLayer, value, withSingleWrites } from "./support.ts"
 
 /** Runs effects as a program with a schema and a cache of its own. */
 const program = (name: string) =>

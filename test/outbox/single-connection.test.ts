@@ -1,7 +1,7 @@
 /** An interrupted query costs a silent connection its life, so the outbox interrupts only where a pool replaces that. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Pool from "../../src/tables/connection/Pool.js"
+import * as Pool from "../../src/tables/connection/Pool.ts"
 
 const withMax = (max: number, config: object) => ({ config, poolStats: Effect.succeed({ max }) })
 

@@ -1,14 +1,15 @@
 /** `Transactions.track` with `singleWrites`. The layers here do not poll, so only a statement's own wait can invalidate. */
-import { SqlClient, SqlSchema } from "effect/sql"
-import { Cause, Context, Effect, Exit, Layer, Redacted, Schema, Stream } from "effect"
+
 import { PgClient } from "@effect/sql-pg"
 import { assert, describe, it, layer } from "@effect/vitest"
+import { Cause, Context, Effect, Exit, Layer, Redacted, Schema, Stream } from "effect"
+import { SqlClient, SqlSchema } from "effect/sql"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as WriteDetection from "../../src/tables/connection/WriteDetection.js"
-import * as CountingProxy from "../support/CountingProxy.js"
-import * as Postgres from "../support/postgres.js"
-import { recorder } from "../support/recorder.js"
+import * as WriteDetection from "../../src/tables/connection/WriteDetection.ts"
+import * as CountingProxy from "../support/CountingProxy.ts"
+import * as Postgres from "../support/postgres.ts"
+import { recorder } from "../support/recorder.ts"
 import {
   cached,
   count,
@@ -27,7 +28,7 @@ import {
   users,
   value,
   withSingleWrites
-} from "./support.js"
+} from "./support.ts"
 
 const prepared = Effect.all([run("insert into users values (1)"), startIdle([ofUsers()])])
 

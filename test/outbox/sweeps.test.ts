@@ -1,11 +1,12 @@
 /** A poll from the start of the queues can be too slow to end, behind a long transaction. The other polls go on. */
-import { SqlClient } from "effect/sql"
-import { Effect, Clock } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Clock, Effect } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Clocks from "../support/Clocks.js"
-import { isInstalled } from "../support/postgres.js"
-import { until } from "../support/until.js"
+import * as Clocks from "../support/Clocks.ts"
+import { isInstalled } from "../support/postgres.ts"
+import { until } from "../support/until.ts"
 import {
   becomesHealthy,
   cached,
@@ -17,8 +18,8 @@ import {
   serverLayer,
   start,
   users
-} from "./support.js"
-import { defaults, withLimits } from "./timeLimits.js"
+} from "./support.ts"
+import { defaults, withLimits } from "./timeLimits.ts"
 
 /** Starts a layer whose reads from the start fail after four seconds while `state.isSlow`, and whose clock can skip time. */
 const startWith = (isSlow: boolean) =>

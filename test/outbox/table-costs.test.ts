@@ -1,16 +1,17 @@
 /** The figures of the guide's page "With PostgreSQL": the hit rate, and the round trips of a hit, a miss and a write. */
-import { SqlClient } from "effect/sql"
-import { Effect, Schema } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import * as RedisPrograms from "../redis/programs.js"
-import * as RedisServers from "../redis/servers.js"
-import * as CountingProxy from "../support/CountingProxy.js"
-import { patient } from "../support/patient.js"
-import * as Postgres from "../support/postgres.js"
-import { drained, isolated, run, Server, serverLayer, session, startIdle, withSingleWrites } from "./support.js"
+import * as RedisPrograms from "../redis/programs.ts"
+import * as RedisServers from "../redis/servers.ts"
+import * as CountingProxy from "../support/CountingProxy.ts"
+import { patient } from "../support/patient.ts"
+import * as Postgres from "../support/postgres.ts"
+import { drained, isolated, run, Server, serverLayer, session, startIdle, withSingleWrites } from "./support.ts"
 
 const todos = Outbox.table("todos", { org_id: "integer" })
 
@@ -62,7 +63,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           const counted = Effect.map(cache.tripsOf(effect), (trips) => {
             ofCache = trips
           })
-          return Effect.tap(Effect.map(database.tripsOf(counted), (trips) => [trips, ofCache]), () => GhostDB.awaitIdle)
+          return Effect.tap(
+            Effect.map(database.tripsOf(counted), (trips) => [trips, ofCache]),
+            () => GhostDB.awaitIdle
+          )
         }
         const measured = Effect.gen(function* () {
           yield* prepared

@@ -1,12 +1,13 @@
 /** Declared tables: which writes invalidate which readers, and that each doubt ends in a miss. */
-import { SqlClient } from "effect/sql"
-import { Cause, Effect, Exit, Fiber, Layer, Schema, Latch } from "effect"
+
 import { assert, describe, it, layer } from "@effect/vitest"
+import { Cause, Effect, Exit, Fiber, Latch, Layer, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Postgres from "../support/postgres.js"
-import { expectMisses, load, logOf, missedAfter, nextLoad, type Read, readersOf, store } from "./readers.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Postgres from "../support/postgres.ts"
+import { expectMisses, load, logOf, missedAfter, nextLoad, type Read, readersOf, store } from "./readers.ts"
 import {
   count,
   drained,
@@ -19,8 +20,8 @@ import {
   startIdle,
   value,
   withSingleWrites
-} from "./support.js"
-import { withLimits } from "./timeLimits.js"
+} from "./support.ts"
+import { withLimits } from "./timeLimits.ts"
 
 const uuid = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
 

@@ -1,8 +1,8 @@
 /** The time limits that users get. The other files of this folder run with limits of their own. */
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Session from "../../src/tables/connection/Session.js"
-import { defaults, withLimits } from "./timeLimits.js"
+import * as Session from "../../src/tables/connection/Session.ts"
+import { defaults, withLimits } from "./timeLimits.ts"
 
 it("the time limits keep their values, on which programs and alarms rely", () => {
   expect(defaults).toEqual({

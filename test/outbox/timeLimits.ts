@@ -1,6 +1,6 @@
 /** Sets the outbox's time limits for a test. All others stay out of reach, where `setup.ts` has put them. */
 import { Effect, Scope } from "effect"
-import { timeLimits } from "../../src/tables/connection/TimeLimits.js"
+import { timeLimits } from "../../src/tables/connection/TimeLimits.ts"
 
 type Limits = Readonly<typeof timeLimits>
 

@@ -3,8 +3,8 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Layer, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { isInstalled } from "../support/postgres.js"
-import { until } from "../support/until.js"
+import { isInstalled } from "../support/postgres.ts"
+import { until } from "../support/until.ts"
 import {
   cached,
   count,
@@ -19,7 +19,7 @@ import {
   serverLayer,
   start,
   users
-} from "./support.js"
+} from "./support.ts"
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("the outbox's triggers", (it) => {
@@ -116,7 +116,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () =>
           args: Schema.Tuple([Schema.String, Schema.BigInt]),
           schema: Schema.Number
         })
-        const of = { table: "orders", columns: { id: Schema.String, customer: Schema.String, placed: Schema.DateFromString } }
+        const of = {
+          table: "orders",
+          columns: { id: Schema.String, customer: Schema.String, placed: Schema.DateFromString }
+        }
         const [id, customer] = [2n ** 63n - 1n, "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"]
         const placed = new Date("2024-03-02T10:00:00Z")
         yield* start([

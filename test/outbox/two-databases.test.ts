@@ -1,13 +1,14 @@
 /** Two databases with a table of one name share a cache, and one database is reached in different ways. */
-import { SqlClient } from "effect/sql"
-import { Context, Effect, Layer, Option, Schema, Scope } from "effect"
+
 import { describe, expect, layer } from "@effect/vitest"
+import { Context, Effect, Layer, Option, Schema, Scope } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { recorder } from "../support/recorder.js"
-import { guardedProcess, type Options } from "./guarded.js"
-import { connect, isolated, run, Server, serverLayer, session, value } from "./support.js"
+import * as Postgres from "../support/postgres.ts"
+import { recorder } from "../support/recorder.ts"
+import { guardedProcess, type Options } from "./guarded.ts"
+import { connect, isolated, run, Server, serverLayer, session, value } from "./support.ts"
 
 const [todos, teams] = [Outbox.table("todos", { id: "integer" }), Outbox.table("teams", {})]
 const create = run("create table todos (id int)", "create table teams ()", Outbox.migration([todos, teams]))

@@ -3,11 +3,11 @@ import { describe, expect, layer } from "@effect/vitest"
 import { Effect, Layer, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
-import { cacheAt, processOf } from "./caches.js"
-import { isolated, run, serverLayer, session, value, withSingleWrites } from "./support.js"
-import { findingOf, load, storeOf } from "./whereAudits.js"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import { cacheAt, processOf } from "./caches.ts"
+import { isolated, run, serverLayer, session, value, withSingleWrites } from "./support.ts"
+import { findingOf, load, storeOf } from "./whereAudits.ts"
 
 const todos = Outbox.table(
   "todos",

@@ -2,11 +2,11 @@
 import { describe, expect, layer } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Names from "../../src/outbox/declare/Names.js"
-import * as Postgres from "../support/postgres.js"
-import { poll } from "../support/until.js"
-import { guardedProcess } from "./guarded.js"
-import { missedAfter, readersOf } from "./readers.js"
+import * as Names from "../../src/outbox/declare/Names.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll } from "../support/until.ts"
+import { guardedProcess } from "./guarded.ts"
+import { missedAfter, readersOf } from "./readers.ts"
 import {
   becomesHealthy,
   hasLost,
@@ -18,7 +18,7 @@ import {
   start,
   value,
   withQuickChecks
-} from "./support.js"
+} from "./support.ts"
 
 const users = Outbox.table("users", { id: "integer" })
 const readers = readersOf({ users: users.all })

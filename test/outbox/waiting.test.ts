@@ -1,17 +1,18 @@
 /** Writers read their own writes, however they have made them. The layers here never poll after their start. */
-import { SqlClient } from "effect/sql"
-import { Effect, Fiber, Layer, Latch, Clock } from "effect"
-import { TestClock } from "effect/testing"
+
 import { assert, describe, layer } from "@effect/vitest"
 import { drizzle } from "drizzle-orm/node-postgres"
+import { Clock, Effect, Fiber, Latch, Layer } from "effect"
+import { SqlClient } from "effect/sql"
+import { TestClock } from "effect/testing"
 import { GhostDBTest, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { CompiledQuery, Kysely, PostgresDialect } from "kysely"
 import pg from "pg"
-import * as Clocks from "../support/Clocks.js"
-import * as Postgres from "../support/postgres.js"
-import { recorder } from "../support/recorder.js"
-import { until } from "../support/until.js"
+import * as Clocks from "../support/Clocks.ts"
+import * as Postgres from "../support/postgres.ts"
+import { recorder } from "../support/recorder.ts"
+import { until } from "../support/until.ts"
 import {
   cached,
   count,
@@ -32,8 +33,8 @@ import {
   track,
   users,
   value
-} from "./support.js"
-import { withLimits } from "./timeLimits.js"
+} from "./support.ts"
+import { withLimits } from "./timeLimits.ts"
 
 const ids = [1, 2, 3, 1500]
 

@@ -2,11 +2,11 @@
 import { describe, it, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import type * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import * as Drivers from "./drivers/support.js"
-import { serverLayer } from "./support.js"
-import { meetsTable, patience, type Send, withDriver } from "./whereAudits.js"
-import type { Row } from "./wheres.js"
+import * as Postgres from "../support/postgres.ts"
+import * as Drivers from "./drivers/support.ts"
+import { serverLayer } from "./support.ts"
+import { meetsTable, patience, type Send, withDriver } from "./whereAudits.ts"
+import type { Row } from "./wheres.ts"
 
 interface Queryable {
   readonly query: (text: string, parameters?: ReadonlyArray<unknown>) => Promise<{ readonly rows: ReadonlyArray<Row> }>

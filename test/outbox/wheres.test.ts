@@ -1,18 +1,19 @@
 /** On an audited layer, a `where` that lacks rows of its load's queries fails the test, and a right one never does. */
-import * as Requests from "../support/Requests.js"
-import { SqlClient } from "effect/sql"
-import { Effect, Layer, Request, Latch } from "effect"
+
 import { describe, expect, layer } from "@effect/vitest"
+import { Effect, Latch, Layer, Request } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Replay from "../../src/tables/audit/Replay.js"
-import * as RowsRead from "../../src/tables/audit/RowsRead.js"
-import * as Pool from "../../src/tables/connection/Pool.js"
-import * as Postgres from "../support/postgres.js"
-import * as Drivers from "./drivers/support.js"
-import { inTransaction, isolated, run, serverLayer, session, startIdle, track } from "./support.js"
-import { findingOf, load, meetsTable, patience, reportOf, storeOf, withDriver } from "./whereAudits.js"
-import { kinds, people, type Row, type Statement, schema, secret, tables, todos } from "./wheres.js"
+import * as Replay from "../../src/tables/audit/Replay.ts"
+import * as RowsRead from "../../src/tables/audit/RowsRead.ts"
+import * as Pool from "../../src/tables/connection/Pool.ts"
+import * as Postgres from "../support/postgres.ts"
+import * as Requests from "../support/Requests.ts"
+import * as Drivers from "./drivers/support.ts"
+import { inTransaction, isolated, run, serverLayer, session, startIdle, track } from "./support.ts"
+import { findingOf, load, meetsTable, patience, reportOf, storeOf, withDriver } from "./whereAudits.ts"
+import { kinds, people, type Row, type Statement, schema, secret, tables, todos } from "./wheres.ts"
 
 const query = (...[text, ...parameters]: Statement) =>
   Effect.flatMap(SqlClient.SqlClient, (sql) => sql.unsafe<Row>(text, parameters))
@@ -206,7 +207,8 @@ describe.skipIf(!Postgres.isInstalled)("the rows of a load", () => {
             batches++
             yield* Effect.orDie(Effect.provideService(ofIds(requests.map(({ id }) => id)), SqlClient.SqlClient, sql))
             yield* Effect.forEach(requests, (request) => Requests.succeed(request, "value"), { discard: true })
-          }))
+          })
+        )
         const forAll = Resolver.forCallers(resolver)
         const ways = {
           resolver: (shift: number) =>

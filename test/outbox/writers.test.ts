@@ -1,12 +1,12 @@
 /** Whatever an administrator does, the outbox makes no write fail, wait or abort, and it does not stop silently. */
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { SqlClient } from "effect/sql"
-import { Effect, Fiber, Layer, Schema, Latch } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Fiber, Latch, Layer, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../support/postgres.js"
-import { until } from "../support/until.js"
+import * as Postgres from "../support/postgres.ts"
+import { until } from "../support/until.ts"
 import {
   becomesHealthy,
   cached,
@@ -31,8 +31,8 @@ import {
   users,
   value,
   withQuickChecks
-} from "./support.js"
-import { growLimits } from "./timeLimits.js"
+} from "./support.ts"
+import { growLimits } from "./timeLimits.ts"
 
 const oneSession = { pool: { maxConnections: 1 } }
 
@@ -159,7 +159,9 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* Effect.gen(function* () {
           yield* run("create table users (id int)", Outbox.migration([ofUsers()]))
           const slow = yield* session(server)
-          const commit = yield* Effect.forkChild(slow(run("set synchronous_commit = on", "insert into users values (1)")))
+          const commit = yield* Effect.forkChild(
+            slow(run("set synchronous_commit = on", "insert into users values (1)"))
+          )
           yield* hasSessions("wait_event = 'SyncRep'")
           yield* run("insert into users values (2)")
           yield* run("select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'")

@@ -1,14 +1,14 @@
 /** An audit of `PgCache` reports nothing of right programs, although a fresh load may differ from their hits. */
 import { assert, describe, layer } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import * as Requests from "../support/Requests.js"
 import { Clock, Effect, Request } from "effect"
 import { Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.js"
-import { listBy, ofUser, on, onEffectSql, posts, select } from "./audited.js"
-import type { Library } from "./libraries.js"
-import { serverLayer, users } from "./support.js"
+import { isInstalled } from "../support/postgres.ts"
+import * as Requests from "../support/Requests.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { listBy, ofUser, on, onEffectSql, posts, select } from "./audited.ts"
+import type { Library } from "./libraries.ts"
+import { serverLayer, users } from "./support.ts"
 
 const ofAuthor = "select name from posts where author = ?"
 const byAuthor = (author: number) => [posts.where({ author })] as const
@@ -99,7 +99,8 @@ const programs: Record<string, (db: Library) => Effect.Effect<unknown, unknown, 
               (request) => Requests.succeed(request, [String(rows.find(({ id }) => id === request.id)?.name)]),
               { discard: true }
             )
-          ))
+          )
+        )
       )
       const nameOf = listBy((id) => Effect.request(Request.tagged<Name>("Name")({ id }), resolver))
       const [names] = yield* thrice(Effect.forEach([1, 2, 3], (id) => nameOf(id), { concurrency: "unbounded" }))
@@ -118,10 +119,7 @@ const programs: Record<string, (db: Library) => Effect.Effect<unknown, unknown, 
   "a read in a tracked transaction, and a transaction in a load": (db) =>
     Effect.gen(function* () {
       const nameOf = listBy((id) => db.transaction(select(db, ofUser)(id)))
-      const inside = Effect.andThen(
-        db.run("update users set name = 'Ann' where id = 2"),
-        listBy(select(db, ofUser))(2)
-      )
+      const inside = Effect.andThen(db.run("update users set name = 'Ann' where id = 2"), listBy(select(db, ofUser))(2))
       yield* thrice(Effect.all([nameOf(1), nameOf(3)], { concurrency: 2 }))
       assert.deepStrictEqual(yield* db.transaction(inside), ["Ann"])
     }),

@@ -2,10 +2,10 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Context, Effect, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.js"
-import { listBy, ofUser, on, onEffectSql, posts, select, type Verdict } from "./audited.js"
-import { type Library, libraries } from "./libraries.js"
-import { serverLayer, users } from "./support.js"
+import { isInstalled } from "../support/postgres.ts"
+import { listBy, ofUser, on, onEffectSql, posts, select, type Verdict } from "./audited.ts"
+import { type Library, libraries } from "./libraries.ts"
+import { serverLayer, users } from "./support.ts"
 
 class CurrentUser extends Context.Service<CurrentUser, number>()("test/pgcache/CurrentUser") {}
 

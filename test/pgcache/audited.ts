@@ -1,10 +1,11 @@
 /** Runs programs on a layer with `audit: true`, on Effect SQL and on wrapped drivers. */
-import { SqlClient } from "effect/sql"
+
 import { Cause, Effect, Exit, Layer, Schema, Scope } from "effect"
+import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { recorder } from "../support/recorder.js"
-import { type Library, libraries, secondPool } from "./libraries.js"
-import { isolated, type Server, users } from "./support.js"
+import { recorder } from "../support/recorder.ts"
+import { type Library, libraries, secondPool } from "./libraries.ts"
+import { isolated, type Server, users } from "./support.ts"
 
 export const posts = PgCache.table("posts", { author: "integer" }, { ignoredColumns: ["views"] })
 

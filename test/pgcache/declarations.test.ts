@@ -1,14 +1,15 @@
 /** Sessions, row-level security, a lagging counter and partitions, each on an audited layer as the recipes teach it. */
-import * as TestClock from "../support/TestClock.js"
-import { SqlClient } from "effect/sql"
-import { Clock, Effect, Redacted, Schema } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Clock, Effect, Redacted, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { value } from "../outbox/support.js"
-import { isInstalled } from "../support/postgres.js"
-import { recorder } from "../support/recorder.js"
-import { listBy } from "./audited.js"
-import { isolated, run, serverLayer } from "./support.js"
+import { value } from "../outbox/support.ts"
+import { isInstalled } from "../support/postgres.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { listBy } from "./audited.ts"
+import { isolated, run, serverLayer } from "./support.ts"
 
 /** Runs a program after these statements and the migration. Neither the audit nor the layer may have anything to say. */
 const audited =

@@ -4,8 +4,8 @@ import { PGlite } from "@electric-sql/pglite"
 import { Effect, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.js"
-import { isolated, names, run, serverLayer, start, users } from "./support.js"
+import { isInstalled } from "../support/postgres.ts"
+import { isolated, names, run, serverLayer, start, users } from "./support.ts"
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("the layers of PgCache", (it) => {

@@ -2,10 +2,10 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.js"
-import { recorder } from "../support/recorder.js"
-import { libraries, namesBy, secondPool } from "./libraries.js"
-import { serverLayer, start, users } from "./support.js"
+import { isInstalled } from "../support/postgres.ts"
+import { recorder } from "../support/recorder.ts"
+import { libraries, namesBy, secondPool } from "./libraries.ts"
+import { serverLayer, start, users } from "./support.ts"
 
 const rename = (name: string) => `update users set name = '${name}' where id = 1`
 

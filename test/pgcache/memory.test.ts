@@ -4,11 +4,11 @@ import { runInNewContext } from "node:vm"
 import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { History } from "../../src/pgcache/memory/History.js"
-import * as Snapshot from "../../src/pgcache/memory/Snapshot.js"
-import { isInstalled } from "../support/postgres.js"
-import { inLayer, ofUser } from "./queries.js"
-import { isolated, run, serverLayer } from "./support.js"
+import { History } from "../../src/pgcache/memory/History.ts"
+import * as Snapshot from "../../src/pgcache/memory/Snapshot.ts"
+import { isInstalled } from "../support/postgres.ts"
+import { inLayer, ofUser } from "./queries.ts"
+import { isolated, run, serverLayer } from "./support.ts"
 
 const heapUsed = () => {
   setFlagsFromString("--expose-gc")

@@ -1,16 +1,16 @@
 /** The judges of the model of `PgCache` notice each planted fault. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { faults } from "../lab/model/pgcache/faults.js"
-import { make } from "../lab/model/pgcache/model.js"
-import { isInstalled } from "../support/postgres.js"
+import { faults } from "../lab/model/pgcache/faults.ts"
+import { make } from "../lab/model/pgcache/model.ts"
+import { isInstalled } from "../support/postgres.ts"
 
 /** A run does not replay, so a fault gets many. Their seeds are even, and so have a shared tier. */
 const seeds = Array.from({ length: 20 }, (_, at) => 2 * at + 2)
 
 describe.skipIf(!isInstalled)("the model of PgCache", () => {
   for (const [name, { planted, rule }] of Object.entries(faults)) {
-    it.scopedLive(`finds ${rule} if ${name}`, () =>
+    it.live(`finds ${rule} if ${name}`, () =>
       Effect.gen(function* () {
         const { generate, run } = yield* Effect.andThen(planted, make)
         for (const seed of seeds) {

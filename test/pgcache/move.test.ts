@@ -7,14 +7,14 @@ import { Effect, Exit, Layer, Schema, Scope } from "effect"
 import { Client, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { pgPool, promised } from "../outbox/drivers/support.js"
-import { noPolls, value } from "../outbox/support.js"
-import { setLimits } from "../outbox/timeLimits.js"
-import { host } from "../support/host.js"
-import { isInstalled } from "../support/postgres.js"
-import { bundleOf } from "../support/releasedCode.js"
-import { poll, until } from "../support/until.js"
-import { isolated, run, Server, serverLayer, users } from "./support.js"
+import { pgPool, promised } from "../outbox/drivers/support.ts"
+import { noPolls, value } from "../outbox/support.ts"
+import { setLimits } from "../outbox/timeLimits.ts"
+import { host } from "../support/host.ts"
+import { isInstalled } from "../support/postgres.ts"
+import { bundleOf } from "../support/releasedCode.ts"
+import { poll, until } from "../support/until.ts"
+import { isolated, run, Server, serverLayer, users } from "./support.ts"
 
 /** A process of the service. A user's `name` is a counter, and `add` gives its new value. */
 interface Process {
@@ -170,7 +170,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           yield* during("the log's migration", run(PgCache.migration([users])))
           const stopWaiting = yield* during("the first deploy", deploy(moved(place, true)))
           yield* during("the release's end", stopReleased)
-          const stopMoved = yield* during("the second deploy", Effect.tap(deploy(moved(place, false)), () => stopWaiting))
+          const stopMoved = yield* during(
+            "the second deploy",
+            Effect.tap(deploy(moved(place, false)), () => stopWaiting)
+          )
           yield* during("the outbox's removal", run(Outbox.removal(users.name)))
 
           yield* during("the outbox's migration", run(Outbox.migration([users])))

@@ -1,14 +1,15 @@
 /** Queries inside other queries, inside resolvers, and beside stores. */
-import * as Requests from "../support/Requests.js"
-import { SqlClient } from "effect/sql"
-import { Effect, Request, Schema, Latch } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Latch, Request, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.js"
-import { until } from "../support/until.js"
-import { inLayer, ofUser } from "./queries.js"
-import { findName, isolated, names, run, serverLayer, start, users } from "./support.js"
+import { isInstalled } from "../support/postgres.ts"
+import * as Requests from "../support/Requests.ts"
+import { until } from "../support/until.ts"
+import { inLayer, ofUser } from "./queries.ts"
+import { findName, isolated, names, run, serverLayer, start, users } from "./support.ts"
 
 /** The options of a query whose own rows no test writes. */
 const ofNobody = { ...ofUser, reads: () => [users.where({ id: 0 })] as const }
@@ -27,7 +28,8 @@ const resolving = Effect.map(SqlClient.SqlClient, (sql) => {
       batches.push(ids)
       yield* PgCache.reads(users.where({ id: ids }))
       for (const request of requests) yield* Requests.succeed(request, yield* findName(request.id))
-    }).pipe(Effect.orDie, Effect.provideService(SqlClient.SqlClient, sql)))
+    }).pipe(Effect.orDie, Effect.provideService(SqlClient.SqlClient, sql))
+  )
   return { batches, resolver }
 })
 

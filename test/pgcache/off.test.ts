@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { recorder } from "../support/recorder.js"
+import { recorder } from "../support/recorder.ts"
 
 const users = PgCache.table("users", { id: "integer" })
 const options = { args: Schema.Number, ttl: "1 hour", reads: (id: number) => [users.where({ id })] as const } as const

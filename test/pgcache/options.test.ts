@@ -3,11 +3,11 @@ import { beforeAll, expect, it } from "@effect/vitest"
 import { Cause, Effect, Exit, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { optionNames } from "../../src/cache/options/checkOptions.js"
-import { oldest } from "../../src/core/runtime/EffectInternals.js"
-import { type Compiled, compile } from "../support/compiler.js"
-import { ofUser } from "./queries.js"
-import { findName, users } from "./support.js"
+import { optionNames } from "../../src/cache/options/checkOptions.ts"
+import { oldest } from "../../src/core/runtime/EffectInternals.ts"
+import { type Compiled, compile } from "../support/compiler.ts"
+import { ofUser } from "./queries.ts"
+import { findName, users } from "./support.ts"
 
 const tupleOf = (members: string) => `Schema.Tuple(${oldest.startsWith("3") ? members : `[${members}]`})`
 

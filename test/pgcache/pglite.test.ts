@@ -2,11 +2,11 @@
 // @ts-nocheck: The driver is used by its shape.
 import { setImmediate as turn } from "node:timers/promises"
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Fiber, Logger, Latch } from "effect"
+import { Effect, Fiber, Latch, Logger } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { drivers, libraries, namesBy, promised } from "./libraries.js"
-import { start, users } from "./support.js"
+import * as TestClock from "../support/TestClock.ts"
+import { drivers, libraries, namesBy, promised } from "./libraries.ts"
+import { start, users } from "./support.ts"
 
 const quietly = Effect.provide(Logger.layer([]))
 
@@ -24,7 +24,7 @@ const nameIn = (db, id: number) =>
 
 describe("PgCache on a shared PGlite", () => {
   for (const [how, wrap] of Object.entries({ unwrapped: (db) => db, wrapped: PgCache.driver })) {
-    it.scoped(`that is ${how} lets a read wait for another fiber's open transaction`, () =>
+    it.effect(`that is ${how} lets a read wait for another fiber's open transaction`, () =>
       Effect.gen(function* () {
         const driver = wrap(yield* drivers.PGlite)
         const db = libraries["Drizzle on PGlite"].use(driver)
@@ -42,7 +42,7 @@ describe("PgCache on a shared PGlite", () => {
     )
   }
 
-  it.scoped("ends a value by TestClock, and confirms while that clock stands still", () =>
+  it.effect("ends a value by TestClock, and confirms while that clock stands still", () =>
     Effect.gen(function* () {
       const { db, loads, read } = yield* withoutStatements
       const loadsAfter = (effect) => Effect.map(Effect.andThen(effect, read), () => loads.length)
@@ -53,7 +53,7 @@ describe("PgCache on a shared PGlite", () => {
   )
 
   // Kysely's dialects and Prisma's adapter for PGlite begin their transactions by a plain statement.
-  it.scopedLive("neither commits nor aborts a plain BEGIN, whenever that comes during a confirmation", () =>
+  it.live("neither commits nor aborts a plain BEGIN, whenever that comes during a confirmation", () =>
     Effect.gen(function* () {
       const { db, read } = yield* withoutStatements
       const { exec } = db
@@ -81,7 +81,7 @@ describe("PgCache on a shared PGlite", () => {
     }).pipe(quietly)
   )
 
-  it.scopedLive("runs the load during a plain BEGIN, which can still choose its isolation level", () =>
+  it.live("runs the load during a plain BEGIN, which can still choose its isolation level", () =>
     Effect.gen(function* () {
       const { db, loads, read } = yield* withoutStatements
       yield* promised(() => db.query("begin"))

@@ -1,9 +1,9 @@
 /** Queries for the tests of reads, and a look at what they log. */
-import { Effect, Schema, Latch } from "effect"
+import { Effect, Latch, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { recorder } from "../support/recorder.js"
-import { until } from "../support/until.js"
-import { findName, users } from "./support.js"
+import { recorder } from "../support/recorder.ts"
+import { until } from "../support/until.ts"
+import { findName, users } from "./support.ts"
 
 /** The options of a query that gives a text for a user's id. */
 export const ofUser = {

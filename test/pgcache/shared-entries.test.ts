@@ -1,14 +1,15 @@
 /** What `layerShared` puts on the servers, and which of their entries it takes. */
-import { SqlClient } from "effect/sql"
-import { Effect, Schema, Clock } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Clock, Effect, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import * as Service from "../../src/core/backend/Service.js"
-import * as Clocks from "../support/Clocks.js"
-import { isInstalled } from "../support/postgres.js"
-import { ofUser } from "./queries.js"
-import { findName, isolated, run, serverLayer, start, users } from "./support.js"
+import * as Service from "../../src/core/backend/Service.ts"
+import * as Clocks from "../support/Clocks.ts"
+import { isInstalled } from "../support/postgres.ts"
+import { ofUser } from "./queries.ts"
+import { findName, isolated, run, serverLayer, start, users } from "./support.ts"
 
 /** This key and the members of its entry are a stored format. */
 const key = "\u0001PgCache:name:1"

@@ -2,10 +2,10 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Exit, Fiber, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { isInstalled } from "../support/postgres.js"
-import { until } from "../support/until.js"
-import { forkConfirmed, gatedNames, inLayer, ofUser } from "./queries.js"
-import { findName, isolated, run, serverLayer } from "./support.js"
+import { isInstalled } from "../support/postgres.ts"
+import { until } from "../support/until.ts"
+import { forkConfirmed, gatedNames, inLayer, ofUser } from "./queries.ts"
+import { findName, isolated, run, serverLayer } from "./support.ts"
 
 const concurrently = <A, E, R>(count: number, read: Effect.Effect<A, E, R>) =>
   Effect.all(
@@ -53,7 +53,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           yield* until(() => state.loads === 1)
           const leaving = yield* forkConfirmed(nameOf(1))
           const staying = [yield* forkConfirmed(nameOf(1)), yield* forkConfirmed(nameOf(1))]
-          yield* Effect.andThen(Effect.andThen(Fiber.interrupt(leaving), Fiber.await(leaving)), Effect.andThen(Fiber.interrupt(first), Fiber.await(first)))
+          yield* Effect.andThen(
+            Effect.andThen(Fiber.interrupt(leaving), Fiber.await(leaving)),
+            Effect.andThen(Fiber.interrupt(first), Fiber.await(first))
+          )
           yield* gate.open
           assert.deepStrictEqual(yield* Effect.forEach(staying, Fiber.join), ["Ada", "Ada"])
           assert.strictEqual(state.loads, 2)
@@ -94,7 +97,11 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
             const third = yield* forkConfirmed(nameOf(1))
             yield* Fiber.interrupt(second)
             yield* until(() => state.loads === 3)
-            yield* Effect.all([Effect.andThen(Fiber.interrupt(third), Fiber.await(third)), gate.open, Fiber.join(patient)])
+            yield* Effect.all([
+              Effect.andThen(Fiber.interrupt(third), Fiber.await(third)),
+              gate.open,
+              Fiber.join(patient)
+            ])
             assert.strictEqual(state.loads, 3)
           }),
         { timeout: "1 hour" }
@@ -113,7 +120,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
             )
             yield* Effect.forkChild(nameOf(1))
             yield* until(() => loads === 1)
-            const impatient = Effect.flatMap(forkConfirmed(nameOf(1)), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
+            const impatient = Effect.flatMap(forkConfirmed(nameOf(1)), (fiber) =>
+              Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
+            )
             yield* until(Effect.map(Effect.andThen(impatient, PgCache.stats), ({ hits }) => hits > 0))
           }),
         { timeout: "1 second" }

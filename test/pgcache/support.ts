@@ -1,10 +1,11 @@
 /** What the tests of `PgCache` share: a database for each test, with the table `users`, and a query that counts its loads. */
-import { SqlClient } from "effect/sql"
-import { Effect, Layer, Logger, Schema, type Scope } from "effect"
-import * as PgCache from "effect-ghostdb/PgCache"
-import { connect, run, Server } from "../outbox/support.js"
 
-export { connect, run, Server, serverLayer, session } from "../outbox/support.js"
+import { Effect, Layer, Logger, Schema, type Scope } from "effect"
+import { SqlClient } from "effect/sql"
+import * as PgCache from "effect-ghostdb/PgCache"
+import { connect, run, Server } from "../outbox/support.ts"
+
+export { connect, run, Server, serverLayer, session } from "../outbox/support.ts"
 
 export const users = PgCache.table("users", { id: "integer", team: "text" })
 

@@ -6,9 +6,9 @@ import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { build } from "esbuild"
-import { isInstalled } from "../support/postgres.js"
-import { inLayer, ofUser } from "./queries.js"
-import { isolated, names, run, serverLayer, users } from "./support.js"
+import { isInstalled } from "../support/postgres.ts"
+import { inLayer, ofUser } from "./queries.ts"
+import { isolated, names, run, serverLayer, users } from "./support.ts"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
 

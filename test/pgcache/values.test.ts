@@ -1,15 +1,16 @@
 /** What the callers of a query get, and under which keys. */
-import { SqlClient } from "effect/sql"
-import { Context, Effect, Exit, Schema, SchemaGetter, Clock } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Clock, Context, Effect, Exit, Schema, SchemaGetter } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, Transactions } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import * as Clocks from "../support/Clocks.js"
-import { isInstalled } from "../support/postgres.js"
-import { recording } from "../support/recordedSpans.js"
-import * as Series from "../support/Series.js"
-import { inLayer, ofUser } from "./queries.js"
-import { findName, isolated, names, run, serverLayer, users } from "./support.js"
+import * as Clocks from "../support/Clocks.ts"
+import { isInstalled } from "../support/postgres.ts"
+import { recording } from "../support/recordedSpans.ts"
+import * as Series from "../support/Series.ts"
+import { inLayer, ofUser } from "./queries.ts"
+import { findName, isolated, names, run, serverLayer, users } from "./support.ts"
 
 const missReasons = Effect.map(PgCache.stats, ({ missReasons }) => missReasons)
 
@@ -35,10 +36,12 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     test("decodes for each caller if its schema runs effects", () =>
       Effect.gen(function* () {
         class Reader extends Context.Service<Reader, string>()("test/Reader") {}
-        const schema = Schema.String.pipe(Schema.decodeTo(Schema.String, {
-  decode: SchemaGetter.transformEffect((text) => Effect.map(Reader, (reader) => `${text} for ${reader}`)),
-  encode: SchemaGetter.transformEffect(Effect.succeed)
-}))
+        const schema = Schema.String.pipe(
+          Schema.decodeTo(Schema.String, {
+            decode: SchemaGetter.transformEffect((text) => Effect.map(Reader, (reader) => `${text} for ${reader}`)),
+            encode: SchemaGetter.transformEffect(Effect.succeed)
+          })
+        )
         const query = PgCache.query("q", () => Effect.succeed("text"), { ...ofUser, schema })
         assert.strictEqual(yield* Effect.provideService(query(1), Reader, "Ada"), "text for Ada")
         assert.strictEqual(yield* Effect.provideService(query(1), Reader, "Bob"), "text for Bob")
@@ -67,7 +70,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const clock = Clocks.make({ wall: () => now, monotonic: () => 0n, sleep: () => Effect.never })
         const query = PgCache.query("q", findName, { ...ofUser, ttl: (name, id) => (name === "Ada" ? 10 * id : 0) })
         const loadsAfter = (id: number) =>
-          Effect.map(Effect.andThen(Effect.provideService(query(id), Clock.Clock, clock), PgCache.stats), ({ loads }) => loads)
+          Effect.map(
+            Effect.andThen(Effect.provideService(query(id), Clock.Clock, clock), PgCache.stats),
+            ({ loads }) => loads
+          )
         assert.strictEqual(yield* loadsAfter(1), 1)
         now += 9999
         assert.strictEqual(yield* loadsAfter(1), 1)

@@ -1,8 +1,7 @@
 import type * as Net from "node:net"
-import * as TestClock from "../support/TestClock.js"
-import { FetchHttpClient } from "effect/http"
-import { Effect, Fiber, Layer, Option } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Effect, Fiber, Layer, Option } from "effect"
+import { FetchHttpClient } from "effect/http"
 import {
   Client,
   FetchTransport,
@@ -12,10 +11,11 @@ import {
   NodeServer,
   SocketTransport
 } from "effect-ghostdb"
-import { clientOf, topologyNow } from "../support/clients.js"
-import { http, listen, type Server } from "../support/RawServer.js"
-import { overTls, serverTls } from "../support/tls.js"
-import { until } from "../support/until.js"
+import { clientOf, topologyNow } from "../support/clients.ts"
+import { http, listen, type Server } from "../support/RawServer.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { overTls, serverTls } from "../support/tls.ts"
+import { until } from "../support/until.ts"
 
 // On a slow machine the default deadline of 5 s would test the machine, not the client.
 const options = { deadline: "1 minute" } satisfies GhostDBOptions
@@ -52,7 +52,7 @@ const served = (server: Server, count: number) =>
 const getsOf = (server: Server) => server.requests.filter(({ command }) => command === "get").length
 
 describe("a burst", () => {
-  it.scopedLive("20,000 puts at once on three embedded nodes: none fails, and every node stays live", () =>
+  it.live("20,000 puts at once on three embedded nodes: none fails, and every node stays live", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 3 })
       const program = Effect.gen(function* () {
@@ -70,7 +70,7 @@ describe("a burst", () => {
   )
 
   // The node's two seconds are on the test's clock, so that the machine's speed does not matter to the default deadline.
-  it.scoped.each([
+  it.effect.each([
     { count: 2000, form: "by one caller", callers: 1, tls: false, over: "sockets", most: 100 },
     { count: 2000, form: "by two callers", callers: 2, tls: false, over: "sockets", most: 100 },
     { count: 2000, form: "over TLS", callers: 1, tls: true, over: "sockets", most: 100 },
@@ -131,7 +131,7 @@ describe("a node that limits the requests of a connection", () => {
     })
   }
 
-  it.scopedLive("and closes it unannounced after 100: 1,000 gets are answered", () =>
+  it.live("and closes it unannounced after 100: 1,000 gets are answered", () =>
     Effect.gen(function* () {
       const server = yield* limited(100, (socket, body) => void socket.end(http(body)))
       yield* served(server, 1000)
@@ -139,7 +139,7 @@ describe("a node that limits the requests of a connection", () => {
     })
   )
 
-  it.scopedLive("and announces the close after 10: 500 gets are answered", () =>
+  it.live("and announces the close after 10: 500 gets are answered", () =>
     Effect.gen(function* () {
       const server = yield* limited(10, (socket, body) => void socket.end(http(body, "Connection: close\r\n")))
       yield* served(server, 500)

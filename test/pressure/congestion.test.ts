@@ -2,7 +2,7 @@
 import { expect } from "@effect/vitest"
 import { Duration, Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
-import { count, onFullLinks, pages, perSecond, type Scene, survives, value } from "../support/fullLink.js"
+import { count, onFullLinks, pages, perSecond, type Scene, survives, value } from "../support/fullLink.ts"
 
 onFullLinks((test) => {
   test("sheds a slight overload, and serves hits again afterwards", survives(1.3, 8))

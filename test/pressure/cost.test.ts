@@ -1,15 +1,15 @@
 /** Costs in a large cluster, counted and not timed. The bounds catch costs that grow with the square of its size. */
 import { assert, describe, it } from "@effect/vitest"
-import { Array as Arr, Effect, Fiber, Layer, Logger, Option, Stream, Latch } from "effect"
+import { Array as Arr, Effect, Fiber, Latch, Layer, Logger, Option, Stream } from "effect"
 import { Client, GhostDB } from "effect-ghostdb"
-import * as ClusterState from "../../src/client/cluster/ClusterState.js"
-import { NodeTable } from "../../src/client/cluster/NodeTable.js"
-import * as Routing from "../../src/client/cluster/Routing.js"
-import * as Ring from "../../src/core/ring/Ring.js"
-import { topologyNow } from "../support/clients.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import * as Series from "../support/Series.js"
-import { until } from "../support/until.js"
+import * as ClusterState from "../../src/client/cluster/ClusterState.ts"
+import { NodeTable } from "../../src/client/cluster/NodeTable.ts"
+import * as Routing from "../../src/client/cluster/Routing.ts"
+import * as Ring from "../../src/core/ring/Ring.ts"
+import { topologyNow } from "../support/clients.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import * as Series from "../support/Series.ts"
+import { until } from "../support/until.ts"
 
 const addresses = (count: number) => Arr.makeBy(count, (i) => `10.${i >> 16}.${(i >> 8) & 255}.${i & 255}`)
 
@@ -37,7 +37,7 @@ const countingLooks = Effect.acquireRelease(
 )
 
 describe("a large cluster", () => {
-  it.scopedLive("of 10,000 nodes starts without quadratic work", () =>
+  it.live("of 10,000 nodes starts without quadratic work", () =>
     Effect.gen(function* () {
       const nodes = addresses(10_000)
       const looks = yield* countingLooks
@@ -52,7 +52,7 @@ describe("a large cluster", () => {
     })
   )
 
-  it.scoped("does constant work for a first use, a death or a revival among 10,000 nodes", () =>
+  it.effect("does constant work for a first use, a death or a revival among 10,000 nodes", () =>
     Effect.gen(function* () {
       const nodes = addresses(10_000)
       let state = ClusterState.make(nodes, { replicas: 10, dialect: undefined, now: 0 })

@@ -1,13 +1,13 @@
-import * as TestClock from "../support/TestClock.js"
-import * as Lacking from "../../src/core/runtime/Lacking.js"
-import { FetchHttpClient } from "effect/http"
-import { Array as Arr, Duration, Effect, Exit, Fiber, Layer, Option, Schedule, Clock } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { Array as Arr, Clock, Duration, Effect, Exit, Fiber, Layer, Option, Schedule } from "effect"
+import { FetchHttpClient } from "effect/http"
 import { Client, type ClientOptions, GhostDB, HttpClientTransport, SocketTransport, TestCluster } from "effect-ghostdb"
-import * as Clocks from "../support/Clocks.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { until } from "../support/until.js"
+import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import * as Clocks from "../support/Clocks.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { until } from "../support/until.ts"
 
 /** Catches hangs. Everything here ends after a second or two, unless the machine is busy. */
 const hangs = "100 seconds"
@@ -46,9 +46,9 @@ for (const [name, transport] of Object.entries(transports)) {
       leader: GhostDB.leader,
       metrics: GhostDB.getSnitchMetrics
     })) {
-      it.scopedLive(`${name} ends at its deadline`, () => ends(command, { deadline: "1 second" }))
+      it.live(`${name} ends at its deadline`, () => ends(command, { deadline: "1 second" }))
     }
-    it.scopedLive("a long delay of the retry schedule ends at the deadline too", () =>
+    it.live("a long delay of the retry schedule ends at the deadline too", () =>
       ends(GhostDB.get("key"), { deadline: "1 second", retry: Schedule.spaced("1 minute") })
     )
   })
@@ -92,7 +92,7 @@ describe.concurrent("the wall clock steps an hour", () => {
     ["back", -hour],
     ["ahead", hour]
   ] as const) {
-    it.scopedLive(`${name}: commands on a silent node end as usual`, () =>
+    it.live(`${name}: commands on a silent node end as usual`, () =>
       Effect.gen(function* () {
         const { clock, step } = yield* Clocks.settable
         const node = yield* HostileServer.make()
@@ -115,7 +115,7 @@ describe.concurrent("the wall clock steps an hour", () => {
       })
     )
 
-    it.scopedLive(`${name}: a raft write waits for its leader, which answers after some refusals`, () =>
+    it.live(`${name}: a raft write waits for its leader, which answers after some refusals`, () =>
       Effect.gen(function* () {
         const { clock, step } = yield* Clocks.settable
         let refusals = 0

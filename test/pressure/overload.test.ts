@@ -1,11 +1,11 @@
 /** A node that receives more requests than it can answer, for a long time. */
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Layer } from "effect"
 import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import { http, listen } from "../support/RawServer.js"
-import { until } from "../support/until.js"
+import { topologyNow } from "../support/clients.ts"
+import { http, listen } from "../support/RawServer.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { until } from "../support/until.ts"
 
 const found = http('{"Gobj":{"Key":"","Value":"v","TTL":-1},"Status":200,"Message":"OK","Error":""}')
 const pong = http('{"Gobj":{"Key":"","Value":"","TTL":0},"Status":1,"Message":"Pong!","Error":""}')
@@ -17,7 +17,7 @@ const round = 200
 const [stretches, rounds] = [3, 15]
 
 describe("lasting overload", () => {
-  it.scoped("in each period, most of the node's replies still have a waiting caller, and the node stays live", () =>
+  it.effect("in each period, most of the node's replies still have a waiting caller, and the node stays live", () =>
     Effect.gen(function* () {
       const waiting: Array<{ readonly key: string | undefined; readonly answer: () => void }> = []
       const server = yield* listen(({ body, command }, socket) => {

@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { assert, describe, it } from "@effect/vitest"
-import { program, run } from "../support/program.js"
+import { program, run } from "../support/program.ts"
 
 /** Makes the process free memory at once, not a little later in another thread. */
 const flags = ["--expose-gc", "--single-threaded-gc", "--max-semi-space-size=16"]

@@ -1,6 +1,5 @@
 /** What a failure means for a node, and for the commands in flight on it. */
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Array as Arr, Deferred, Duration, Effect, Fiber, Layer, Schedule } from "effect"
 import {
   Client,
@@ -10,11 +9,12 @@ import {
   type NoMoreServers,
   SocketTransport
 } from "effect-ghostdb"
-import { topologyNow } from "../support/clients.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import * as HostileServer from "../support/HostileServer.js"
-import { http, listen } from "../support/RawServer.js"
-import { until } from "../support/until.js"
+import { topologyNow } from "../support/clients.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import * as HostileServer from "../support/HostileServer.ts"
+import { http, listen } from "../support/RawServer.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { until } from "../support/until.ts"
 
 type Fault = Omit<NodeFailure, "node">
 
@@ -44,7 +44,10 @@ describe.concurrent("what this client could not do in time", () => {
           assert.deepStrictEqual((yield* topologyNow).dead, [])
         }).pipe(
           Effect.provide(
-            Layer.provide(Client.layer({ nodes: ["a", "b"], failureThreshold: 2, retry: Schedule.recurs(0) }), transport)
+            Layer.provide(
+              Client.layer({ nodes: ["a", "b"], failureThreshold: 2, retry: Schedule.recurs(0) }),
+              transport
+            )
           )
         )
       })
@@ -120,7 +123,7 @@ describe("a node that does not answer its ping", () => {
   const unreadable: Fault = { reason: "BadReply", detail: "unreadable" }
 
   for (const reason of ["AttemptTimeout", "ConnectTimeout"] satisfies ReadonlyArray<FailureReason>) {
-    it.scoped(`${reason} during a command: it stays live while it answers older requests, and is pinged again`, () => {
+    it.effect(`${reason} during a command: it stays live while it answers older requests, and is pinged again`, () => {
       const { layer, pings } = scene({ command: late, ping: reason, silentPings: 2, repliesDuring: 2 })
       return Effect.gen(function* () {
         yield* Effect.flip(GhostDB.get("key"))
@@ -130,7 +133,7 @@ describe("a node that does not answer its ping", () => {
       }).pipe(Effect.provide(layer))
     })
 
-    it.scoped(`${reason} during a command: it is dead once it has sent nothing for a whole ping`, () => {
+    it.effect(`${reason} during a command: it is dead once it has sent nothing for a whole ping`, () => {
       const { layer, pings } = scene({ command: late, ping: reason, silentPings: 9, repliesDuring: 1 })
       return Effect.gen(function* () {
         yield* Effect.flip(GhostDB.get("key"))
@@ -142,7 +145,7 @@ describe("a node that does not answer its ping", () => {
       }).pipe(Effect.provide(layer))
     })
 
-    it.scoped(`${reason} after a command's last failure: it is suspect while it answers older requests`, () => {
+    it.effect(`${reason} after a command's last failure: it is suspect while it answers older requests`, () => {
       const { layer } = scene({ command: unreadable, ping: reason, silentPings: 9, repliesDuring: 1 })
       return Effect.gen(function* () {
         for (const expected of [[], ["BadReply"]]) {
@@ -155,7 +158,7 @@ describe("a node that does not answer its ping", () => {
     })
   }
 
-  it.scoped("replies do not keep a node alive if one command after another fails on it", () => {
+  it.effect("replies do not keep a node alive if one command after another fails on it", () => {
     const { layer } = scene({ command: unreadable, ping: "AttemptTimeout", silentPings: 9, repliesDuring: 9 })
     return Effect.gen(function* () {
       for (const expected of [[], [], ["BadReply"]]) {
@@ -167,7 +170,7 @@ describe("a node that does not answer its ping", () => {
     }).pipe(Effect.provide(layer))
   })
 
-  it.scoped("over sockets, a reply to an abandoned command keeps it alive", () =>
+  it.effect("over sockets, a reply to an abandoned command keeps it alive", () =>
     Effect.gen(function* () {
       const held: Array<() => void> = []
       let pings = 0
@@ -226,7 +229,7 @@ describe.concurrent("a frozen node", () => {
     return { nodes, context, keys }
   })
 
-  it.scopedLive("is soon found dead, and all commands in flight on it are then answered elsewhere", () =>
+  it.live("is soon found dead, and all commands in flight on it are then answered elsewhere", () =>
     Effect.gen(function* () {
       const { context, keys } = yield* frozen(1)
       const values = yield* Effect.forEach(keys[0]!, (key) => GhostDB.put(key, key), { concurrency: "unbounded" }).pipe(
@@ -242,7 +245,7 @@ describe.concurrent("a frozen node", () => {
     })
   )
 
-  it.scopedLive("and its neighbour on the ring too: commands are answered within the deadline", () =>
+  it.live("and its neighbour on the ring too: commands are answered within the deadline", () =>
     Effect.gen(function* () {
       const { context, keys } = yield* frozen(2)
       const values = yield* Effect.forEach(keys[0]!, (key) => GhostDB.put(key, key), { concurrency: "unbounded" }).pipe(

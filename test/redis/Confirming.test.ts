@@ -1,8 +1,8 @@
 /** Which replies on a tracking connection confirm a read. The test plays the server, one turn of its loop at a time. */
 import { Socket } from "node:net"
 import { expect, it } from "@effect/vitest"
-import * as Confirming from "../../src/redis/tracking/Confirming.js"
-import * as Resp3Client from "../../src/redis/tracking/Resp3Client.js"
+import * as Confirming from "../../src/redis/tracking/Confirming.ts"
+import * as Resp3Client from "../../src/redis/tracking/Resp3Client.ts"
 
 const connect = ({ isCluster = false, threads = 1 } = {}) => {
   const server = { role: "master", threads, pongs: [] as Array<string>, now: 0 }

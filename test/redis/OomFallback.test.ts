@@ -1,10 +1,10 @@
 /** What follows the refusal of a tag's new version. The test plays the server. */
 import { expect, it } from "@effect/vitest"
-import { localMarker, tag } from "../../src/core/backend/ReservedKeys.js"
-import type { Fault } from "../../src/core/model/GhostDBError.js"
-import type { ServerConnection } from "../../src/redis/connection/Connection.js"
-import { markerFor } from "../../src/redis/consistency/LocalMarker.js"
-import { withOomFallback } from "../../src/redis/consistency/OomFallback.js"
+import { localMarker, tag } from "../../src/core/backend/ReservedKeys.ts"
+import type { Fault } from "../../src/core/model/GhostDBError.ts"
+import type { ServerConnection } from "../../src/redis/connection/Connection.ts"
+import { markerFor } from "../../src/redis/consistency/LocalMarker.ts"
+import { withOomFallback } from "../../src/redis/consistency/OomFallback.ts"
 
 const full: Fault = { reason: "BadReply", detail: "OOM command not allowed" }
 const forbidden: Fault = { reason: "BadReply", detail: "NOPERM" }

@@ -1,7 +1,7 @@
 /** The one timer that ends all commands of a Redis client which take too long. */
 import { setImmediate as turn } from "node:timers/promises"
 import { expect, it } from "@effect/vitest"
-import { OpenCall, OpenCalls } from "../../src/redis/commands/OpenCalls.js"
+import { OpenCall, OpenCalls } from "../../src/redis/commands/OpenCalls.ts"
 
 it("two timers that fire in one turn end no command before its deadline", async () => {
   const timers = new Map<() => void, number>()
@@ -16,8 +16,11 @@ it("two timers that fire in one turn end no command before its deadline", async 
   }
   const expired: Array<number> = []
   class Call extends OpenCall {
-    constructor(readonly deadline: number) {
+    readonly deadline: number
+
+    constructor(deadline: number) {
       super()
+      this.deadline = deadline
     }
     expire(): void {
       open.delete(this)
@@ -50,8 +53,11 @@ it("commands whose deadlines are rounded to the same time share one timer", () =
     }
   })
   class Call extends OpenCall {
-    constructor(readonly deadline: number) {
+    readonly deadline: number
+
+    constructor(deadline: number) {
       super()
+      this.deadline = deadline
     }
     expire(): void {}
   }

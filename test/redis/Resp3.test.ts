@@ -1,6 +1,6 @@
 /** The replies of version 3 of Redis' protocol. */
 import { expect, it } from "@effect/vitest"
-import { type Reply, ReplyError, reader } from "../../src/redis/tracking/Resp3.js"
+import { type Reply, ReplyError, reader } from "../../src/redis/tracking/Resp3.ts"
 
 const replies: ReadonlyArray<readonly [text: string, reply: Reply, isPushed?: true]> = [
   ["+OK\r\n", "OK"],

@@ -1,15 +1,15 @@
 /** A process that computes for longer than its timeouts does not blame a healthy server. */
 import { execFileSync } from "node:child_process"
 import { describe, expect, it } from "@effect/vitest"
-import { Duration, Effect, Fiber, Option, Schedule, Clock } from "effect"
+import { Clock, Duration, Effect, Fiber, Option, Schedule } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
-import { block } from "../support/blocked.js"
-import * as Clocks from "../support/Clocks.js"
-import { recorder } from "../support/recorder.js"
-import { ownPrefix } from "./observed.js"
-import { cliProgram, isInstalled } from "./programs.js"
-import { freePort, start } from "./servers.js"
-import { shared } from "./shared.js"
+import { block } from "../support/blocked.ts"
+import * as Clocks from "../support/Clocks.ts"
+import { recorder } from "../support/recorder.ts"
+import { ownPrefix } from "./observed.ts"
+import { cliProgram, isInstalled } from "./programs.ts"
+import { freePort, start } from "./servers.ts"
+import { shared } from "./shared.ts"
 
 const nextTurn = Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
@@ -43,7 +43,7 @@ const blockable = () => {
 }
 
 describe.skipIf(!isInstalled)("a process that is blocked", () => {
-  it.scopedLive("keeps the connection that it was making, and reads the replies that arrived meanwhile", () =>
+  it.live("keeps the connection that it was making, and reads the replies that arrived meanwhile", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)
       const url = `redis://127.0.0.1:${port}`
@@ -63,7 +63,7 @@ describe.skipIf(!isInstalled)("a process that is blocked", () => {
     })
   )
 
-  it.scopedLive("has sent the commands of earlier callbacks in the same turn of the event loop", () =>
+  it.live("has sent the commands of earlier callbacks in the same turn of the event loop", () =>
     Effect.gen(function* () {
       const [port] = yield* shared("server")
       const prefix = ownPrefix()
@@ -80,7 +80,7 @@ describe.skipIf(!isInstalled)("a process that is blocked", () => {
   )
 
   for (const kind of ["server", "cluster"] as const) {
-    it.scopedLive(`still connects to a ${kind}, at whichever step it was, and logs no outage`, () =>
+    it.live(`still connects to a ${kind}, at whichever step it was, and logs no outage`, () =>
       Effect.gen(function* () {
         const { layer, lines } = recorder()
         const url = `redis://127.0.0.1:${(yield* shared(kind))[0]}`

@@ -1,17 +1,17 @@
 /** What a load leaves on Redis under its key, so that the loaded value replaces no newer one. */
 import { describe, expect, it, layer } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Result, Layer, Logger, Option, Redacted, Schema } from "effect"
+import { Effect, Layer, Logger, Option, Redacted, Result, Schema } from "effect"
 import { Gateway, GhostDB, type GhostDBService, NearCache, Client as NodeClient, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client } from "ioredis"
-import { backendOf } from "../../src/core/backend/Service.js"
-import type { Fence } from "../../src/core/model/Fence.js"
-import { checkFencedWrites } from "../support/fencedWrites.js"
-import { onRedis, ownPrefix } from "./observed.js"
-import { isInstalled } from "./programs.js"
-import { freePort, start } from "./servers.js"
-import { shared } from "./shared.js"
+import { backendOf } from "../../src/core/backend/Service.ts"
+import type { Fence } from "../../src/core/model/Fence.ts"
+import { checkFencedWrites } from "../support/fencedWrites.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { onRedis, ownPrefix } from "./observed.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, start } from "./servers.ts"
+import { shared } from "./shared.ts"
 
 const [first, second] = ["a", "b"]
 
@@ -42,7 +42,7 @@ for (const [name, service] of onRedis) {
         })
       )
 
-      it.scoped("a gateway hands them on to its clients", () =>
+      it.effect("a gateway hands them on to its clients", () =>
         Effect.gen(function* () {
           const { address } = yield* Gateway.make()
           const client = yield* Effect.provide(NodeClient.make({ nodes: [address] }), SocketTransport.layer)
@@ -58,7 +58,7 @@ for (const [name, service] of onRedis) {
         })
       )
 
-      it.scoped("a gateway heeds them in a put and in an add", () =>
+      it.effect("a gateway heeds them in a put and in an add", () =>
         Effect.flatMap(Gateway.make(), ({ address }) => checkFencedWrites(address))
       )
 
@@ -130,7 +130,7 @@ const both = Effect.gen(function* () {
 })
 
 describe.skipIf(!isInstalled)("claims on a server of their own", () => {
-  it.scopedLive("a claim extends a short TTL only with exact expiry, and leaves another program's list untouched", () =>
+  it.live("a claim extends a short TTL only with exact expiry, and leaves another program's list untouched", () =>
     Effect.gen(function* () {
       const { client, db, prefix } = yield* both
       const left = (key: string) => Effect.promise(() => client.pttl(`${prefix}${key}`))
@@ -151,7 +151,7 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
     })
   )
 
-  it.scopedLive("a user without scripts does without claims, and is told once", () =>
+  it.live("a user without scripts does without claims, and is told once", () =>
     Effect.gen(function* () {
       const { client, prefix, url } = yield* both
       const username = `user-${process.pid}`
@@ -174,7 +174,7 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
     })
   )
 
-  it.scopedLive("the server's metrics count the gets of programs, and not the reads of claims", () =>
+  it.live("the server's metrics count the gets of programs, and not the reads of claims", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)
       const store = GhostDB.forSchema(Schema.Number, { prefix: "", ttl: 60 })
@@ -199,7 +199,7 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
     })
   )
 
-  it.scoped("a load that outlasts its claim is not stored, since its key may have been deleted", () =>
+  it.effect("a load that outlasts its claim is not stored, since its key may have been deleted", () =>
     Effect.gen(function* () {
       const { client, db, prefix } = yield* both
       const fences = yield* claim(db)
@@ -210,7 +210,7 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
     })
   )
 
-  it.scopedLive("a server that takes over refuses what was loaded before", () =>
+  it.live("a server that takes over refuses what was loaded before", () =>
     Effect.gen(function* () {
       const port = yield* freePort
       const before = yield* start(port)

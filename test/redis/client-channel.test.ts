@@ -2,11 +2,11 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Redacted, type Scope } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
-import { expectConsistent } from "../near/client-channel.contract.js"
-import { recorder } from "../support/recorder.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, masters, sentinelOf, start, urlOf } from "./servers.js"
-import { patient } from "./troubles.js"
+import { expectConsistent } from "../near/client-channel.contract.ts"
+import { recorder } from "../support/recorder.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, masters, sentinelOf, start, urlOf } from "./servers.ts"
+import { patient } from "./troubles.ts"
 
 const oneServer = Effect.flatMap(freePort, start)
 
@@ -28,7 +28,7 @@ const forms: Record<string, Effect.Effect<Redis.RedisOptions, unknown, Scope.Sco
 }
 
 describe.skipIf(!isInstalled)("a consistent near cache without further options", () => {
-  it.scoped.each(Object.entries(forms))("listens to Redis by %s", ([, form]) => {
+  it.effect.each(Object.entries(forms))("listens to Redis by %s", ([, form]) => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       const client = Redis.make({ ...(yield* form), ...patient })

@@ -4,14 +4,14 @@ import { join } from "node:path"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Scope, Stream } from "effect"
 import type { Cluster, ClusterOptions, Redis } from "ioredis"
-import { recorder } from "../support/recorder.js"
-import { pem } from "../support/tls.js"
-import { tlsLines } from "./certificates.js"
-import { type Copy, folderOf, loadWith } from "./copies.js"
-import { ownPrefix } from "./observed.js"
-import { isInstalled } from "./programs.js"
-import { call, folder, freePort, masters, replicaOf, type Server, sentinelOf, start, untilReply } from "./servers.js"
-import { eventually } from "./troubles.js"
+import { recorder } from "../support/recorder.ts"
+import { pem } from "../support/tls.ts"
+import { tlsLines } from "./certificates.ts"
+import { type Copy, folderOf, loadWith } from "./copies.ts"
+import { ownPrefix } from "./observed.ts"
+import { isInstalled } from "./programs.ts"
+import { call, folder, freePort, masters, replicaOf, type Server, sentinelOf, start, untilReply } from "./servers.ts"
+import { eventually } from "./troubles.ts"
 
 const [host, ip] = ["localhost", "127.0.0.1"]
 const password = "pw"
@@ -245,7 +245,7 @@ describe.skipIf(!isInstalled)("a client", () => {
       "a Cluster": ofCluster
     })) {
       describe(`of ioredis ${version} for ${kind} reads what the layer writes, with`, () => {
-        for (const form of forms) it.scopedLive(form[0], () => agrees(given.get(version)!, form))
+        for (const form of forms) it.live(form[0], () => agrees(given.get(version)!, form))
       })
     }
   }

@@ -1,11 +1,11 @@
 /** One server's trouble in a Cluster stays its own. The tests mostly wait for their servers, so they run at once. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema, Latch } from "effect"
+import { Effect, Fiber, Latch, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { Command } from "ioredis"
-import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
+import { slotOf } from "../../src/redis/servers/ClusterRoute.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
 import {
   call,
   idOf,
@@ -20,8 +20,8 @@ import {
   save,
   untilReply,
   urlOf
-} from "./servers.js"
-import { cutReplicas, forwarder, hasKeys, nearProcessOf, processOf } from "./troubles.js"
+} from "./servers.ts"
+import { cutReplicas, forwarder, hasKeys, nearProcessOf, processOf } from "./troubles.ts"
 
 it("gives each key the slot that ioredis does", () => {
   const keys = ["", "a", "123456789", "é日本😀", "{a}b", "a{b}{c}", "a{{b}}", "{a", "a}{b", "}{é}", "x".repeat(1000)]
@@ -70,26 +70,24 @@ const callsOf = (server: Server, command: string) =>
   )
 
 describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
-  it.scopedLive(
-    "fails the commands of a master at once when that has been away for attemptTimeout, and no others",
-    () =>
-      Effect.gen(function* () {
-        const { options, servers } = yield* threeShards
-        const { db, logged, skip } = yield* processOf(options)
-        yield* Effect.forEach([a, b, c], (key) => db.put(key, 1))
-        yield* kill(servers[0])
-        yield* poll(Effect.void, () => logged("does not answer").length > 0)
-        yield* Effect.replicateEffect(skip(60_000), 61)
-        expect(yield* Effect.flip(db.get(a))).toMatchObject({ failures: [{ node: urlOf(servers[0]) }] })
-        expect(yield* Effect.forEach([b, c], (key) => db.get(key))).toEqual([Option.some(1), Option.some(1)])
-        expect(yield* db.ping).toEqual(servers.slice(1).map(urlOf))
-        yield* restart(servers[0])
-        yield* poll(Effect.isSuccess(db.put(a, 2)), (isStored) => isStored)
-        expect([logged("does not answer").length, logged("answers again").length]).toEqual([1, 1])
-      })
+  it.live("fails the commands of a master at once when that has been away for attemptTimeout, and no others", () =>
+    Effect.gen(function* () {
+      const { options, servers } = yield* threeShards
+      const { db, logged, skip } = yield* processOf(options)
+      yield* Effect.forEach([a, b, c], (key) => db.put(key, 1))
+      yield* kill(servers[0])
+      yield* poll(Effect.void, () => logged("does not answer").length > 0)
+      yield* Effect.replicateEffect(skip(60_000), 61)
+      expect(yield* Effect.flip(db.get(a))).toMatchObject({ failures: [{ node: urlOf(servers[0]) }] })
+      expect(yield* Effect.forEach([b, c], (key) => db.get(key))).toEqual([Option.some(1), Option.some(1)])
+      expect(yield* db.ping).toEqual(servers.slice(1).map(urlOf))
+      yield* restart(servers[0])
+      yield* poll(Effect.isSuccess(db.put(a, 2)), (isStored) => isStored)
+      expect([logged("does not answer").length, logged("answers again").length]).toEqual([1, 1])
+    })
   )
 
-  it.scopedLive("fails commands at once when it has answered CLUSTERDOWN for attemptTimeout", () =>
+  it.live("fails commands at once when it has answered CLUSTERDOWN for attemptTimeout", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([16_383])
       const { db, skip } = yield* processOf({ ...options, attemptTimeout: "3 minutes" })
@@ -97,7 +95,13 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       yield* call(servers[0]!, "cluster", "DELSLOTS", 0)
       yield* untilReply(servers[0]!, ["cluster", "INFO"], /cluster_state:fail/)
       const first = yield* Effect.forkChild(Effect.flip(db.get(a)))
-      yield* poll(Effect.andThen(skip(10_000), Effect.sync(() => Option.fromNullishOr(first.pollUnsafe()))), Option.isSome)
+      yield* poll(
+        Effect.andThen(
+          skip(10_000),
+          Effect.sync(() => Option.fromNullishOr(first.pollUnsafe()))
+        ),
+        Option.isSome
+      )
       expect((yield* Effect.flip(db.get(a))).message).toContain("CLUSTERDOWN")
       yield* call(servers[0]!, "cluster", "ADDSLOTS", 0)
       yield* ready(servers)
@@ -105,7 +109,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("repeats a flush only on the master that has restarted, while another one is away", () =>
+  it.live("repeats a flush only on the master that has restarted, while another one is away", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* threeShards
       const [away, restarted, healthy] = servers
@@ -125,7 +129,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("stores the loads that run while a master restarts, except those of that master's keys", () =>
+  it.live("stores the loads that run while a master restarts, except those of that master's keys", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* threeShards
       const { db } = yield* processOf(options)
@@ -151,7 +155,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("never reads from the replica of its only master, whose connection is closed again and again", () =>
+  it.live("never reads from the replica of its only master, whose connection is closed again and again", () =>
     Effect.gen(function* () {
       const { master, options, replica } = yield* oneShard
       const { db } = yield* processOf(options)
@@ -170,7 +174,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("repairs what a promoted replica lacks, and what that loses at its own restart", () =>
+  it.live("repairs what a promoted replica lacks, and what that loses at its own restart", () =>
     Effect.gen(function* () {
       const { master, options, replica } = yield* oneShard
       const { db, logged, skip } = yield* processOf(options)
@@ -198,7 +202,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("follows a failover behind addresses that keep their roles, and so does a near cache", () =>
+  it.live("follows a failover behind addresses that keep their roles, and so does a near cache", () =>
     Effect.gen(function* () {
       const { master, replica } = yield* oneShard
       let [first, second] = [master, replica]
@@ -227,7 +231,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("is found again by a near cache when all its nodes have new addresses", () =>
+  it.live("is found again by a near cache when all its nodes have new addresses", () =>
     Effect.gen(function* () {
       const [before, after] = yield* Effect.all([masters([8191, 16_383]), masters([16_383])], { concurrency: 2 })
       let current = before
@@ -244,7 +248,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("has its near caches back when a dead master's slots are given away, and logs their absence", () =>
+  it.live("has its near caches back when a dead master's slots are given away, and logs their absence", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([16_382, 16_383], "--cluster-require-full-coverage", "no")
       const [heir, dead] = servers as [Server, Server]
@@ -263,7 +267,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("serves although its nodes announce no host", () =>
+  it.live("serves although its nodes announce no host", () =>
     Effect.gen(function* () {
       const { options } = yield* masters([8191, 16_383], "--cluster-preferred-endpoint-type", "unknown-endpoint")
       const { db } = yield* processOf({ ...options, url: options.url[0]! })

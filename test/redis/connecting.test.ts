@@ -1,14 +1,14 @@
 /** What a new connection depends on may be slow, hang or fail: the function that gives the password, and names. */
 import { setTimeout as sleep } from "node:timers/promises"
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "@effect/vitest"
-import { Data, Effect, Exit, Redacted, Scope, Latch } from "effect"
+import { Data, Effect, Exit, Latch, Redacted, Scope } from "effect"
 import type * as Redis from "effect-ghostdb/Redis"
-import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
-import { mockResolver } from "../support/mockResolver.js"
-import { ownPrefix } from "./observed.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, type Group, masters, moveSlot, type Server, sentinelOf, start } from "./servers.js"
-import { changePassword, eventually, nearProcessOf, processOf } from "./troubles.js"
+import { slotOf } from "../../src/redis/servers/ClusterRoute.ts"
+import { mockResolver } from "../support/mockResolver.ts"
+import { ownPrefix } from "./observed.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, type Group, masters, moveSlot, type Server, sentinelOf, start } from "./servers.ts"
+import { changePassword, eventually, nearProcessOf, processOf } from "./troubles.ts"
 
 const kinds = ["one server", "Sentinels", "a Cluster"] as const
 
@@ -77,7 +77,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
   })
 
   describe.each(kinds)("to %s", (kind) => {
-    it.scopedLive("takes the last password while the function hangs, also for a flush and for near caches", () =>
+    it.live("takes the last password while the function hangs, also for a flush and for near caches", () =>
       Effect.gen(function* () {
         const service = tokens()
         const { db, options, servers, write } = yield* open(kind, service.login)
@@ -93,14 +93,14 @@ describe.skipIf(!isInstalled)("a new connection", () => {
       })
     )
 
-    it.scopedLive("waits for a slow function only once at the start", () =>
+    it.live("waits for a slow function only once at the start", () =>
       Effect.gen(function* () {
         const service = tokens(() => (service.calls === 1 ? sleep(100, "first") : hangs()))
         expect(yield* (yield* open(kind, service.login)).write).toEqual(["STORED", "STORED"])
       })
     )
 
-    it.scopedLive("waits for a slow function if the last password has expired, and no command fails", () =>
+    it.live("waits for a slow function if the last password has expired, and no command fails", () =>
       Effect.gen(function* () {
         const service = tokens()
         const { logged, servers, write } = yield* open(kind, service.login)
@@ -112,14 +112,14 @@ describe.skipIf(!isInstalled)("a new connection", () => {
       })
     )
 
-    it.scopedLive("names a function that hangs as the cause, before its deadline", () =>
+    it.live("names a function that hangs as the cause, before its deadline", () =>
       Effect.gen(function* () {
         const { write } = yield* open(kind, { ...tokens(hangs).login, attemptTimeout: "200 millis" })
         yield* failsWith(write, "no password: the function or Effect that provides it has not returned")
       })
     )
 
-    it.scopedLive("calls a function that hangs again after the deadline", () =>
+    it.live("calls a function that hangs again after the deadline", () =>
       Effect.gen(function* () {
         const service = tokens(async () => (service.calls === 1 ? hangs() : "first"))
         const { write } = yield* open(kind, { ...service.login, deadline: "300 millis" })
@@ -127,7 +127,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
       })
     )
 
-    it.scopedLive("outlasts a function that fails, logs that once, and names it when the password has expired", () =>
+    it.live("outlasts a function that fails, logs that once, and names it when the password has expired", () =>
       Effect.gen(function* () {
         const service = tokens()
         const { logged, servers, write } = yield* open(kind, { ...service.login, attemptTimeout: "300 millis" })
@@ -144,7 +144,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
       })
     )
 
-    it.scopedLive("is made although each lookup of the name takes longer than attemptTimeout", () =>
+    it.live("is made although each lookup of the name takes longer than attemptTimeout", () =>
       Effect.gen(function* () {
         mockResolver(600)
         // Clients share their lookups, so each test has a name of its own.
@@ -155,7 +155,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     )
   })
 
-  it.scopedLive("is made although each call of the function takes longer than the deadline", () =>
+  it.live("is made although each call of the function takes longer than the deadline", () =>
     Effect.gen(function* () {
       const { login } = tokens(() => sleep(600, "first"))
       const { write } = yield* open("one server", { ...login, deadline: "300 millis" })
@@ -163,7 +163,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     })
   )
 
-  it.scopedLive("does not wait for the deadline of a first call that hangs", () =>
+  it.live("does not wait for the deadline of a first call that hangs", () =>
     Effect.gen(function* () {
       const service = tokens(async () => (service.calls === 1 ? hangs() : "first"))
       const { write } = yield* open("a Cluster", { ...service.login, attemptTimeout: "200 millis", deadline: "1 hour" })
@@ -171,7 +171,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     })
   )
 
-  it.scopedLive("interrupts an Effect for the password when its layer closes", () =>
+  it.live("interrupts an Effect for the password when its layer closes", () =>
     Effect.gen(function* () {
       const [hasBegun, hasEnded] = [yield* Latch.make(), yield* Latch.make()]
       const password = Effect.ensuring(Effect.andThen(hasBegun.open, Effect.never), hasEnded.open)
@@ -180,7 +180,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     })
   )
 
-  it.scopedLive("names the error of the function, and shows no secret of it", () =>
+  it.live("names the error of the function, and shows no secret of it", () =>
     Effect.gen(function* () {
       class VaultError extends Data.TaggedError("VaultError") {}
       for (const [password, words] of [
@@ -195,7 +195,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     })
   )
 
-  it.scopedLive("for a flush may wait longer than attemptTimeout for a new password", () =>
+  it.live("for a flush may wait longer than attemptTimeout for a new password", () =>
     Effect.gen(function* () {
       const service = tokens()
       const { db, servers, write } = yield* open("a Cluster", { ...service.login, attemptTimeout: "500 millis" })
@@ -206,7 +206,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     })
   )
 
-  it.scopedLive("for discovery pauses after a failure, and redirected commands name the cause", () =>
+  it.live("for discovery pauses after a failure, and redirected commands name the cause", () =>
     Effect.gen(function* () {
       const { servers } = yield* masters([16383, 16383])
       const [old, next] = [servers[0]!, servers[1]!]
@@ -235,7 +235,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     })
   )
 
-  it.scopedLive("with a needless password writes nothing to the console, and the log warns once", () =>
+  it.live("with a needless password writes nothing to the console, and the log warns once", () =>
     Effect.gen(function* () {
       const printed = vi.spyOn(console, "warn")
       const { db, logged, write } = yield* open("a Cluster", { password: Redacted.make("password") })
@@ -246,7 +246,7 @@ describe.skipIf(!isInstalled)("a new connection", () => {
     })
   )
 
-  it.scopedLive("to a Cluster that lacks the database of the URL takes no other one", () =>
+  it.live("to a Cluster that lacks the database of the URL takes no other one", () =>
     Effect.gen(function* () {
       const { write } = yield* open("a Cluster", { url: `${byName(groups["a Cluster"].servers[0]!)}/2` })
       expect((yield* Effect.flip(write)).message).toMatch(/has no (other )?database/)

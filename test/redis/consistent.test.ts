@@ -1,20 +1,20 @@
 /** A consistent near cache on Redis. The test clock stands still, so no timeout ends a wait, and no probe is sent. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import { start as fork, within } from "../cache/tables/scenes.js"
-import { nearCacheOn } from "../near/processes.js"
-import { expectSharing } from "../near/sharing.contract.js"
-import { inProcess } from "../support/clusters.js"
-import * as Link from "../support/Link.js"
-import { listening } from "../support/listening.js"
-import { recorder } from "../support/recorder.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import { start as fork, within } from "../cache/tables/scenes.ts"
+import { nearCacheOn } from "../near/processes.ts"
+import { expectSharing } from "../near/sharing.contract.ts"
+import { inProcess } from "../support/clusters.ts"
+import * as Link from "../support/Link.ts"
+import { listening } from "../support/listening.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
 import {
   call,
   freePort,
@@ -28,8 +28,8 @@ import {
   start,
   untilReply,
   urlOf
-} from "./servers.js"
-import { patient } from "./troubles.js"
+} from "./servers.ts"
+import { patient } from "./troubles.ts"
 
 const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
 const price = Effect.map(prices.get("tea"), Option.getOrNull)
@@ -95,7 +95,7 @@ const oneTurn = Effect.fnUntraced(function* (server: Server) {
 })
 
 describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
-  it.scoped.each([
+  it.effect.each([
     ["one PING", [], 1],
     ["two PINGs if it has I/O threads", ["--io-threads", "2"], 2],
     ["two PINGs if it does not say how many threads it has", ["--rename-command", "CONFIG", ""], 2]
@@ -109,7 +109,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     })
   )
 
-  it.scoped("gives no old value if Redis reads a PING in the turn of an earlier write", () =>
+  it.effect("gives no old value if Redis reads a PING in the turn of an earlier write", () =>
     Effect.gen(function* () {
       const server = yield* oneServer
       const turn = yield* oneTurn(server)
@@ -124,7 +124,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     })
   )
 
-  it.scoped("lets the reads that begin during a confirmation share the next one", () =>
+  it.effect("lets the reads that begin during a confirmation share the next one", () =>
     Effect.gen(function* () {
       const server = yield* oneServer
       const link = yield* Link.make(server.port)
@@ -136,14 +136,14 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     })
   )
 
-  it.scoped.each(["1", "2"])("lets 16 concurrent requests share their confirmations, with io-threads %s", (threads) =>
+  it.effect.each(["1", "2"])("lets 16 concurrent requests share their confirmations, with io-threads %s", (threads) =>
     Effect.gen(function* () {
       const server = yield* Effect.flatMap(freePort, (port) => start(port, "--io-threads", threads))
       yield* expectSharing(yield* Redis.make({ url: urlOf(server), ...patient }))
     })
   )
 
-  it.scoped("takes no published message for a reply", () =>
+  it.effect("takes no published message for a reply", () =>
     Effect.gen(function* () {
       const server = yield* oneServer
       const link = yield* Link.make(server.port)
@@ -156,7 +156,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     })
   )
 
-  it.scoped.each(["answers late", "stays silent"])("gives no old value if its channel %s", (trouble) =>
+  it.effect.each(["answers late", "stays silent"])("gives no old value if its channel %s", (trouble) =>
     Effect.gen(function* () {
       const server = yield* oneServer
       const link = yield* Link.make(server.port)
@@ -174,7 +174,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     })
   )
 
-  it.scoped("takes no refusal for a confirmation, and says why it reads from the server", () =>
+  it.effect("takes no refusal for a confirmation, and says why it reads from the server", () =>
     Effect.gen(function* () {
       const server = yield* oneServer
       const { hits, read, warnings } = yield* twoProcesses({ url: urlOf(server) })
@@ -185,7 +185,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     })
   )
 
-  it.scoped.each(["in front of another client", "to a replica"])("does not believe a channel %s", (kind) => {
+  it.effect.each(["in front of another client", "to a replica"])("does not believe a channel %s", (kind) => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       const server = yield* oneServer
@@ -205,7 +205,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     }).pipe(Effect.provide([GhostDBTest, layer]))
   })
 
-  it.scoped.each(["a value", "an absence"])("does not hold %s of a shard that its channel does not know", (kind) =>
+  it.effect.each(["a value", "an absence"])("does not hold %s of a shard that its channel does not know", (kind) =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([16_383, 16_383])
       const { raise, read, warnings, writer } = yield* twoProcesses(options)
@@ -220,7 +220,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     })
   )
 
-  it.scoped("sees each key of a write, under each prefix of its channel, on each new connection", () =>
+  it.effect("sees each key of a write, under each prefix of its channel, on each new connection", () =>
     Effect.gen(function* () {
       const server = yield* oneServer
       const options = { url: urlOf(server), ...patient }
@@ -241,7 +241,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     }).pipe(Effect.provide(recorder().layer))
   )
 
-  it.scoped("waits for whichever master of a Cluster answers last", () =>
+  it.effect("waits for whichever master of a Cluster answers last", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([8000, 16_383])
       const { holds, read } = yield* twoProcesses(options)
@@ -258,7 +258,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     })
   )
 
-  it.scoped("answers from memory under Sentinel", () =>
+  it.effect("answers from memory under Sentinel", () =>
     Effect.gen(function* () {
       const url = urlOf(yield* sentinelOf((yield* oneServer).port))
       const { holds, raise, read } = yield* twoProcesses({ url, sentinel: "main" })
@@ -267,7 +267,7 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
     })
   )
 
-  it.scoped("asks each master of a Cluster, and does not believe one that has become a replica", () =>
+  it.effect("asks each master of a Cluster, and does not believe one that has become a replica", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([8000, 16_383, 16_383])
       const [first, owner, heir] = servers as [Server, Server, Server]
@@ -288,16 +288,14 @@ describe.skipIf(!isInstalled)("a consistent near cache on Redis", () => {
       yield* call(master, "config", "SET", "masterauth", "wrong")
       // A takeover is lost if the masters of a new Cluster are still raising their epochs.
       const takeOver = Effect.exit(call(heir, "cluster", "FAILOVER", "TAKEOVER"))
-      yield* poll(Effect.andThen(takeOver, call(master, "info", "replication")), (info) =>
-        /role:slave/.test(`${info}`)
-      )
+      yield* poll(Effect.andThen(takeOver, call(master, "info", "replication")), (info) => /role:slave/.test(`${info}`))
       expect(yield* Effect.andThen(raise, read)).toBe(2)
     })
   )
 })
 
 describe.skipIf(!isInstalled)("any near cache on Redis", () => {
-  it.scoped("learns when a version ends from another near cache that holds it", () =>
+  it.effect("learns when a version ends from another near cache that holds it", () =>
     Effect.gen(function* () {
       const server = yield* oneServer
       const lower = yield* nearCacheOn(yield* Redis.make({ url: urlOf(server), ...patient }))
@@ -312,7 +310,7 @@ describe.skipIf(!isInstalled)("any near cache on Redis", () => {
     })
   )
 
-  it.scoped("asks only once when a tag's version ends, and holds it no longer for having read it again", () =>
+  it.effect("asks only once when a tag's version ends, and holds it no longer for having read it again", () =>
     Effect.gen(function* () {
       const server = yield* oneServer
       const { run } = yield* nearCacheOn(yield* Redis.make({ url: urlOf(server), ...patient }))

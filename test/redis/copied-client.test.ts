@@ -3,16 +3,16 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option } from "effect"
 import * as RedisClient from "effect-ghostdb/Redis"
 import { Cluster, Redis, SentinelConnector } from "ioredis"
-import { recorder } from "../support/recorder.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, masters, restart, sentinelOf, start } from "./servers.js"
+import { recorder } from "../support/recorder.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, masters, restart, sentinelOf, start } from "./servers.ts"
 
 const host = "127.0.0.1"
 const patient = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const
 
 describe.skipIf(!isInstalled)("the copy of a client", () => {
-  it.scopedLive("waits longer than that one's commandTimeout", () =>
+  it.live("waits longer than that one's commandTimeout", () =>
     Effect.gen(function* () {
       const { client, port } = yield* start(yield* freePort)
       const own = new Redis({ host, port, lazyConnect: true, commandTimeout: 50 })
@@ -24,7 +24,7 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
     })
   )
 
-  it.scopedLive("stays in the database of that one's options after a select, and says so", () => {
+  it.live("stays in the database of that one's options after a select, and says so", () => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       const { client } = yield* start(yield* freePort)
@@ -35,7 +35,7 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
     }).pipe(Effect.provide(layer))
   })
 
-  it.scopedLive("has that one's connectionName, also where a password is needed", () =>
+  it.live("has that one's connectionName, also where a password is needed", () =>
     Effect.gen(function* () {
       const server = yield* start(yield* freePort)
       yield* call(server, "config", "SET", "requirepass", "pw")
@@ -45,7 +45,7 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
     })
   )
 
-  it.scopedLive("also takes a login from places where that one does not look", () =>
+  it.live("also takes a login from places where that one does not look", () =>
     Effect.gen(function* () {
       const node = (yield* masters([16383])).servers[0]!
       const sentinel = yield* sentinelOf((yield* start(yield* freePort)).port)
@@ -60,7 +60,7 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
     })
   )
 
-  it.scopedLive("stops that one's connector when it gives up an attempt", () =>
+  it.live("stops that one's connector when it gives up an attempt", () =>
     Effect.gen(function* () {
       let [attempts, running] = [0, 0]
       class Connector extends SentinelConnector {
@@ -82,7 +82,7 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
     }).pipe(Effect.provide(recorder().layer))
   )
 
-  it.scopedLive("connects to a Cluster again, though that one gives up", () =>
+  it.live("connects to a Cluster again, though that one gives up", () =>
     Effect.gen(function* () {
       const [server] = (yield* masters([16383])).servers
       const client = new Cluster([{ host, port: server!.port }], {

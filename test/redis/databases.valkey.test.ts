@@ -1,13 +1,13 @@
 /** A Cluster of Valkey 9 may have several databases. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { folderOf, loadWith } from "./copies.js"
-import { isValkey9 } from "./programs.js"
-import { masters } from "./servers.js"
-import { nearProcessOf, patient } from "./troubles.js"
+import { folderOf, loadWith } from "./copies.ts"
+import { isValkey9 } from "./programs.ts"
+import { masters } from "./servers.ts"
+import { nearProcessOf, patient } from "./troubles.ts"
 
 describe.skipIf(!isValkey9)("a database of a Cluster", () => {
-  it.scopedLive.each([5, 6])("is the same for a URL and a client of ioredis %i, and apart from the others", (version) =>
+  it.live.each([5, 6])("is the same for a URL and a client of ioredis %i, and apart from the others", (version) =>
     Effect.gen(function* () {
       const { Cluster, Redis } = yield* loadWith(folderOf(version))
       const { port } = (yield* masters([8191, 16383], "--cluster-databases", "4")).servers[0]!

@@ -2,14 +2,14 @@
 import * as Net from "node:net"
 import { beforeAll, describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option } from "effect"
-import { listening } from "../support/listening.js"
-import { pem } from "../support/tls.js"
-import { poll } from "../support/until.js"
-import { tlsLines } from "./certificates.js"
-import { type Copy, loadBoth } from "./copies.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, masters, sentinelOf, start, untilReply, urlOf } from "./servers.js"
-import { eventually, processOf } from "./troubles.js"
+import { listening } from "../support/listening.ts"
+import { pem } from "../support/tls.ts"
+import { poll } from "../support/until.ts"
+import { tlsLines } from "./certificates.ts"
+import { type Copy, loadBoth } from "./copies.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, masters, sentinelOf, start, untilReply, urlOf } from "./servers.ts"
+import { eventually, processOf } from "./troubles.ts"
 
 /** A command that waits for its deadline fails the test. */
 const timeouts = { attemptTimeout: "1 second", deadline: "1 hour" } as const
@@ -42,7 +42,7 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
     Effect.suspend(() => Effect.forEach(copies, test, { concurrency: 2, discard: true }))
 
   for (const scheme of ["redis", "rediss"]) {
-    it.scopedLive(`to ${scheme}:// is replaced within a command, and what it still holds never arrives`, () =>
+    it.live(`to ${scheme}:// is replaced within a command, and what it still holds never arrives`, () =>
       onBoth(
         Effect.fnUntraced(function* ({ Redis }) {
           const secure = yield* freePort
@@ -65,7 +65,7 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
     )
   }
 
-  it.scopedLive("to a master of a Cluster is replaced within a command", () =>
+  it.live("to a master of a Cluster is replaced within a command", () =>
     onBoth(
       Effect.fnUntraced(function* ({ Redis }) {
         const server = (yield* masters([16_383])).servers[0]!
@@ -80,7 +80,7 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
     )
   )
 
-  it.scopedLive("is not mistaken for a busy server, which gets no command twice", () =>
+  it.live("is not mistaken for a busy server, which gets no command twice", () =>
     onBoth(
       Effect.fnUntraced(function* ({ Redis }) {
         const server = yield* start(yield* freePort)
@@ -99,7 +99,7 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
     )
   )
 
-  it.scopedLive("is not mistaken for one on which a large value is still on its way", () =>
+  it.live("is not mistaken for one on which a large value is still on its way", () =>
     onBoth(
       Effect.fnUntraced(function* ({ Redis }) {
         const server = yield* start(yield* freePort)
@@ -120,7 +120,7 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
     )
   )
 
-  it.scopedLive("is replaced although a large value waits behind the command that gets no reply", () =>
+  it.live("is replaced although a large value waits behind the command that gets no reply", () =>
     onBoth(
       Effect.fnUntraced(function* ({ Redis }) {
         const nat = yield* natTo((yield* start(yield* freePort)).port)
@@ -135,7 +135,7 @@ describe.skipIf(!isInstalled)("a forgotten connection", { concurrent: true }, ()
     )
   )
 
-  it.scopedLive("to a Sentinel is subscribed again", () =>
+  it.live("to a Sentinel is subscribed again", () =>
     onBoth(
       Effect.fnUntraced(function* ({ Redis }) {
         const sentinel = yield* sentinelOf((yield* start(yield* freePort)).port)

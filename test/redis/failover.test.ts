@@ -1,11 +1,11 @@
 /** A master is killed under load. `--reporter=verbose` shows what failed, and for how long. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Result, Fiber, Option, Stream } from "effect"
+import { Effect, Fiber, Option, Result, Stream } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import type { Redis as Client } from "ioredis"
-import { isInstalled } from "./programs.js"
-import { cluster, sentinel } from "./servers.js"
+import { isInstalled } from "./programs.ts"
+import { cluster, sentinel } from "./servers.ts"
 
 /** Commands in a second, as long as the machine keeps up. */
 const rate = 3000
@@ -41,7 +41,8 @@ const load = (db: GhostDBService) => {
     while (true) {
       yield* Effect.sleep("5 millis")
       const now = performance.now()
-      for (const key of keys.splice(0, Math.round(((now - last) / 1000) * (rate / 2)))) yield* Effect.forkChild(once(key))
+      for (const key of keys.splice(0, Math.round(((now - last) / 1000) * (rate / 2))))
+        yield* Effect.forkChild(once(key))
       last = now
     }
   })
@@ -67,7 +68,7 @@ const groups = [
 
 describe.skipIf(!isInstalled)("a master that is killed under load", () => {
   for (const [name, group] of groups) {
-    it.scopedLive(`${name} goes on with the replica, and never with an older value than written`, ({ annotate }) =>
+    it.live(`${name} goes on with the replica, and never with an older value than written`, ({ annotate }) =>
       Effect.gen(function* () {
         const { options, servers } = yield* group
         const db = yield* Redis.make(options)

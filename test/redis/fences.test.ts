@@ -1,11 +1,11 @@
 /** Which fences a client sends to a server after one may have lost writes. The test plays the servers. */
 import { describe, expect, it } from "@effect/vitest"
-import type { Fence } from "../../src/core/model/Fence.js"
-import { NoMoreServers } from "../../src/core/model/GhostDBError.js"
-import { claimPrefix } from "../../src/redis/connection/ClaimScripts.js"
-import type { OnReply } from "../../src/redis/connection/Connection.js"
-import { Claims } from "../../src/redis/consistency/Claims.js"
-import type { Route } from "../../src/redis/servers/Server.js"
+import type { Fence } from "../../src/core/model/Fence.ts"
+import { NoMoreServers } from "../../src/core/model/GhostDBError.ts"
+import { claimPrefix } from "../../src/redis/connection/ClaimScripts.ts"
+import type { OnReply } from "../../src/redis/connection/Connection.ts"
+import { Claims } from "../../src/redis/consistency/Claims.ts"
+import type { Route } from "../../src/redis/servers/Server.ts"
 
 /** A server that has every claim, as a replica may that lacks the last writes. */
 const server = () => {

@@ -1,12 +1,12 @@
 /** The commands on all keys of a prefix, and on the servers themselves. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Fiber, Option, Schema, Latch } from "effect"
+import { Effect, Fiber, Latch, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { isInstalled } from "./programs.js"
-import { call, freePort, kill, listen, masters, restart, type Server, start, urlOf } from "./servers.js"
+import * as TestClock from "../support/TestClock.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, kill, listen, masters, restart, type Server, start, urlOf } from "./servers.ts"
 
 const sizeOf = (servers: ReadonlyArray<Server>) =>
   Effect.promise(async () => (await Promise.all(servers.map(({ client }) => client.dbsize()))).reduce((a, b) => a + b))
@@ -74,7 +74,7 @@ describe.skipIf(!isInstalled)("the first command of a program", () => {
       ({ length }) => length
     ]
   ]
-  it.scopedLive("waits for the connection, whatever it is", () =>
+  it.live("waits for the connection, whatever it is", () =>
     Effect.gen(function* () {
       const one = yield* server
       const { options, servers } = yield* masters([8191, 16383])
@@ -96,7 +96,7 @@ describe.skipIf(!isInstalled)("the first command of a program", () => {
 })
 
 describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
-  it.scoped("flush and nodeSize go on where the last one ended, also after writes, and begin anew after a pause", () =>
+  it.effect("flush and nodeSize go on where the last one ended, also after writes, and begin anew after a pause", () =>
     Effect.gen(function* () {
       const { client, port } = yield* server
       // Some 40 steps.
@@ -144,7 +144,7 @@ describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
     })
   )
 
-  it.scoped(
+  it.effect(
     "a flush that a restart may have lost is repeated by one scan, which has no deadline and may be lost too",
     () =>
       Effect.gen(function* () {
@@ -201,7 +201,7 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
       GhostDB.expireTags(ids.map((id) => `tag ${id}`))
     )
 
-  it.scoped("serves no invalidated entry at any step, also of those that are written meanwhile", () =>
+  it.effect("serves no invalidated entry at any step, also of those that are written meanwhile", () =>
     Effect.gen(function* () {
       const { client, port } = yield* server
       // Some five steps for each scan.
@@ -230,7 +230,7 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
     })
   )
 
-  it.scoped("comes to an end by flushes that each reach their deadline", () =>
+  it.effect("comes to an end by flushes that each reach their deadline", () =>
     Effect.gen(function* () {
       const { client, port } = yield* server
       yield* Effect.promise(() => client.call("debug", "populate", "20000", "other", "1"))
@@ -256,7 +256,7 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
 describe.skipIf(!isInstalled)("a flush of a Cluster", () => {
   const keys = Array.from({ length: 60 }, (_, i) => `k${i}`)
 
-  it.scopedLive("is ERR_FLUSH while one master is away, and complete when it is back", () =>
+  it.live("is ERR_FLUSH while one master is away, and complete when it is back", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([5000, 10_000, 16383], "--cluster-require-full-coverage", "no")
       const db = yield* Redis.make({ ...options, deadline: "3 seconds" })
@@ -273,7 +273,7 @@ describe.skipIf(!isInstalled)("a flush of a Cluster", () => {
     })
   )
 
-  it.scopedLive("finds keys on a server that got them a moment ago", () =>
+  it.live("finds keys on a server that got them a moment ago", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([16383, -1])
       const [from, to] = servers

@@ -1,14 +1,14 @@
 /** The gets of one turn share an `MGET`, and each has its own answer. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Result, Option, Redacted, Schema } from "effect"
+import { Effect, Option, Redacted, Result, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { refusalOf } from "../../src/redis/connection/Faults.js"
-import { listening } from "../support/listening.js"
-import { reader } from "./observed.js"
-import { isInstalled } from "./programs.js"
-import { freePort, masters, type Server, start } from "./servers.js"
+import { refusalOf } from "../../src/redis/connection/Faults.ts"
+import { listening } from "../support/listening.ts"
+import { reader } from "./observed.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, masters, type Server, start } from "./servers.ts"
 
 const server = (...options: ReadonlyArray<string>) => Effect.flatMap(freePort, (port) => start(port, ...options))
 
@@ -55,7 +55,7 @@ const together = (db: GhostDBService, ...keys: ReadonlyArray<string>) =>
   )
 
 describe.skipIf(!isInstalled)("behind a proxy that splits MGET", () => {
-  it.scopedLive("a key that is being loaded is a miss", () =>
+  it.live("a key that is being loaded is a miss", () =>
     Effect.gen(function* () {
       const options = patient(yield* splitting(yield* server()))
       const [loading, other] = [yield* Redis.make(options), yield* Redis.make(options)]
@@ -66,7 +66,7 @@ describe.skipIf(!isInstalled)("behind a proxy that splits MGET", () => {
     })
   )
 
-  it.scopedLive("an error fails its own key, without showing it, and one that may pass is tried again", () =>
+  it.live("an error fails its own key, without showing it, and one that may pass is tried again", () =>
     Effect.gen(function* () {
       const passing = ["upstream failure", "no upstream host"]
       const refuse = (key: string) =>
@@ -82,7 +82,7 @@ describe.skipIf(!isInstalled)("behind a proxy that splits MGET", () => {
 })
 
 describe.skipIf(!isInstalled)("a server that refuses a whole MGET", () => {
-  it.scopedLive("for one key outside the user's rights still serves the others", () =>
+  it.live("for one key outside the user's rights still serves the others", () =>
     Effect.gen(function* () {
       const one = yield* server("--user", "app", "on", ">secret", "~ghostdb:own*", "+@all")
       const db = yield* Redis.make({ ...patient(one), username: "app", password: Redacted.make("secret") })
@@ -91,7 +91,7 @@ describe.skipIf(!isInstalled)("a server that refuses a whole MGET", () => {
     })
   )
 
-  it.scopedLive("because it is the only shard of a Cluster serves each key, and names the option that is missing", () =>
+  it.live("because it is the only shard of a Cluster serves each key, and names the option that is missing", () =>
     Effect.gen(function* () {
       const { servers } = yield* masters([16383])
       const db = yield* Redis.make(patient(servers[0]!))
@@ -103,7 +103,7 @@ describe.skipIf(!isInstalled)("a server that refuses a whole MGET", () => {
   )
 })
 
-it.scopedLive.skipIf(!isInstalled)("whatever is no JSON text is a miss, which one load replaces", () =>
+it.live.skipIf(!isInstalled)("whatever is no JSON text is a miss, which one load replaces", () =>
   Effect.gen(function* () {
     const one = yield* server()
     const { client } = one
@@ -126,7 +126,7 @@ it.scopedLive.skipIf(!isInstalled)("whatever is no JSON text is a miss, which on
 )
 
 describe.skipIf(!isInstalled)("the versions of tags", () => {
-  it.scopedLive("are read once for the callers of one turn, and again for a later caller", () =>
+  it.live("are read once for the callers of one turn, and again for a later caller", () =>
     Effect.gen(function* () {
       const asked: Array<string> = []
       const proxy = yield* splitting(yield* server(), (key: string) => void asked.push(key))

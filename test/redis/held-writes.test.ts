@@ -2,10 +2,10 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, masters, type Server, sentinelOf, start, untilReply, urlOf } from "./servers.js"
-import { eventually, forwarder, processOf } from "./troubles.js"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, masters, type Server, sentinelOf, start, untilReply, urlOf } from "./servers.ts"
+import { eventually, forwarder, processOf } from "./troubles.ts"
 
 const server = Effect.flatMap(freePort, start)
 
@@ -42,7 +42,7 @@ describe.skipIf(!isInstalled)("a server that takes no writes", { concurrent: tru
     ["one server, as a replica", deployments["one server"], demote, promote] as const
   ]
   for (const [name, deployment, hold, release] of cases) {
-    it.scopedLive(`costs one wait, serves reads but nothing old, and gets the invalidations later: ${name}`, () =>
+    it.live(`costs one wait, serves reads but nothing old, and gets the invalidations later: ${name}`, () =>
       Effect.gen(function* () {
         const { master, options } = yield* deployment
         const { db, logged, skip } = yield* processOf({ ...options, ...timeouts })
@@ -80,7 +80,7 @@ describe.skipIf(!isInstalled)("a server that takes no writes", { concurrent: tru
     )
   }
 
-  it.scopedLive("fails no write if the pause ends before the deadline, and serves reads meanwhile", () =>
+  it.live("fails no write if the pause ends before the deadline, and serves reads meanwhile", () =>
     Effect.gen(function* () {
       const master = yield* server
       const { db, logged, skip } = yield* processOf({ url: urlOf(master), ...timeouts })
@@ -95,7 +95,7 @@ describe.skipIf(!isInstalled)("a server that takes no writes", { concurrent: tru
     })
   )
 
-  it.scopedLive("is left for the master as soon as its address leads there", () =>
+  it.live("is left for the master as soon as its address leads there", () =>
     Effect.gen(function* () {
       const [old, next] = [yield* server, yield* server]
       let behind = old

@@ -1,15 +1,15 @@
 /** What near caches hear of others' writes, on real servers. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Layer, Option, Queue, Schedule, Stream, Clock } from "effect"
+import { Clock, Effect, Layer, Option, Queue, Schedule, Stream } from "effect"
 import { GhostDB, type Invalidations, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Command } from "ioredis"
-import * as Clocks from "../support/Clocks.js"
-import * as Link from "../support/Link.js"
-import { recorder } from "../support/recorder.js"
-import { isInstalled } from "./programs.js"
-import { freePort, masters, moveSlot, type Server, sentinel, start } from "./servers.js"
+import * as Clocks from "../support/Clocks.ts"
+import * as Link from "../support/Link.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, masters, moveSlot, type Server, sentinel, start } from "./servers.ts"
 
 type Invalidation = Invalidations.Invalidation
 
@@ -54,7 +54,11 @@ const pausableNearCache = (options: Parameters<typeof Redis.invalidations>[0] & 
       sleep: (duration) => clock.sleep(duration)
     })
     const layer = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: Redis.invalidations(options) })
-    const near = yield* Effect.provideService(Layer.build(Layer.provide(layer, Redis.layer(options))), Clock.Clock, pausable)
+    const near = yield* Effect.provideService(
+      Layer.build(Layer.provide(layer, Redis.layer(options))),
+      Clock.Clock,
+      pausable
+    )
     const hits = Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits))
     const isHeld = Effect.all([GhostDB.get("k"), hits, GhostDB.get("k"), hits]).pipe(
       Effect.map(([, before, , after]) => after > before),
@@ -71,7 +75,7 @@ const pausableNearCache = (options: Parameters<typeof Redis.invalidations>[0] & 
 describe.skipIf(!isInstalled)("a server", () => {
   const urlOf = ({ port }: Pick<Server, "port">) => `redis://127.0.0.1:${port}`
 
-  it.scopedLive("notifies every listener when a key is written, expires, is evicted or is flushed", () =>
+  it.live("notifies every listener when a key is written, expires, is evicted or is flushed", () =>
     Effect.gen(function* () {
       const redis = yield* server
       const invalidations = yield* Redis.invalidations({ url: urlOf(redis), prefix: "caf\u00e9 [*]:" })
@@ -107,7 +111,7 @@ describe.skipIf(!isInstalled)("a server", () => {
     })
   )
 
-  it.scopedLive("needs no rights to channels; a connection that it ends is made again", () =>
+  it.live("needs no rights to channels; a connection that it ends is made again", () =>
     Effect.gen(function* () {
       const redis = yield* server
       yield* call(redis, "ACL", "SETUSER", "app", "on", "nopass", "~*", "resetchannels", "+@all", "-@dangerous")
@@ -123,7 +127,7 @@ describe.skipIf(!isInstalled)("a server", () => {
     })
   )
 
-  it.scopedLive("keeps no more for a process that does not read than its limit for subscribers", () =>
+  it.live("keeps no more for a process that does not read than its limit for subscribers", () =>
     Effect.gen(function* () {
       const redis = yield* server
       const hears = yield* listen(yield* Redis.invalidations({ url: urlOf(redis) }))
@@ -133,7 +137,7 @@ describe.skipIf(!isInstalled)("a server", () => {
     })
   )
 
-  it.scoped("that refuses is named in one warning, and asked again after half a minute", () =>
+  it.effect("that refuses is named in one warning, and asked again after half a minute", () =>
     Effect.gen(function* () {
       const redis = yield* server
       yield* call(redis, "ACL", "SETUSER", "default", "-client|tracking")
@@ -157,7 +161,7 @@ describe.skipIf(!isInstalled)("a server", () => {
     })
   )
 
-  it.scoped("is not relied on after a pause of this process, until it has answered a probe", () =>
+  it.effect("is not relied on after a pause of this process, until it has answered a probe", () =>
     Effect.gen(function* () {
       const redis = yield* server
       const { isHeld, pause } = yield* pausableNearCache({ url: urlOf(redis) })
@@ -169,7 +173,7 @@ describe.skipIf(!isInstalled)("a server", () => {
     })
   )
 
-  it.scoped("that is silent is not relied on after a second, and left after some more", () =>
+  it.effect("that is silent is not relied on after a second, and left after some more", () =>
     Effect.gen(function* () {
       const redis = yield* server
       const link = yield* Link.make(redis.port)
@@ -191,7 +195,7 @@ describe.skipIf(!isInstalled)("a server", () => {
   )
 })
 
-it.scopedLive.skipIf(!isInstalled)("a master that hangs is left, and its successor is heard", () =>
+it.live.skipIf(!isInstalled)("a master that hangs is left, and its successor is heard", () =>
   Effect.gen(function* () {
     const { options, servers } = yield* sentinel
     const [master, replica] = servers
@@ -206,7 +210,7 @@ it.scopedLive.skipIf(!isInstalled)("a master that hangs is left, and its success
   })
 )
 
-it.scopedLive.skipIf(!isInstalled)("all masters of a Cluster are heard, also one that gets its first slot", () =>
+it.live.skipIf(!isInstalled)("all masters of a Cluster are heard, also one that gets its first slot", () =>
   Effect.gen(function* () {
     const { options, servers } = yield* masters([8191, 16383, 16383])
     const [first, second, third] = servers
@@ -253,7 +257,7 @@ describe.skipIf(!isInstalled)("options that differ from the layer's", () => {
     return lines.map(({ text }) => text).filter((text) => text.includes("Redis.invalidations"))
   })
 
-  it.scopedLive("the layer's prefix is followed, and what may be a mistake is logged", () =>
+  it.live("the layer's prefix is followed, and what may be a mistake is logged", () =>
     Effect.gen(function* () {
       const [one, other] = [yield* server, yield* server]
       const url = `redis://127.0.0.1:${one.port}`
@@ -271,7 +275,7 @@ describe.skipIf(!isInstalled)("options that differ from the layer's", () => {
   )
 })
 
-it.scoped.skipIf(!isInstalled)(
+it.effect.skipIf(!isInstalled)(
   "after a pause of this process, a Cluster is relied on once every master has answered",
   () =>
     Effect.gen(function* () {

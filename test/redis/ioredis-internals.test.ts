@@ -1,14 +1,14 @@
 /** The package on an `ioredis` whose private members have other names, and on the installed one. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Stream } from "effect"
-import { ioredis } from "../prebuilt.js"
-import { recorder } from "../support/recorder.js"
-import { poll } from "../support/until.js"
-import { type Copy, installed, loadWith } from "./copies.js"
-import { ownPrefix } from "./observed.js"
-import { isInstalled } from "./programs.js"
-import { freePort, sentinelOf, start, urlOf } from "./servers.js"
-import { shared } from "./shared.js"
+import { ioredis } from "../prebuilt.ts"
+import { recorder } from "../support/recorder.ts"
+import { poll } from "../support/until.ts"
+import { type Copy, installed, loadWith } from "./copies.ts"
+import { ownPrefix } from "./observed.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, sentinelOf, start, urlOf } from "./servers.ts"
+import { shared } from "./shared.ts"
 
 const host = "127.0.0.1"
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
@@ -43,33 +43,31 @@ const useAll = Effect.fnUntraced(function* ({ Client, Cluster, Redis }: Copy) {
 })
 
 describe.skipIf(!isInstalled)("the private members of ioredis", () => {
-  it.scopedLive("are all there in the installed version", () =>
+  it.live("are all there in the installed version", () =>
     Effect.map(useAll(installed), (warnings) => expect(warnings).toEqual([]))
   )
 
-  it.scopedLive(
-    "may be renamed: all goes on, with a warning for each that is used, and a silent server is noticed",
-    () =>
-      Effect.gen(function* () {
-        const members =
-          /(?<=\.)(stream|slots)\b|\b(commandQueue|offlineQueue|condition|connector|connectToSentinel|sendCommand|startupNodes|isCluster|isPipeline|getSlot)\b/g
-        const changed = yield* loadWith(ioredis, (code) => code.replace(members, "$&Renamed"))
-        expect(Object.keys(new changed.Client({ lazyConnect: true }))).toContain("commandQueueRenamed")
-        expect(yield* useAll(changed)).toEqual(["ioredis has no condition.select", "ioredis has no startupNodes"])
+  it.live("may be renamed: all goes on, with a warning for each that is used, and a silent server is noticed", () =>
+    Effect.gen(function* () {
+      const members =
+        /(?<=\.)(stream|slots)\b|\b(commandQueue|offlineQueue|condition|connector|connectToSentinel|sendCommand|startupNodes|isCluster|isPipeline|getSlot)\b/g
+      const changed = yield* loadWith(ioredis, (code) => code.replace(members, "$&Renamed"))
+      expect(Object.keys(new changed.Client({ lazyConnect: true }))).toContain("commandQueueRenamed")
+      expect(yield* useAll(changed)).toEqual(["ioredis has no condition.select", "ioredis has no startupNodes"])
 
-        const server = yield* start(yield* freePort)
-        const { layer, lines } = recorder()
-        const db = yield* Effect.provide(changed.Redis.make({ url: urlOf(server), deadline: "200 millis" }), layer)
-        yield* poll(Effect.isSuccess(db.put("a", 1)), (isStored) => isStored)
-        server.child.kill("SIGSTOP")
-        yield* Effect.flip(db.get("a"))
-        yield* poll(Effect.void, () =>
-          lines.some(({ annotations }) => annotations.detail === "the server does not reply")
-        )
-      })
+      const server = yield* start(yield* freePort)
+      const { layer, lines } = recorder()
+      const db = yield* Effect.provide(changed.Redis.make({ url: urlOf(server), deadline: "200 millis" }), layer)
+      yield* poll(Effect.isSuccess(db.put("a", 1)), (isStored) => isStored)
+      server.child.kill("SIGSTOP")
+      yield* Effect.flip(db.get("a"))
+      yield* poll(Effect.void, () =>
+        lines.some(({ annotations }) => annotations.detail === "the server does not reply")
+      )
+    })
   )
 
-  it.scopedLive("may read sockets in another way: commands go on, and near caches hold nothing and say why", () =>
+  it.live("may read sockets in another way: commands go on, and near caches hold nothing and say why", () =>
     Effect.gen(function* () {
       const { Redis } = yield* loadWith(ioredis, (code) =>
         code.replace(

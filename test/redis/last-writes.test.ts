@@ -1,14 +1,14 @@
 /** The keys that a server may have lost the last writes of. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Clock } from "effect"
-import type { Fault } from "../../src/core/model/GhostDBError.js"
-import * as Deadlines from "../../src/core/runtime/Deadlines.js"
-import * as Fibers from "../../src/core/runtime/Fibers.js"
-import type { OnReply } from "../../src/redis/connection/Connection.js"
-import { type RepairEnvironment, Repairs } from "../../src/redis/consistency/Repairs.js"
-import { checksumOf, deletedChecksum, LastWrites } from "../../src/redis/servers/LastWrites.js"
-import type { Route } from "../../src/redis/servers/Server.js"
+import { Clock, Effect } from "effect"
+import type { Fault } from "../../src/core/model/GhostDBError.ts"
+import * as Deadlines from "../../src/core/runtime/Deadlines.ts"
+import * as Fibers from "../../src/core/runtime/Fibers.ts"
+import type { OnReply } from "../../src/redis/connection/Connection.ts"
+import { type RepairEnvironment, Repairs } from "../../src/redis/consistency/Repairs.ts"
+import { checksumOf, deletedChecksum, LastWrites } from "../../src/redis/servers/LastWrites.ts"
+import type { Route } from "../../src/redis/servers/Server.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 it("knows what each key that was written should hold, whatever its letters and length", () => {
   const keys = ["", "a", "é", "日本", "😀", "line\nline", "\u0000", "x".repeat(100_000)]
@@ -103,7 +103,7 @@ const repairsOf = Effect.fnUntraced(function* (keys: ReadonlyArray<string>) {
 
 const keysOn = (server: string, length: number) => Array.from({ length }, (_, i) => `${server}${i}`)
 
-it.scoped("checks each possibly lost write once, in batches of under 500 keys, and logs how many keys it removed", () =>
+it.effect("checks each possibly lost write once, in batches of under 500 keys, and logs how many keys it removed", () =>
   Effect.gen(function* () {
     const { doubt, repairs, reply, seen, settled } = yield* repairsOf([...keysOn("a", 2500), ...keysOn("b", 2500)])
     doubt()
@@ -116,7 +116,7 @@ it.scoped("checks each possibly lost write once, in batches of under 500 keys, a
   })
 )
 
-it.scoped("repairs the keys of a server that answers, while those of one that is away wait for it", () =>
+it.effect("repairs the keys of a server that answers, while those of one that is away wait for it", () =>
   Effect.gen(function* () {
     const { away, doubt, repairs, reply, seen } = yield* repairsOf([...keysOn("a", 1000), ...keysOn("b", 10)])
     away.add("a")
@@ -131,7 +131,7 @@ it.scoped("repairs the keys of a server that answers, while those of one that is
   })
 )
 
-it.scoped("gives a repair up that is refused 60 times, and logs that", () =>
+it.effect("gives a repair up that is refused 60 times, and logs that", () =>
   Effect.gen(function* () {
     const { doubt, repairs, reply, seen } = yield* repairsOf(["a"])
     doubt()
@@ -148,7 +148,7 @@ it.scoped("gives a repair up that is refused 60 times, and logs that", () =>
   })
 )
 
-it.scoped("repairs the keys of a server that has come back while those of another were being repaired", () =>
+it.effect("repairs the keys of a server that has come back while those of another were being repaired", () =>
   Effect.gen(function* () {
     const { away, doubt, repairs, reply, seen } = yield* repairsOf(["a", "b"])
     away.add("a")
@@ -160,7 +160,7 @@ it.scoped("repairs the keys of a server that has come back while those of anothe
   })
 )
 
-it.scoped("repeats a failed repair once for a new connection, and a refused one only after its pause", () =>
+it.effect("repeats a failed repair once for a new connection, and a refused one only after its pause", () =>
   Effect.gen(function* () {
     const { doubt, open, repairs, reply } = yield* repairsOf(["a"])
     const readsAfter = (reason: Fault["reason"]) => {
@@ -174,7 +174,7 @@ it.scoped("repeats a failed repair once for a new connection, and a refused one 
   })
 )
 
-it.scoped("leaves a repair that it has given up to the key's next command, which logs its removal", () =>
+it.effect("leaves a repair that it has given up to the key's next command, which logs its removal", () =>
   Effect.gen(function* () {
     const { command, doubt, repairs, reply, seen } = yield* repairsOf(["a", "b"])
     doubt()
@@ -189,7 +189,7 @@ it.scoped("leaves a repair that it has given up to the key's next command, which
   })
 )
 
-it.scoped("does not take a late repair for the last write of a key that has been written since", () =>
+it.effect("does not take a late repair for the last write of a key that has been written since", () =>
   Effect.gen(function* () {
     const { command, doubt, removals, reply, settled } = yield* repairsOf(["a"])
     removals.areSlow = true
@@ -203,7 +203,7 @@ it.scoped("does not take a late repair for the last write of a key that has been
   })
 )
 
-it.scoped("removes the marker of local values once for each loss, however many tag versions are missing", () =>
+it.effect("removes the marker of local values once for each loss, however many tag versions are missing", () =>
   Effect.gen(function* () {
     const { doubt, reply, seen, settled, writes } = yield* repairsOf(keysOn("shop:\u0001tag:", 1000))
     const onlyMarker = (key: string): Parameters<OnReply> => [
@@ -219,7 +219,7 @@ it.scoped("removes the marker of local values once for each loss, however many t
   })
 )
 
-it.scoped(
+it.effect(
   "ends local values again for a version that is missing after the next loss, and not for one of this loss",
   () =>
     Effect.gen(function* () {
@@ -286,7 +286,7 @@ describe("the repair of a key whose last write was the value new", () => {
   }
 
   for (const [title, [meanwhile, holds, isRemoved]] of Object.entries(cases)) {
-    it.scoped(title, () =>
+    it.effect(title, () =>
       Effect.gen(function* () {
         const scene = yield* repairsOf(["a"])
         scene.doubt()

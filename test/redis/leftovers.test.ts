@@ -3,9 +3,9 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { inProcess } from "../support/clusters.js"
-import { isInstalled } from "./programs.js"
-import { freePort, start, urlOf } from "./servers.js"
+import { inProcess } from "../support/clusters.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, start, urlOf } from "./servers.ts"
 
 const scene = Effect.gen(function* () {
   const server = yield* Effect.flatMap(freePort, start)
@@ -33,7 +33,7 @@ describe.skipIf(!isInstalled)("on Redis", () => {
   ] as const) {
     const users = usersFor(ttl)
 
-    it.scopedLive(`with the TTL ${ttl}, a missing row's version stays ten minutes, until the row exists`, () =>
+    it.live(`with the TTL ${ttl}, a missing row's version stays ten minutes, until the row exists`, () =>
       Effect.gen(function* () {
         const { here, minutes, there } = yield* scene
         yield* here(users.getOrElse("7", Effect.fail("NotFound")))
@@ -44,7 +44,7 @@ describe.skipIf(!isInstalled)("on Redis", () => {
     )
   }
 
-  it.scopedLive("the version of a row that exists is written once, however often its process loads it", () =>
+  it.live("the version of a row that exists is written once, however often its process loads it", () =>
     Effect.gen(function* () {
       const [{ here, minutes, server }, users] = [yield* scene, usersFor("1 day")]
       const load = here(users.getOrElse("7", Effect.succeed("Ann")))

@@ -1,17 +1,17 @@
 /** Local queries on Redis, which reports no removal of a key that it lacks. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Option } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { localContract, withQuery } from "../near/local/local.contract.js"
-import { write } from "../near/local/todos.js"
-import { nearCacheOn } from "../near/processes.js"
-import { inProcess } from "../support/clusters.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, masters, start, urlOf } from "./servers.js"
-import { patient } from "./troubles.js"
+import { localContract, withQuery } from "../near/local/local.contract.ts"
+import { write } from "../near/local/todos.ts"
+import { nearCacheOn } from "../near/processes.ts"
+import { inProcess } from "../support/clusters.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, masters, start, urlOf } from "./servers.ts"
+import { patient } from "./troubles.ts"
 
 const processesOn = Effect.fnUntraced(function* (options: Redis.RedisOptions) {
   const client = Redis.make({ ...options, ...patient })
@@ -30,7 +30,7 @@ const processes = Effect.gen(function* () {
 describe.skipIf(!isInstalled)("a local query on Redis", () => {
   localContract(processes)
 
-  it.scoped("stores only the marker, and reads it once a second so that it is not evicted as idle", () =>
+  it.effect("stores only the marker, and reads it once a second so that it is not evicted as idle", () =>
     Effect.gen(function* () {
       const { near, read, server } = yield* withQuery(processes)
       yield* read(1)
@@ -44,7 +44,7 @@ describe.skipIf(!isInstalled)("a local query on Redis", () => {
     })
   )
 
-  it.scoped("hears of an expiry that a full server without scripts turns into a removal", () =>
+  it.effect("hears of an expiry that a full server without scripts turns into a removal", () =>
     Effect.gen(function* () {
       const { read, server, writer } = yield* withQuery(processes)
       expect(yield* Effect.all([read(1), read(1)])).toEqual([1, 1])
@@ -57,7 +57,7 @@ describe.skipIf(!isInstalled)("a local query on Redis", () => {
     })
   )
 
-  it.scoped("takes the shared path on a Cluster", () =>
+  it.effect("takes the shared path on a Cluster", () =>
     Effect.gen(function* () {
       const cluster = yield* masters([16_383])
       const { read, writer } = yield* withQuery(processesOn(cluster.options))

@@ -1,21 +1,21 @@
 /** Who logs in to servers and Sentinels, and when that changes. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Result, Redacted } from "effect"
+import { Effect, Redacted, Result } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client, Cluster } from "ioredis"
-import { recorder } from "../support/recorder.js"
-import { pem } from "../support/tls.js"
-import { tlsLines } from "./certificates.js"
-import { isInstalled } from "./programs.js"
-import { freePort, masters, sentinelOf, start } from "./servers.js"
-import { changePassword } from "./troubles.js"
+import { recorder } from "../support/recorder.ts"
+import { pem } from "../support/tls.ts"
+import { tlsLines } from "./certificates.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, masters, sentinelOf, start } from "./servers.ts"
+import { changePassword } from "./troubles.ts"
 
 const patient = { attemptTimeout: "30 seconds", deadline: "30 seconds" } as const
 
 const server = Effect.flatMap(freePort, start)
 
 describe.skipIf(!isInstalled)("a password that is renewed", () => {
-  it.scopedLive("is asked for before each connection, whether a function or an Effect gives it", () =>
+  it.live("is asked for before each connection, whether a function or an Effect gives it", () =>
     Effect.gen(function* () {
       const one = yield* server
       const url = `redis://127.0.0.1:${one.port}`
@@ -46,7 +46,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
     })
   )
 
-  it.scopedLive("that cannot be had is an outage that says so, and is asked for again", () =>
+  it.live("that cannot be had is an outage that says so, and is asked for again", () =>
     Effect.gen(function* () {
       const { client, port } = yield* server
       yield* Effect.promise(() => client.config("SET", "requirepass", "token"))
@@ -58,7 +58,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
     })
   )
 
-  it.scopedLive("is used for all servers of a Cluster", () =>
+  it.live("is used for all servers of a Cluster", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([8191, 16383])
       let token = "token1"
@@ -79,7 +79,7 @@ describe.skipIf(!isInstalled)("a password that is renewed", () => {
     })
   )
 
-  it.scopedLive("may be changed in the options of the program's own client", () =>
+  it.live("may be changed in the options of the program's own client", () =>
     Effect.gen(function* () {
       const one = yield* server
       const { options, servers } = yield* masters([16383])
@@ -106,7 +106,7 @@ describe.skipIf(!isInstalled)("Sentinels", () => {
   const stores = (options: Redis.RedisOptions) =>
     Effect.scoped(Effect.flatMap(Redis.make({ sentinel: "main", ...patient, ...options }), (db) => db.put("k", 1)))
 
-  it.scopedLive("get the password that they ask for: their own, that of the URL, or that of the servers", () =>
+  it.live("get the password that they ask for: their own, that of the URL, or that of the servers", () =>
     Effect.gen(function* () {
       const { client, port } = yield* server
       const { client: asked, port: sentinel } = yield* sentinelOf(port)
@@ -130,7 +130,7 @@ describe.skipIf(!isInstalled)("Sentinels", () => {
     })
   )
 
-  it.scopedLive("behind a rediss:// URL speak TLS, or only their servers do", () =>
+  it.live("behind a rediss:// URL speak TLS, or only their servers do", () =>
     Effect.gen(function* () {
       const [plain, encrypted, secure, alone] = yield* Effect.all([freePort, freePort, freePort, freePort])
       const tls = { ca: pem("ca.crt") }

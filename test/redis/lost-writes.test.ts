@@ -1,13 +1,13 @@
 /** What a server may have lost is never answered with what it replaced, and nothing else is removed. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Cluster, Command } from "ioredis"
-import { recorder } from "../support/recorder.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, masters, moveSlot, restart, type Server, start } from "./servers.js"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, masters, moveSlot, restart, type Server, start } from "./servers.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
@@ -43,7 +43,7 @@ for (const [rights, user] of [
       return { db, server }
     })
 
-    it.scopedLive("keeps what was written before the connection was lost", () =>
+    it.live("keeps what was written before the connection was lost", () =>
       Effect.gen(function* () {
         const { db, server } = yield* connected
         const { client } = server
@@ -62,7 +62,7 @@ for (const [rights, user] of [
       })
     )
 
-    it.scoped("serves no overwritten or deleted value after restarting from an old snapshot, even twice", () =>
+    it.effect("serves no overwritten or deleted value after restarting from an old snapshot, even twice", () =>
       Effect.gen(function* () {
         const { db, server } = yield* connected
         yield* db.put("price", "old")
@@ -86,7 +86,7 @@ for (const [rights, user] of [
       })
     )
 
-    it.scoped("is flushed again if it may have lost a flush", () =>
+    it.effect("is flushed again if it may have lost a flush", () =>
       Effect.gen(function* () {
         const { db, server } = yield* connected
         yield* Effect.promise(() => server.client.mset("ghostdb:another process's", "1", "not ours", "1"))
@@ -100,7 +100,7 @@ for (const [rights, user] of [
       })
     )
 
-    it.scoped("is not flushed again for a flush of long ago", () =>
+    it.effect("is not flushed again for a flush of long ago", () =>
       Effect.gen(function* () {
         const { db, server } = yield* connected
         expect(yield* db.flush).toBe("FLUSHED")
@@ -114,7 +114,7 @@ for (const [rights, user] of [
       })
     )
 
-    it.scoped("keeps a store's newer version at a restart, long after a quiet process has cleared the store", () =>
+    it.effect("keeps a store's newer version at a restart, long after a quiet process has cleared the store", () =>
       Effect.gen(function* () {
         const { db, server } = yield* connected
         const store = GhostDB.forSchema(Schema.Number, { prefix: "s:", expiry: "exact", ttl: 3600, clearable: true })
@@ -131,7 +131,7 @@ for (const [rights, user] of [
   })
 }
 
-it.scoped.skipIf(!isInstalled)(
+it.effect.skipIf(!isInstalled)(
   "a server that restarts again and again gets a flush three more times, then a warning",
   () => {
     const { layer, lines } = recorder()
@@ -160,7 +160,7 @@ it.scoped.skipIf(!isInstalled)(
 const group = masters([8191, 16383, 16383])
 
 describe.skipIf(!isInstalled)("a Cluster", () => {
-  it.scopedLive("answers with nothing old after a master has started again, and loses nothing to a new master", () =>
+  it.live("answers with nothing old after a master has started again, and loses nothing to a new master", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* group
       const [server] = servers
@@ -198,7 +198,7 @@ describe.skipIf(!isInstalled)("a Cluster", () => {
     })
   )
 
-  it.scopedLive("keeps what another process has written since on the other masters", () =>
+  it.live("keeps what another process has written since on the other masters", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* group
       const db = yield* Redis.make({ ...options, ...patient })
@@ -217,7 +217,7 @@ describe.skipIf(!isInstalled)("a Cluster", () => {
     })
   )
 
-  it.scopedLive("answers with nothing old from a master that crashes while a slot moves to it", () =>
+  it.live("answers with nothing old from a master that crashes while a slot moves to it", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* group
       const [to, from] = [servers[0]!, servers[1]!]

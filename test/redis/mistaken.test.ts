@@ -4,8 +4,8 @@ import { join } from "node:path"
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDB, GhostDBLive } from "effect-ghostdb"
-import { isInstalled } from "./programs.js"
-import { folder, freePort, start } from "./servers.js"
+import { isInstalled } from "./programs.ts"
+import { folder, freePort, start } from "./servers.ts"
 
 const fileOf = (line: string) =>
   Effect.map(folder, (dir) => {
@@ -27,7 +27,7 @@ it.live("its URL names the remedy, and never its password, in place of a nodes f
   })
 )
 
-it.scopedLive.skipIf(!isInstalled)("its address in a nodes file names the remedy in each failure", () =>
+it.live.skipIf(!isInstalled)("its address in a nodes file names the remedy in each failure", () =>
   Effect.gen(function* () {
     const file = yield* fileOf(`127.0.0.1:${(yield* start(yield* freePort)).port}`)
     const failures = Effect.replicateEffect(Effect.flip(GhostDB.get("k")), 3)

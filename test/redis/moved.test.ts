@@ -2,8 +2,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { Cluster } from "ioredis"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
 import {
   call,
   freePort,
@@ -15,8 +15,8 @@ import {
   start,
   untilReply,
   urlOf
-} from "./servers.js"
-import { forwarder, nearProcessOf, processOf } from "./troubles.js"
+} from "./servers.ts"
+import { forwarder, nearProcessOf, processOf } from "./troubles.ts"
 
 /** Servers that hold the key `price` on `master`, and that are found through any of `doors`. */
 interface Side {
@@ -61,7 +61,7 @@ const reads = ({ db }: Process, price: number | null) =>
 
 describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () => {
   for (const [kind, sideOf, how] of kinds) {
-    it.scopedLive(`is followed there and back, by a process and by a near cache: ${kind}`, () =>
+    it.live(`is followed there and back, by a process and by a near cache: ${kind}`, () =>
       Effect.gen(function* () {
         const [blue, green] = yield* Effect.all([sideOf(100), sideOf(120)], { concurrency: 2 })
         const address = yield* balancer(blue)
@@ -89,7 +89,7 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
   }
 
   for (const [kind, sideOf, how] of kinds) {
-    it.scopedLive(`is followed once most of the addresses have moved, and named in the log before: ${kind}`, () =>
+    it.live(`is followed once most of the addresses have moved, and named in the log before: ${kind}`, () =>
       Effect.gen(function* () {
         const [blue, green] = yield* Effect.all([sideOf(100), sideOf(120)], { concurrency: 2 })
         const addresses = yield* Effect.forEach([0, 1, 0], (door) => balancer(blue, door))
@@ -107,7 +107,7 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
 
   // No balancer is in between, since its end would close a leaked socket before `setup.ts` looks for one.
   for (const [kind, sideOf, how] of kinds) {
-    it.scopedLive(`is looked for on connections that do not stay open: ${kind}`, () =>
+    it.live(`is looked for on connections that do not stay open: ${kind}`, () =>
       Effect.gen(function* () {
         const door = (yield* sideOf(100)).doors[0]!
         yield* reads(yield* processOf({ url: urlOf(door), ...how }), 100)
@@ -120,7 +120,7 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
     )
   }
 
-  it.scopedLive("is followed if it is the name of a first node of the program's client, and resolves anew", () =>
+  it.live("is followed if it is the name of a first node of the program's client, and resolves anew", () =>
     Effect.gen(function* () {
       const [blue, green] = yield* Effect.all([aCluster(100), aCluster(120)], { concurrency: 2 })
       let port = yield* forwarder(() => blue.master)
@@ -137,7 +137,7 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
     })
   )
 
-  it.scopedLive("to a stray group of Sentinels with a later epoch hides no failover of the own group", () =>
+  it.live("to a stray group of Sentinels with a later epoch hides no failover of the own group", () =>
     Effect.gen(function* () {
       const master = yield* server
       const replica = yield* Effect.tap(replicaOf(master), inSync)
@@ -157,7 +157,7 @@ describe.skipIf(!isInstalled)("an address that moves", { concurrent: true }, () 
     })
   )
 
-  it.scopedLive("is not followed to a stray Cluster that only some connections reach", () =>
+  it.live("is not followed to a stray Cluster that only some connections reach", () =>
     Effect.gen(function* () {
       const [own, stray] = yield* Effect.all([aCluster(100), aCluster(120)], { concurrency: 2 })
       let connections = 0

@@ -4,15 +4,15 @@ import * as Net from "node:net"
 import * as Tls from "node:tls"
 import { beforeAll, describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { listening } from "../support/listening.js"
-import * as NameServer from "../support/NameServer.js"
-import { pem, serverTls } from "../support/tls.js"
-import { isLinux } from "../support/tools.js"
-import { poll } from "../support/until.js"
-import { type Copy, folderOf, loadWith } from "./copies.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, masters, type Server, sentinelOf, start } from "./servers.js"
-import { eventually, processOf } from "./troubles.js"
+import { listening } from "../support/listening.ts"
+import * as NameServer from "../support/NameServer.ts"
+import { pem, serverTls } from "../support/tls.ts"
+import { isLinux } from "../support/tools.ts"
+import { poll } from "../support/until.ts"
+import { type Copy, folderOf, loadWith } from "./copies.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, masters, type Server, sentinelOf, start } from "./servers.ts"
+import { eventually, processOf } from "./troubles.ts"
 
 const hasty = { attemptTimeout: "200 millis" } as const
 
@@ -37,7 +37,7 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
     copy = await Effect.runPromise(Effect.scoped(loadWith(folderOf(major))))
   })
 
-  it.scopedLive("silent names of all kinds of servers take one thread together, and hold up no other name", () =>
+  it.live("silent names of all kinds of servers take one thread together, and hold up no other name", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const { port } = (yield* masters([16_383])).servers[0]!
@@ -61,7 +61,7 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
     })
   )
 
-  it.scopedLive.skipIf(!isLinux)("a silent name leads to its last address, until a late answer names another", () =>
+  it.live.skipIf(!isLinux)("a silent name leads to its last address, until a late answer names another", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const old = yield* start(yield* freePort)
@@ -91,7 +91,7 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
     })
   )
 
-  it.scopedLive("a Cluster whose nodes should announce names, and have none, is reached at their addresses", () =>
+  it.live("a Cluster whose nodes should announce names, and have none, is reached at their addresses", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const { options } = yield* masters([8191, 16_383], "--cluster-preferred-endpoint-type", "hostname")
@@ -101,7 +101,7 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
     })
   )
 
-  it.scopedLive("the TLS handshake names the host, unless that is an address or the options name another", () =>
+  it.live("the TLS handshake names the host, unless that is an address or the options name another", () =>
     Effect.gen(function* () {
       const server = yield* start(yield* freePort)
       const [{ named, port }, sentinel] = [yield* ingress(server), yield* ingress(yield* sentinelOf(server.port))]

@@ -2,12 +2,12 @@
 import { rmSync } from "node:fs"
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Result, Fiber, Schedule, type Scope, Latch } from "effect"
+import { Effect, Fiber, Latch, Result, Schedule, type Scope } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
-import { recorder } from "../support/recorder.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { folder, freePort, type Group, kill, listen, masters, replicaOf, type Server, start } from "./servers.js"
+import { recorder } from "../support/recorder.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { folder, freePort, type Group, kill, listen, masters, replicaOf, type Server, start } from "./servers.ts"
 
 const single = Effect.map(Effect.flatMap(freePort, start), (server) => ({
   servers: [server],
@@ -42,7 +42,7 @@ const groups: ReadonlyArray<readonly [name: string, group: Effect.Effect<Group, 
 
 for (const [name, group] of groups) {
   describe.skipIf(!isInstalled)(`the log, on ${name}`, () => {
-    it.scopedLive("has no line for connections that end while nobody uses them", () =>
+    it.live("has no line for connections that end while nobody uses them", () =>
       Effect.gen(function* () {
         const { options, servers } = yield* group
         const { layer, lines } = recorder()
@@ -56,7 +56,7 @@ for (const [name, group] of groups) {
       })
     )
 
-    it.scopedLive("has one line for each server that is away, however long", () =>
+    it.live("has one line for each server that is away, however long", () =>
       Effect.gen(function* () {
         const { options, servers } = yield* group
         const { layer, lines } = recorder()
@@ -76,7 +76,7 @@ for (const [name, group] of groups) {
   })
 }
 
-it.scopedLive.skipIf(!isInstalled)("a Cluster with a dead master serves the keys of the others", () =>
+it.live.skipIf(!isInstalled)("a Cluster with a dead master serves the keys of the others", () =>
   Effect.gen(function* () {
     const { options, servers } = yield* masters([8191, 16383], "--cluster-require-full-coverage", "no")
     const db = yield* Redis.make({ ...options, attemptTimeout: "200 millis" })
@@ -92,7 +92,7 @@ it.scopedLive.skipIf(!isInstalled)("a Cluster with a dead master serves the keys
 
 const server = Effect.flatMap(freePort, start)
 
-it.scopedLive.skipIf(!isInstalled)(
+it.live.skipIf(!isInstalled)(
   "the log has one line for a replica, however many writes it refuses, and one when it takes over",
   () =>
     Effect.gen(function* () {
@@ -159,7 +159,7 @@ describe.skipIf(!isInstalled)("a server that refuses for a moment", () => {
     ]
   ]
   for (const [name, text, refuse, end] of refusals) {
-    it.scopedLive(`gets the command again until attemptTimeout, and then its own words are shown: ${name}`, () =>
+    it.live(`gets the command again until attemptTimeout, and then its own words are shown: ${name}`, () =>
       Effect.gen(function* () {
         const dir = yield* folder
         const server = yield* start(yield* freePort, "--dir", dir)
@@ -175,7 +175,7 @@ describe.skipIf(!isInstalled)("a server that refuses for a moment", () => {
     )
   }
 
-  it.scopedLive("says that it has too many clients, and serves when one has gone", () =>
+  it.live("says that it has too many clients, and serves when one has gone", () =>
     Effect.gen(function* () {
       const { client, port } = yield* server
       yield* Effect.promise(() => client.config("SET", "maxclients", "1"))
@@ -187,7 +187,7 @@ describe.skipIf(!isInstalled)("a server that refuses for a moment", () => {
     })
   )
 
-  it.scopedLive("has its error quoted without the key", () =>
+  it.live("has its error quoted without the key", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, (port) => start(port, "--rename-command", "UNLINK", ""))
       const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })

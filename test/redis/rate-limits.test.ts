@@ -1,17 +1,17 @@
 /** The script that counts rate limits, and servers that do not run it. */
 import { describe, expect, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
-import { Effect, Logger, Redacted, Clock } from "effect"
+import { Clock, Effect, Logger, Redacted } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
-import type { Algorithm } from "../../src/core/model/RateCount.js"
-import { type CountRequest, fewReceipts } from "../../src/core/model/RateLimitProtocol.js"
-import { script } from "../../src/redis/commands/RateLimitScript.js"
-import { count } from "../../src/server/node/RateLimitCommand.js"
-import * as Clocks from "../support/Clocks.js"
-import { inProcess } from "../support/clusters.js"
-import { built, type Call, limiterOn, passed } from "../support/limits.js"
-import { isInstalled } from "./programs.js"
-import { freePort, masters, type Server, start } from "./servers.js"
+import * as FastCheck from "fast-check"
+import type { Algorithm } from "../../src/core/model/RateCount.ts"
+import { type CountRequest, fewReceipts } from "../../src/core/model/RateLimitProtocol.ts"
+import { script } from "../../src/redis/commands/RateLimitScript.ts"
+import { count } from "../../src/server/node/RateLimitCommand.ts"
+import * as Clocks from "../support/Clocks.ts"
+import { inProcess } from "../support/clusters.ts"
+import { built, type Call, limiterOn, passed } from "../support/limits.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, masters, type Server, start } from "./servers.ts"
 
 const call: Call = { key: "a", limit: 10, window: "10 hours" }
 const server = (...options: ReadonlyArray<string>) =>
@@ -54,7 +54,7 @@ const fromMany = (client: Pick<Server["client"], "eval">, key: string) =>
   )
 
 describe.skipIf(!isInstalled)("rate limits on Redis", () => {
-  it.scopedLive("the script replies and stores what a node does, to the last digit", () =>
+  it.live("the script replies and stores what a node does, to the last digit", () =>
     Effect.gen(function* () {
       const { client } = yield* server()
       const atGivenTime = script
@@ -98,7 +98,7 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
     })
   )
 
-  it.scopedLive("a call is one command, goes by the server's clock, and leaves one entry that expires", () =>
+  it.live("a call is one command, goes by the server's clock, and leaves one entry that expires", () =>
     Effect.gen(function* () {
       const { client, url } = yield* server()
       const limiter = yield* limiterOn(yield* Redis.make({ url }))
@@ -114,7 +114,7 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
     })
   )
 
-  it.scopedLive("a count does not grow with its senders, and each is counted once, also on a Cluster", () =>
+  it.live("a count does not grow with its senders, and each is counted once, also on a Cluster", () =>
     Effect.gen(function* () {
       const { servers } = yield* masters([16_383])
       const { client } = servers[0]!
@@ -129,7 +129,7 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
     })
   )
 
-  it.scopedLive("receipts stay with their count where the server refuses their keys", () =>
+  it.live("receipts stay with their count where the server refuses their keys", () =>
     Effect.gen(function* () {
       const { client } = yield* server()
       yield* Effect.promise(() => client.acl("SETUSER", "default", "resetkeys", "~only"))
@@ -138,12 +138,12 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
     })
   )
 
-  it.scopedLive("a count of many limiters is shared with the last release, which leaves their receipts valid", () =>
+  it.live("a count of many limiters is shared with the last release, which leaves their receipts valid", () =>
     Effect.gen(function* () {
       const { client, url } = yield* server()
       // The edition for Effect 4 has no releases on record, and leaves this test out.
       const released = yield* Effect.promise(() =>
-        import("../released/releases.js").then(({ load, previous }) => load(previous))
+        import("../released/releases.ts").then(({ load, previous }) => load(previous))
       )
       const db = yield* released.Redis.make({ url, deadline: "1 hour" })
       const earlier = yield* Effect.replicateEffect(inProcess(db)(built(released.RateLimiter.layer())), 10)
@@ -157,7 +157,7 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
     })
   )
 
-  it.scopedLive("an entry that is no count is replaced", () =>
+  it.live("an entry that is no count is replaced", () =>
     Effect.gen(function* () {
       const { client, url } = yield* server()
       const limiter = yield* limiterOn(yield* Redis.make({ url }))
@@ -180,18 +180,14 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
     ["a user without TIME", user("-time"), login],
     ["a server without EVALSHA", ["--rename-command", "EVALSHA", "HIDDEN"], {}]
   ] as const) {
-    it.scopedLive(`the client of ${name} counts by itself, and says so once`, () => {
+    it.live(`the client of ${name} counts by itself, and says so once`, () => {
       const logged: Array<unknown> = []
       return Effect.gen(function* () {
         const { url } = yield* server(...options)
         const limiter = yield* limiterOn(yield* Redis.make({ url, ...asUser }))
         expect(yield* passed(limiter, call, 12)).toBe(10)
         expect(logged.filter((line) => String(line).includes("+time"))).toHaveLength(1)
-      }).pipe(
-        Effect.provide(
-          Logger.layer([Logger.make(({ message }) => logged.push(message))])
-        )
-      )
+      }).pipe(Effect.provide(Logger.layer([Logger.make(({ message }) => logged.push(message))])))
     })
   }
 })

@@ -1,13 +1,13 @@
 /** What a refusal of Redis takes from the client comes back: see `src/recovery.md`. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Option, Redacted, Stream } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
-import { limiterOn, passed } from "../support/limits.js"
-import { recorder } from "../support/recorder.js"
-import { until } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { freePort, start } from "./servers.js"
+import { limiterOn, passed } from "../support/limits.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { until } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, start } from "./servers.ts"
 
 const login = { username: "app", password: Redacted.make("secret") }
 
@@ -20,7 +20,7 @@ const without = Effect.fnUntraced(function* (right: string, ...options: Readonly
 })
 
 describe.skipIf(!isInstalled)("after a refusal", () => {
-  it.scopedLive("the database is selected again, though no command is sent", () =>
+  it.live("the database is selected again, though no command is sent", () =>
     Effect.gen(function* () {
       const { grant, url } = yield* without("select")
       const db = yield* Redis.make({ ...login, url: `${url}/2` })
@@ -31,7 +31,7 @@ describe.skipIf(!isInstalled)("after a refusal", () => {
     }).pipe(Effect.provide(recorder().layer))
   )
 
-  it.scoped("rate limits are counted on the server again after a minute", () =>
+  it.effect("rate limits are counted on the server again after a minute", () =>
     Effect.gen(function* () {
       const { client, grant, url } = yield* without("time")
       const limiter = yield* limiterOn(yield* Redis.make({ ...login, url }))
@@ -51,7 +51,7 @@ describe.skipIf(!isInstalled)("after a refusal", () => {
     }).pipe(Effect.provide(recorder().layer))
   )
 
-  it.scoped("with BUSY, tracking is requested again within a second", () => {
+  it.effect("with BUSY, tracking is requested again within a second", () => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       // A user with INFO would not get as far as tracking while a script runs.

@@ -1,19 +1,19 @@
 import { fileURLToPath } from "node:url"
 import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import * as Lacking from "../../src/core/runtime/Lacking.js"
 import { Cause, Deferred, Effect, Equal, Exit, Fiber, Layer, Option, Redacted, Schema, Scope, Stream } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client, Cluster } from "ioredis"
 import { vi } from "vitest"
-import { recorder } from "../support/recorder.js"
-import * as Tracers from "../support/Tracers.js"
-import { inUtf16, pem } from "../support/tls.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { folder, freePort, replicaOf, start } from "./servers.js"
+import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import * as Tracers from "../support/Tracers.ts"
+import { inUtf16, pem } from "../support/tls.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { folder, freePort, replicaOf, start } from "./servers.ts"
 
 describe("the options", () => {
   const refusals: ReadonlyArray<readonly [name: string, options: Redis.RedisOptions, message: RegExp]> = [
@@ -105,7 +105,7 @@ describe("options without effect", () => {
       undefined
     ]
   ] as const) {
-    it.scoped(`cause one warning, of the layer or else of its invalidations: ${name}`, () => {
+    it.effect(`cause one warning, of the layer or else of its invalidations: ${name}`, () => {
       const { layer, lines } = recorder()
       return Effect.gen(function* () {
         const make: ReturnType<typeof Redis.make> = Reflect.apply(Redis.make, undefined, [options])
@@ -124,7 +124,7 @@ describe("options without effect", () => {
   }
 })
 
-it.scoped("an empty prefix causes a warning, since flush then takes other programs' keys", () => {
+it.effect("an empty prefix causes a warning, since flush then takes other programs' keys", () => {
   const { layer, lines } = recorder()
   return Effect.gen(function* () {
     const url = `redis://127.0.0.1:${yield* freePort}`
@@ -136,7 +136,7 @@ it.scoped("an empty prefix causes a warning, since flush then takes other progra
 })
 
 describe("without a server", () => {
-  it.scoped("a command waits for attemptTimeout; later ones fail at once, and say why", () =>
+  it.effect("a command waits for attemptTimeout; later ones fail at once, and say why", () =>
     Effect.gen(function* () {
       const node = `redis://127.0.0.1:${yield* freePort}`
       const db = yield* Redis.make({ url: node, deadline: "1 hour" })
@@ -160,7 +160,7 @@ describe("without a server", () => {
 })
 
 describe.skipIf(!isInstalled)("a Redis server", () => {
-  it.scoped(
+  it.effect(
     "a command that begins just before the connection is ready needs no timer, so a test's clock may stand",
     () =>
       Effect.gen(function* () {
@@ -171,7 +171,10 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
         const holding = function (this: Client, ...[name, args, onReply]: Array<unknown>) {
           if (name !== "info" || typeof onReply !== "function") return Reflect.apply(call, this, [name, args, onReply])
           const hold = (...reply: Array<unknown>) =>
-            Lacking.doneLater(lastReply, Exit.succeed(() => onReply(...reply)))
+            Lacking.doneLater(
+              lastReply,
+              Exit.succeed(() => onReply(...reply))
+            )
           return Reflect.apply(call, this, [name, args, hold])
         }
         yield* Effect.acquireRelease(
@@ -186,7 +189,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       })
   )
 
-  it.scopedLive("holds plain JSON under the prefix, with the server's own TTL; a flush leaves other keys", () =>
+  it.live("holds plain JSON under the prefix, with the server's own TTL; a flush leaves other keys", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)
       const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}/0`, prefix: "a[b]*:" })
@@ -199,7 +202,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("a wrong password is named in the failure, and shown nowhere", () =>
+  it.live("a wrong password is named in the failure, and shown nowhere", () =>
     Effect.gen(function* () {
       const port = yield* freePort
       const { client } = yield* start(port)
@@ -219,7 +222,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("errors say why the server refused, and another program's list is read as a miss", () =>
+  it.live("errors say why the server refused, and another program's list is read as a miss", () =>
     Effect.gen(function* () {
       const master = yield* Effect.flatMap(freePort, start)
       const { client, port } = master
@@ -249,7 +252,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("a URL names the database in its path or in db, and holds any password in escapes", () =>
+  it.live("a URL names the database in its path or in db, and holds any password in escapes", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)
       const password = "50%off?#/@: ü"
@@ -269,7 +272,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("over TLS, a server with a certificate of one's own authority", () =>
+  it.live("over TLS, a server with a certificate of one's own authority", () =>
     Effect.gen(function* () {
       const [port, plain] = yield* Effect.all([freePort, freePort])
       const file = (name: string) => fileURLToPath(new URL(`../fixtures/tls/${name}`, import.meta.url))
@@ -287,7 +290,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("takes the settings of a client that the program has, and leaves that client alone", () =>
+  it.live("takes the settings of a client that the program has, and leaves that client alone", () =>
     Effect.gen(function* () {
       const { port } = yield* Effect.flatMap(freePort, start)
       const own = new Client({ port, host: "127.0.0.1", db: 3 })
@@ -300,7 +303,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("a server that comes back without the last writes never answers with what they replaced", () =>
+  it.live("a server that comes back without the last writes never answers with what they replaced", () =>
     Effect.gen(function* () {
       const port = yield* freePort
       const dir = yield* folder
@@ -326,7 +329,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("the end of its scope is no outage: nothing is logged, and later commands fail at once", () =>
+  it.live("the end of its scope is no outage: nothing is logged, and later commands fail at once", () =>
     Effect.gen(function* () {
       const { port } = yield* Effect.flatMap(freePort, start)
       const { layer, lines } = recorder()
@@ -338,7 +341,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("a command that was interrupted in an outage is not sent afterwards", () =>
+  it.live("a command that was interrupted in an outage is not sent afterwards", () =>
     Effect.gen(function* () {
       const port = yield* freePort
       const limits = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
@@ -353,7 +356,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("spans are those of other clients: with the name of an error, and never a key or a value", () =>
+  it.live("spans are those of other clients: with the name of an error, and never a key or a value", () =>
     Effect.gen(function* () {
       const { port } = yield* Effect.flatMap(freePort, start)
       const db = yield* Redis.make({ url: `redis://127.0.0.1:${port}` })
@@ -376,7 +379,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
     })
   )
 
-  it.scopedLive("a near cache drops what others write, whoever they are", () =>
+  it.live("a near cache drops what others write, whoever they are", () =>
     Effect.gen(function* () {
       const { client, port } = yield* Effect.flatMap(freePort, start)
       const servers = { url: `redis://127.0.0.1:${port}`, prefix: "p:" }

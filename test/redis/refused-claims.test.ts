@@ -1,13 +1,13 @@
 /** A server that refuses a claim for a moment does not end claims. `REDIS_SERVER` with Redis 6.2 tries its own words. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { faultOf, isDemoted, lacksCommand } from "../../src/redis/connection/Faults.js"
-import { recorder } from "../support/recorder.js"
-import { isInstalled } from "./programs.js"
-import { call as callOn, freePort, masters, start } from "./servers.js"
+import { faultOf, isDemoted, lacksCommand } from "../../src/redis/connection/Faults.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { isInstalled } from "./programs.ts"
+import { call as callOn, freePort, masters, start } from "./servers.ts"
 
 const store = GhostDB.forSchema(Schema.String, { prefix: "own:", ttl: 60 })
 
@@ -32,7 +32,7 @@ const setUp = Effect.gen(function* () {
 })
 
 describe.skipIf(!isInstalled)("after a refused claim", () => {
-  it.scoped("the next load is guarded again, whichever right was missing, and no claim is left for ever", () =>
+  it.effect("the next load is guarded again, whichever right was missing, and no claim is left for ever", () =>
     Effect.gen(function* () {
       const { afterRace, call, lines, load } = yield* setUp
       for (const right of ["evalsha", "type", "rpush", "pexpire"]) {
@@ -47,7 +47,7 @@ describe.skipIf(!isInstalled)("after a refused claim", () => {
     })
   )
 
-  it.scoped("for a full server or a forbidden key, not even that load stores an old value", () =>
+  it.effect("for a full server or a forbidden key, not even that load stores an old value", () =>
     Effect.gen(function* () {
       const { afterRace, call, lines } = yield* setUp
       yield* call("config set maxmemory 1")
@@ -61,7 +61,7 @@ describe.skipIf(!isInstalled)("after a refused claim", () => {
     })
   )
 
-  it.scoped("each master of a Cluster that refuses writes is named", () =>
+  it.effect("each master of a Cluster that refuses writes is named", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([8000, 16_383])
       const db = yield* Redis.make(options)
@@ -74,7 +74,7 @@ describe.skipIf(!isInstalled)("after a refused claim", () => {
     })
   )
 
-  it.scoped("a server that has refused for long is asked twice a minute", () =>
+  it.effect("a server that has refused for long is asked twice a minute", () =>
     Effect.gen(function* () {
       const { afterRace, call, load } = yield* setUp
       yield* call("acl setuser app -evalsha")

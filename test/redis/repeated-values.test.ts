@@ -3,9 +3,9 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { ownPrefix } from "./observed.js"
-import { isInstalled } from "./programs.js"
-import { shared } from "./shared.js"
+import { ownPrefix } from "./observed.ts"
+import { isInstalled } from "./programs.ts"
+import { shared } from "./shared.ts"
 
 for (const kind of ["server", "cluster"] as const) {
   describe.skipIf(!isInstalled)(`a flag that goes off, on and off during a refresh, on a ${kind}`, () => {
@@ -22,7 +22,7 @@ for (const kind of ["server", "cluster"] as const) {
           Effect.ignore(flags.refresh("it", Effect.fail("down")))
         )
       }
-      it.scoped(`is not left on, with ${expiry} expiry`, () =>
+      it.effect(`is not left on, with ${expiry} expiry`, () =>
         Effect.gen(function* () {
           const url = (yield* shared(kind)).map((port) => `redis://127.0.0.1:${port}`)
           const connect = Redis.make({ url, cluster: kind === "cluster", prefix: ownPrefix() })

@@ -1,17 +1,17 @@
 /** An expiry whose reply is lost is sent again. It must not bring back the entries that a later expiry has ended. */
 import * as Net from "node:net"
 import { assert, describe, it } from "@effect/vitest"
-import * as Lacking from "../../src/core/runtime/Lacking.js"
-import { Effect, Fiber, Layer, Logger, Schema, Latch } from "effect"
+import { Effect, Fiber, Latch, Layer, Logger, Schema } from "effect"
 import { Client, GhostDB } from "effect-ghostdb"
 import * as Gateway from "effect-ghostdb/Gateway"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as NodeServer from "effect-ghostdb/NodeServer"
 import * as Redis from "effect-ghostdb/Redis"
 import * as SocketTransport from "effect-ghostdb/SocketTransport"
-import { listening } from "../support/listening.js"
-import { isInstalled } from "./programs.js"
-import * as Servers from "./servers.js"
+import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import { listening } from "../support/listening.ts"
+import { isInstalled } from "./programs.ts"
+import * as Servers from "./servers.ts"
 
 const host = "127.0.0.1"
 
@@ -75,7 +75,7 @@ const expiries = {
 for (const [name, { client, start }] of Object.entries(servers)) {
   describe.skipIf(name.includes("Redis") && !isInstalled)(`on ${name}`, () => {
     for (const [what, expire] of Object.entries(expiries)) {
-      it.scopedLive(`the second attempt to expire ${what} leaves a later expiry in force`, () =>
+      it.live(`the second attempt to expire ${what} leaves a later expiry in force`, () =>
         Effect.gen(function* () {
           const port = yield* start
           const proxy = yield* losingReply(port)
@@ -92,7 +92,7 @@ for (const [name, { client, start }] of Object.entries(servers)) {
       )
     }
 
-    it.scopedLive("the second attempt to make an adapter's generation leaves a later clear in force", () =>
+    it.live("the second attempt to make an adapter's generation leaves a later clear in force", () =>
       Effect.gen(function* () {
         const port = yield* start
         const proxy = yield* losingReply(port)

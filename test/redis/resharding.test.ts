@@ -1,11 +1,11 @@
 /** Slots move to a new shard. The tests mostly wait for their servers, so they run at once. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { call, idOf, kill, masters, meet, type Server } from "./servers.js"
-import { nearProcessOf, processOf } from "./troubles.js"
+import { slotOf } from "../../src/redis/servers/ClusterRoute.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { call, idOf, kill, masters, meet, type Server } from "./servers.ts"
+import { nearProcessOf, processOf } from "./troubles.ts"
 
 const slot = slotOf("ghostdb:price")
 
@@ -22,7 +22,7 @@ const growing = Effect.gen(function* () {
 })
 
 describe.skipIf(!isInstalled)("while the first slot moves to a new shard", { concurrent: true }, () => {
-  it.scopedLive("a near cache hears of the writes there", () =>
+  it.live("a near cache hears of the writes there", () =>
     Effect.gen(function* () {
       const { options } = yield* growing
       const [{ db }, near] = [yield* processOf(options), yield* nearProcessOf(options)]
@@ -32,7 +32,7 @@ describe.skipIf(!isInstalled)("while the first slot moves to a new shard", { con
     })
   )
 
-  it.scopedLive("a flush removes the entries there", () =>
+  it.live("a flush removes the entries there", () =>
     Effect.gen(function* () {
       const { options } = yield* growing
       const { db } = yield* processOf(options)
@@ -41,7 +41,7 @@ describe.skipIf(!isInstalled)("while the first slot moves to a new shard", { con
     })
   )
 
-  it.scopedLive("a flush does not claim success if that shard is away", () =>
+  it.live("a flush does not claim success if that shard is away", () =>
     Effect.gen(function* () {
       const { options, target } = yield* growing
       yield* kill(target)
@@ -51,7 +51,7 @@ describe.skipIf(!isInstalled)("while the first slot moves to a new shard", { con
     })
   )
 
-  it.scopedLive("a user without +cluster|nodes can flush the other shards", () =>
+  it.live("a user without +cluster|nodes can flush the other shards", () =>
     Effect.gen(function* () {
       const { options, source } = yield* growing
       yield* call(source, "set", "ghostdb:other", 1)

@@ -4,10 +4,10 @@ import { Effect, Option, Redacted, Schema, Stream } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { vi } from "vitest"
-import { recorder } from "../support/recorder.js"
-import { documented } from "./documented.js"
-import { isInstalled } from "./programs.js"
-import { freePort, masters, type Server, sentinelOf, start, urlOf } from "./servers.js"
+import { recorder } from "../support/recorder.ts"
+import { documented } from "./documented.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, masters, type Server, sentinelOf, start, urlOf } from "./servers.ts"
 
 const user = (...rights: ReadonlyArray<string>) => ["--user", "app", "on", ">secret", "~*", ...rights]
 const login = { username: "app", password: Redacted.make("secret") }
@@ -32,18 +32,18 @@ const server = (...options: ReadonlyArray<string>) =>
   Effect.flatMap(freePort, (port) => Effect.as(start(port, ...options), `redis://127.0.0.1:${port}`))
 
 describe.skipIf(!isInstalled)("without some commands", () => {
-  it.scopedLive("a server without INFO serves", () =>
+  it.live("a server without INFO serves", () =>
     Effect.flatMap(server("--rename-command", "INFO", "HIDDEN"), (url) => works({ url }))
   )
 
-  it.scopedLive("a user without INFO and PING is served, and told by name which right a command lacks", () =>
+  it.live("a user without INFO and PING is served, and told by name which right a command lacks", () =>
     Effect.gen(function* () {
       const db = yield* works({ ...login, url: yield* server(...user("+set", "+mget", "+client|tracking")) })
       expect((yield* Effect.flip(db.delete("a"))).message).toContain("lacks the ACL permission +unlink")
     })
   )
 
-  it.scopedLive("a Cluster serves a user without the commands that it calls dangerous", () =>
+  it.live("a Cluster serves a user without the commands that it calls dangerous", () =>
     Effect.flatMap(masters([16383], ...user("+@all", "-@dangerous")), ({ options }) => works({ ...options, ...login }))
   )
 })
@@ -82,7 +82,7 @@ const needsNoMore = Effect.fnUntraced(function* (options: Redis.RedisOptions, se
 })
 
 describe.skipIf(!isInstalled)("the rights that the guide lists are enough", () => {
-  it.scopedLive("in another database", () =>
+  it.live("in another database", () =>
     Effect.gen(function* () {
       const rights = documented("the cache", "a database other than 0", "a near cache's channel")
       const one = yield* start(yield* freePort, ...user(...rights))
@@ -90,7 +90,7 @@ describe.skipIf(!isInstalled)("the rights that the guide lists are enough", () =
     })
   )
 
-  it.scopedLive("under Sentinel", () =>
+  it.live("under Sentinel", () =>
     Effect.gen(function* () {
       const master = yield* start(yield* freePort, ...user(...documented("the cache", "a near cache's channel")))
       const sentinel = yield* sentinelOf(master.port, "sentinel down-after-milliseconds main 600000")
@@ -102,7 +102,7 @@ describe.skipIf(!isInstalled)("the rights that the guide lists are enough", () =
     })
   )
 
-  it.scopedLive("on a Cluster, while the slot of the keys is moving", () =>
+  it.live("on a Cluster, while the slot of the keys is moving", () =>
     Effect.gen(function* () {
       const rights = documented("the cache", "a Cluster", "a near cache's channel")
       const { options, servers } = yield* masters([16382, 16383], ...user(...rights))

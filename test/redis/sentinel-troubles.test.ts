@@ -1,10 +1,10 @@
 /** Failovers under Sentinel. The tests mostly wait for their servers, so they run at once. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, kill, replicaOf, sentinelOf, start, untilReply, urlOf } from "./servers.js"
-import { cutReplicas, forwarder, hasKeys, nearProcessOf, processOf } from "./troubles.js"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, kill, replicaOf, sentinelOf, start, untilReply, urlOf } from "./servers.ts"
+import { cutReplicas, forwarder, hasKeys, nearProcessOf, processOf } from "./troubles.ts"
 
 /** A group that fails over only when the test says so. */
 const group = Effect.gen(function* () {
@@ -25,7 +25,7 @@ const group = Effect.gen(function* () {
 describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, () => {
   for (const maySubscribe of [true, false]) {
     const how = maySubscribe ? "which is announced" : "with a warning if the user may not subscribe"
-    it.scopedLive(`is followed through a planned failover, ${how}, though the old master goes on serving`, () =>
+    it.live(`is followed through a planned failover, ${how}, though the old master goes on serving`, () =>
       Effect.gen(function* () {
         const { failOver, master, options, replica, sentinel } = yield* group
         if (!maySubscribe) yield* call(sentinel, "acl", "SETUSER", "default", "-subscribe")
@@ -47,7 +47,7 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
     )
   }
 
-  it.scopedLive("leaves no value of the old master in a near cache, though tracking has left that master first", () =>
+  it.live("leaves no value of the old master in a near cache, though tracking has left that master first", () =>
     Effect.gen(function* () {
       const [old, next] = [yield* start(yield* freePort), yield* start(yield* freePort)]
       yield* call(old, "mset", "ghostdb:tea", 100, "ghostdb:rice", 100)
@@ -71,7 +71,7 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
     ["dies", "SIGKILL"],
     ["hangs", "SIGSTOP"]
   ] as const) {
-    it.scopedLive(`has a lost write repaired when the replica takes over minutes after the master ${what}`, () =>
+    it.live(`has a lost write repaired when the replica takes over minutes after the master ${what}`, () =>
       Effect.gen(function* () {
         const { failOver, master, options, replica } = yield* group
         const [busy, quiet] = [yield* processOf(options), yield* processOf(options)]
@@ -97,7 +97,7 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
     )
   }
 
-  it.scopedLive("is found past a Sentinel that has missed a failover, though the old master goes on serving", () =>
+  it.live("is found past a Sentinel that has missed a failover, though the old master goes on serving", () =>
     Effect.gen(function* () {
       const [old, master] = [yield* start(yield* freePort), yield* start(yield* freePort)]
       const sentinels = [yield* sentinelOf(old.port), yield* sentinelOf(master.port, "sentinel config-epoch main 1")]
@@ -108,7 +108,7 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
     })
   )
 
-  it.scopedLive("is followed when the Sentinels are set up anew, and count their epochs from 0", () =>
+  it.live("is followed when the Sentinels are set up anew, and count their epochs from 0", () =>
     Effect.gen(function* () {
       const [old, master] = [yield* start(yield* freePort), yield* start(yield* freePort)]
       const sentinel = yield* sentinelOf(old.port, "sentinel config-epoch main 7")
@@ -123,7 +123,7 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
   )
 
   for (const what of ["dead", "a replica"]) {
-    it.scopedLive(`is found by the first command though the first Sentinel names a server that is ${what}`, () =>
+    it.live(`is found by the first command though the first Sentinel names a server that is ${what}`, () =>
       Effect.gen(function* () {
         const master = yield* start(yield* freePort)
         const port = yield* freePort
@@ -137,7 +137,7 @@ describe.skipIf(!isInstalled)("a group under Sentinel", { concurrent: true }, ()
     )
   }
 
-  it.scopedLive("is found past a Sentinel that hangs, long before the deadline", () =>
+  it.live("is found past a Sentinel that hangs, long before the deadline", () =>
     Effect.gen(function* () {
       const master = yield* start(yield* freePort)
       const sentinels = [yield* sentinelOf(master.port), yield* sentinelOf(master.port)]

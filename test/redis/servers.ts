@@ -8,10 +8,10 @@ import { join } from "node:path"
 import { Effect, type Scope } from "effect"
 import type { RedisOptions } from "effect-ghostdb/Redis"
 import { Redis } from "ioredis"
-import { freePort } from "../support/ports.js"
-import { poll } from "../support/until.js"
-import { cliProgram, serverProgram } from "./programs.js"
-import { afterLastTo } from "./sockets.js"
+import { freePort } from "../support/ports.ts"
+import { poll } from "../support/until.ts"
+import { cliProgram, serverProgram } from "./programs.ts"
+import { afterLastTo } from "./sockets.ts"
 
 /** Listens on loopback; `port` 0 lets the system choose. */
 export const listen = (server: Net.Server, port: number) =>

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDB, Ring } from "effect-ghostdb"
-import { contract } from "../client/service.contract.js"
-import { onRedis } from "./observed.js"
-import { isInstalled } from "./programs.js"
+import { contract } from "../client/service.contract.ts"
+import { onRedis } from "./observed.ts"
+import { isInstalled } from "./programs.ts"
 
 describe.skipIf(!isInstalled)("real servers", () => {
   for (const [name, layer] of onRedis) {

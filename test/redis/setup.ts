@@ -3,7 +3,7 @@
  * file, because tests may run concurrently or share a client.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from "vitest"
-import * as Sockets from "./sockets.js"
+import * as Sockets from "./sockets.ts"
 
 if (expect.getState().testPath?.includes("/test/redis/")) {
   const running = new Set<{ readonly name: string }>()

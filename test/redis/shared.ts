@@ -5,7 +5,7 @@ import * as Http from "node:http"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { Effect, Exit, Scope } from "effect"
-import { isInstalled } from "./programs.js"
+import { isInstalled } from "./programs.ts"
 
 type Kind = "server" | "cluster"
 
@@ -16,7 +16,7 @@ const socket = () => join(tmpdir(), "redis.sock")
 export const share = (): (() => Promise<void>) => {
   const scope = Effect.runSync(Scope.make())
   const start = async (kind: Kind) => {
-    const { cluster, freePort, start } = await import("./servers.js")
+    const { cluster, freePort, start } = await import("./servers.ts")
     const servers =
       kind === "cluster"
         ? // A busy machine must not look like a dead server.

@@ -4,11 +4,11 @@ import { describe, expect, it, vi } from "@effect/vitest"
 import { Effect, Option, type Scope } from "effect"
 import { Client, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { listening } from "../support/listening.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, idOf, masters, meet, member, sentinelOf, start, untilReply, urlOf } from "./servers.js"
-import { processOf } from "./troubles.js"
+import { listening } from "../support/listening.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, idOf, masters, meet, member, sentinelOf, start, untilReply, urlOf } from "./servers.ts"
+import { processOf } from "./troubles.ts"
 
 /** It counts the connections that have sent something, and those of them that have ended. */
 const silentServer = Effect.gen(function* () {
@@ -46,7 +46,7 @@ const starts = (options: Redis.RedisOptions) =>
   )
 
 describe.skipIf(!isInstalled)("the first command does not wait", () => {
-  it.scopedLive("for a silent replica, master of another shard, or seed", () =>
+  it.live("for a silent replica, master of another shard, or seed", () =>
     Effect.gen(function* () {
       const [{ servers }, replica] = yield* Effect.all([masters([16_382, 16_383]), member(60_000, [])])
       const [master, other] = [servers[0]!, servers[1]!]
@@ -61,7 +61,7 @@ describe.skipIf(!isInstalled)("the first command does not wait", () => {
     })
   )
 
-  it.scopedLive("for a silent Sentinel", () =>
+  it.live("for a silent Sentinel", () =>
     Effect.gen(function* () {
       const sentinel = yield* sentinelOf((yield* start(yield* freePort)).port)
       yield* starts({ url: [yield* silentServer, yield* silentServer, sentinel].map(urlOf), sentinel: "main" })
@@ -83,7 +83,7 @@ describe("a TLS handshake without an answer", { concurrent: true }, () => {
       )
   }
   for (const [kind, connect] of Object.entries(kinds)) {
-    it.scopedLive(`is given up after attemptTimeout, and leaves no socket: ${kind}`, () =>
+    it.live(`is given up after attemptTimeout, and leaves no socket: ${kind}`, () =>
       Effect.gen(function* () {
         const server = yield* silentServer
         const used: Effect.Effect<unknown, unknown, Scope.Scope> = connect(`rediss://127.0.0.1:${server.port}`)
@@ -98,7 +98,7 @@ describe("a TLS handshake without an answer", { concurrent: true }, () => {
     )
   }
 
-  it.scopedLive("ends with the client", () =>
+  it.live("ends with the client", () =>
     Effect.gen(function* () {
       const server = yield* silentServer
       const client = processOf({ url: `rediss://127.0.0.1:${server.port}` })

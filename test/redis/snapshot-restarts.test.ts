@@ -3,17 +3,17 @@
  * that has exited has invalidated a row since the snapshot, so that no repair helps.
  */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, Logger, Option, Schema, type Scope, Latch } from "effect"
+import { Effect, Fiber, Latch, Logger, Option, Schema, type Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.js"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../src/core/backend/Service.js"
-import * as Health from "../../src/outbox/check/Health.js"
-import * as Reconciler from "../../src/outbox/check/marks/Reconciler.js"
-import { poll, until } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import * as Servers from "./servers.js"
+import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../src/core/backend/Service.ts"
+import * as Health from "../../src/outbox/check/Health.ts"
+import * as Reconciler from "../../src/outbox/check/marks/Reconciler.ts"
+import { poll, until } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import * as Servers from "./servers.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
@@ -74,7 +74,7 @@ const hasRestartMarks = ({ client }: Servers.Server) =>
   Effect.promise(async () => (await client.keys("*outbox:restart/*")).length === tables.length)
 
 const test = <E>(name: string, body: Effect.Effect<void, E, Scope.Scope>) =>
-  it.scopedLive(name, () => Effect.provide(body, Logger.layer([])))
+  it.live(name, () => Effect.provide(body, Logger.layer([])))
 
 describe.skipIf(!isInstalled)("a restart from a snapshot", () => {
   test(

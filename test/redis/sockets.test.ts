@@ -3,10 +3,10 @@ import { once } from "node:events"
 import { connect } from "node:net"
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { until } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { freePort, start } from "./servers.js"
-import * as Sockets from "./sockets.js"
+import { until } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, start } from "./servers.ts"
+import * as Sockets from "./sockets.ts"
 
 it.live.skipIf(!isInstalled)("a socket that outlives its server's scope is reported, and then the server ends", () =>
   Effect.gen(function* () {

@@ -1,19 +1,19 @@
 /** An expiry replaces its tags' versions by a script, which must do all that a read and a plain write do. */
 import * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
-import { Effect, Fiber, Schema, Latch } from "effect"
+import { Effect, Fiber, Latch, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Command } from "ioredis"
-import * as TagVersions from "../../src/cache/tags/TagVersions.js"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import { backendOf } from "../../src/core/backend/Service.js"
-import { listening } from "../support/listening.js"
-import { ofTenant, passingOn } from "../support/wrappers.js"
-import { reader } from "./observed.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, kill, masters, restart, save, start, urlOf } from "./servers.js"
+import * as TagVersions from "../../src/cache/tags/TagVersions.ts"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import { backendOf } from "../../src/core/backend/Service.ts"
+import { listening } from "../support/listening.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { ofTenant, passingOn } from "../support/wrappers.ts"
+import { reader } from "./observed.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, kill, masters, restart, save, start, urlOf } from "./servers.ts"
 
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 const [now, minute, day] = [1_800_000_000_000, 60_000, 86_400_000]
@@ -57,7 +57,7 @@ const setUp = Effect.fnUntraced(function* (replace: (command: Words) => Words = 
 })
 
 describe.skipIf(!isInstalled)("an expiry on Redis", () => {
-  it.scoped("sends one script for each tag, but reads first for many tags and behind a wrapper", () =>
+  it.effect("sends one script for each tag, but reads first for many tags and behind a wrapper", () =>
     Effect.gen(function* () {
       const { commandsOf, db } = yield* setUp()
       const many = Array.from({ length: 1000 }, (_, i) => `tag ${i}`)
@@ -69,7 +69,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
 
   const text = (members: object) => JSON.stringify({ at: 1, id: "old", until: now + day, ...members })
 
-  it.scoped.each([
+  it.effect.each([
     ["no version", ["del"], 0, 10 * minute],
     ["a long-lived version", ["set", text({})], 0, day],
     ["one that ends soon", ["set", text({ until: now + 1 })], 0, 10 * minute],
@@ -97,7 +97,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     })
   )
 
-  it.scoped("keeps the order of its tags, also on a server that has forgotten the script", () =>
+  it.effect("keeps the order of its tags, also on a server that has forgotten the script", () =>
     Effect.gen(function* () {
       const { db, server } = yield* setUp()
       const forget = call(server, "script", "flush")
@@ -105,7 +105,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     })
   )
 
-  it.scoped.each(["a", "b"])("reports a changed order if only the script for %s must be sent again", (tag) =>
+  it.effect.each(["a", "b"])("reports a changed order if only the script for %s must be sent again", (tag) =>
     Effect.gen(function* () {
       const { db } = yield* setUp((command) =>
         command[0] === "evalsha" && command[3] === keyOf(tag) ? command.with(1, "0".repeat(40)) : command
@@ -114,7 +114,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     })
   )
 
-  it.scoped("writes all its tags again, in order, if the script is refused for one", () =>
+  it.effect("writes all its tags again, in order, if the script is refused for one", () =>
     Effect.gen(function* () {
       const { commandsOf, db } = yield* setUp((command) =>
         command[0] === "evalsha" && command[3] === keyOf("a") ? ["unknown"] : command
@@ -123,7 +123,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     })
   )
 
-  it.scoped.each([
+  it.effect.each([
     ["a user without scripts", ["acl", "setuser", "app"], "-evalsha", "+evalsha", "mget set"],
     ["a full server", ["config", "set", "maxmemory"], "1", "0", "mget set evalsha"]
   ] as const)("works for %s, and tries the script again after a pause", ([, [name, ...args], bad, good, plain]) =>
@@ -139,7 +139,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     })
   )
 
-  it.scopedLive.each(["kept", "lost"])("is repaired after a restart only if it is lost: %s", (fate) =>
+  it.live.each(["kept", "lost"])("is repaired after a restart only if it is lost: %s", (fate) =>
     Effect.gen(function* () {
       const server = yield* start(yield* freePort)
       const db = yield* Redis.make({ url: urlOf(server), ...patient })
@@ -150,7 +150,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     })
   )
 
-  it.scopedLive("sends its scripts to the shards of a Cluster", () =>
+  it.live("sends its scripts to the shards of a Cluster", () =>
     Effect.gen(function* () {
       const { options, servers } = yield* masters([8000, 16383])
       const db = yield* Redis.make({ ...options, ...patient })
@@ -160,7 +160,7 @@ describe.skipIf(!isInstalled)("an expiry on Redis", () => {
     })
   )
 
-  it.scoped.each([
+  it.effect.each([
     ["closes a running load with its tag to later callers", (db: GhostDBService) => db, 2],
     ["closes one behind a wrapper too", passingOn, 2],
     ["leaves a tenant's load with a tag of the same name open", (db: GhostDBService) => ofTenant(db, "t"), 1]

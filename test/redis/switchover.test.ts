@@ -1,17 +1,17 @@
 /** The address of a single Redis moves to another server, while the old one keeps running. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { counted, watch, write } from "../near/local/todos.js"
-import { type NearOptions, nearCacheOn } from "../near/processes.js"
-import { inProcess } from "../support/clusters.js"
-import { recorder } from "../support/recorder.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, inSync, type Server, start, untilReply, urlOf } from "./servers.js"
-import { forwarder, patient } from "./troubles.js"
+import { counted, watch, write } from "../near/local/todos.ts"
+import { type NearOptions, nearCacheOn } from "../near/processes.ts"
+import { inProcess } from "../support/clusters.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, inSync, type Server, start, untilReply, urlOf } from "./servers.ts"
+import { forwarder, patient } from "./troubles.ts"
 
 const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
 
@@ -69,7 +69,7 @@ const quiet = Effect.provide(recorder().layer)
 // The test's clock stands still unless a test moves it, so each channel is younger than a second.
 describe.skipIf(!isInstalled)("a near cache's channel", () => {
   for (const [name, rights] of Object.entries(users)) {
-    it.scoped(`follows commands whose connection alone is closed, for ${name}`, () =>
+    it.effect(`follows commands whose connection alone is closed, for ${name}`, () =>
       Effect.gen(function* () {
         const { address, blue, green, options } = yield* twoServers(rights)
         const [onBlue, onGreen, reader] = [yield* writerOn(blue), yield* writerOn(green), yield* readerOn(options)]
@@ -84,7 +84,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
       }).pipe(quiet)
     )
 
-    it.scoped(`follows commands that a demoted master has refused, for ${name}`, () =>
+    it.effect(`follows commands that a demoted master has refused, for ${name}`, () =>
       Effect.gen(function* () {
         const { address, blue, green, options } = yield* twoServers(rights)
         const [onGreen, reader] = [yield* writerOn(green), yield* readerOn(options)]
@@ -99,7 +99,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
       }).pipe(quiet)
     )
 
-    it.scoped(`confirms nothing while the commands have no connection, for ${name}`, () =>
+    it.effect(`confirms nothing while the commands have no connection, for ${name}`, () =>
       Effect.gen(function* () {
         const { address, blue, options } = yield* twoServers(rights)
         const reader = yield* readerOn(options)
@@ -119,7 +119,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
     )
   }
 
-  it.scoped("follows the commands if its near cache is not consistent", () =>
+  it.effect("follows the commands if its near cache is not consistent", () =>
     Effect.gen(function* () {
       const { address, blue, green, options } = yield* twoServers()
       const [onBlue, onGreen] = [yield* writerOn(blue), yield* writerOn(green)]
@@ -135,7 +135,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
   for (const consistent of [true, false]) {
     const kind = consistent ? "a consistent near cache" : "any other near cache"
 
-    it.scoped(`is not believed on a server that the commands have not reached, and says so: ${kind}`, () => {
+    it.effect(`is not believed on a server that the commands have not reached, and says so: ${kind}`, () => {
       const { layer, lines } = recorder()
       return Effect.gen(function* () {
         const { address, blue, green, options } = yield* twoServers()
@@ -156,7 +156,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
     })
   }
 
-  it.scoped("tries again if the address has led it back to the server that the commands have left", () =>
+  it.effect("tries again if the address has led it back to the server that the commands have left", () =>
     Effect.gen(function* () {
       const { address, blue, green, options } = yield* twoServers()
       const [onBlue, onGreen, reader] = [yield* writerOn(blue), yield* writerOn(green), yield* readerOn(options)]
@@ -170,7 +170,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
     }).pipe(quiet)
   )
 
-  it.scoped("keeps its connection and its values if the commands return to the same server", () =>
+  it.effect("keeps its connection and its values if the commands return to the same server", () =>
     Effect.gen(function* () {
       const { blue, options } = yield* twoServers()
       const reader = yield* readerOn(options)
@@ -184,7 +184,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
     })
   )
 
-  it.scoped("may listen to a replica by an address of its own, if its near cache is not consistent", () =>
+  it.effect("may listen to a replica by an address of its own, if its near cache is not consistent", () =>
     Effect.gen(function* () {
       const { blue, green } = yield* twoServers()
       yield* Effect.all([call(green, "replicaof", "127.0.0.1", blue.port), inSync(green)])
@@ -194,7 +194,7 @@ describe.skipIf(!isInstalled)("a near cache's channel", () => {
     })
   )
 
-  it.scoped("goes on confirming for one client when another that has shared it is closed", () =>
+  it.effect("goes on confirming for one client when another that has shared it is closed", () =>
     Effect.gen(function* () {
       const { options } = yield* twoServers()
       const shared = { consistent: true, invalidations: yield* Redis.invalidations(options) }
@@ -237,7 +237,7 @@ describe.skipIf(!isInstalled)("a local value on the new server", () => {
   })
 
   for (const [name, [lost, command]] of Object.entries(losses)) {
-    it.scoped(`ends when a writer repairs ${name}`, () =>
+    it.effect(`ends when a writer repairs ${name}`, () =>
       Effect.gen(function* () {
         const { before, reader } = yield* afterLoss(lost, command)
         expect(yield* Effect.all([reader.readLocal, reader.readLocal])).toEqual([before + 1, before + 1])
@@ -245,14 +245,14 @@ describe.skipIf(!isInstalled)("a local value on the new server", () => {
     )
   }
 
-  it.scoped("stays when a writer repairs only entries", () =>
+  it.effect("stays when a writer repairs only entries", () =>
     Effect.gen(function* () {
       const { before, reader } = yield* afterLoss(Effect.all([prices.put("tea", 1), prices.delete("coffee")]))
       expect(yield* reader.readLocal).toBe(before)
     }).pipe(quiet)
   )
 
-  it.scoped("stays when a writer without INFO reconnects, and finds its versions", () =>
+  it.effect("stays when a writer without INFO reconnects, and finds its versions", () =>
     Effect.gen(function* () {
       const server = yield* serverFor(["-info"])
       const [writer, reader] = [yield* writerOn(server), yield* readerOn({ url: urlOf(server), ...patient })]

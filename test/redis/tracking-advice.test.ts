@@ -3,15 +3,15 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect, Stream } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { backendOf } from "../../src/core/backend/Service.js"
-import { register } from "../../src/redis/tracking/InvalidationChannel.js"
-import { poll } from "../support/until.js"
-import { isInstalled } from "./programs.js"
-import { masters } from "./servers.js"
-import { patient } from "./troubles.js"
+import { backendOf } from "../../src/core/backend/Service.ts"
+import { register } from "../../src/redis/tracking/InvalidationChannel.ts"
+import { poll } from "../support/until.ts"
+import { isInstalled } from "./programs.ts"
+import { masters } from "./servers.ts"
+import { patient } from "./troubles.ts"
 
 describe.skipIf(!isInstalled)("a channel that lacks one of the client's masters", () => {
-  it.scopedLive.each([false, true])("advises to leave out the option invalidations only if that is set: %s", (isSet) =>
+  it.live.each([false, true])("advises to leave out the option invalidations only if that is set: %s", (isSet) =>
     Effect.gen(function* () {
       const options = { ...(yield* masters([16_383])).options, ...patient }
       const db = yield* Redis.make(options)

@@ -1,14 +1,14 @@
 /** Every way to invalidate of `test/cache/tables`, on a Redis that has two troubles at once. */
 import { afterAll, beforeAll, describe } from "@effect/vitest"
-import { Effect, Exit, Layer, Scope, References } from "effect"
+import { Effect, Exit, Layer, References, Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { invalidators, ofPersistedCache, ofStores, type Way } from "../cache/tables/invalidators.js"
-import { table } from "../cache/tables/table.js"
-import { inProcess } from "../support/clusters.js"
-import { pass } from "../support/logged.js"
-import { isInstalled } from "./programs.js"
-import { call, freePort, type Server, start } from "./servers.js"
+import { invalidators, ofPersistedCache, ofStores, type Way } from "../cache/tables/invalidators.ts"
+import { table } from "../cache/tables/table.ts"
+import { inProcess } from "../support/clusters.ts"
+import { pass } from "../support/logged.ts"
+import { isInstalled } from "./programs.ts"
+import { call, freePort, type Server, start } from "./servers.ts"
 
 /** The command that begins each trouble, and the command that ends it. */
 const troubles = {

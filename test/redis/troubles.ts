@@ -1,13 +1,13 @@
 /** What the tests of troubles in a Cluster and under Sentinel share. */
 import * as Net from "node:net"
-import { Duration, Effect, Layer, Option, Clock } from "effect"
+import { Clock, Duration, Effect, Layer, Option } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import * as Clocks from "../support/Clocks.js"
-import { listening } from "../support/listening.js"
-import { recorder } from "../support/recorder.js"
-import { poll } from "../support/until.js"
-import { call, type Server } from "./servers.js"
+import * as Clocks from "../support/Clocks.ts"
+import { listening } from "../support/listening.ts"
+import { recorder } from "../support/recorder.ts"
+import { poll } from "../support/until.ts"
+import { call, type Server } from "./servers.ts"
 
 /** With these, a command that waits for its timeout fails the test. */
 export const patient = { attemptTimeout: "1 hour", deadline: "1 day" } as const
@@ -57,7 +57,9 @@ const skippable = () => {
 export const processOf = Effect.fnUntraced(function* (options: Redis.RedisOptions, copy: typeof Redis = Redis) {
   const { layer, lines } = recorder()
   const { clock, skip } = skippable()
-  const db = yield* copy.make({ ...patient, ...options }).pipe(Effect.provide(layer), Effect.provideService(Clock.Clock, clock))
+  const db = yield* copy
+    .make({ ...patient, ...options })
+    .pipe(Effect.provide(layer), Effect.provideService(Clock.Clock, clock))
   const logged = (words: string) => lines.filter(({ text }) => text.includes(words))
   return { db, logged, skip }
 })

@@ -10,10 +10,10 @@ import { Effect, Exit, Fiber, Option, Redacted, Scope } from "effect"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client, Cluster } from "ioredis"
 import { vi } from "vitest"
-import { recorder } from "../support/recorder.js"
-import { pem } from "../support/tls.js"
-import { isInstalled } from "./programs.js"
-import { freePort, kill, listen, masters, type Server, sentinelOf, start, untilReply } from "./servers.js"
+import { recorder } from "../support/recorder.ts"
+import { pem } from "../support/tls.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, kill, listen, masters, type Server, sentinelOf, start, untilReply } from "./servers.ts"
 
 const host = "127.0.0.1"
 const patient = { attemptTimeout: "30 seconds", deadline: "30 seconds" } as const
@@ -38,7 +38,7 @@ const withoutAsking = ["--user", "app", "on", ">secret", "~*", "+@all", "-asking
 const redirected = (source: Server) => untilReply(source, ["info", "errorstats"], /errorstat_ASK/)
 
 describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
-  it.scopedLive("a command fails if the target dies before it replies, and the other keys are served", () =>
+  it.live("a command fails if the target dies before it replies, and the other keys are served", () =>
     Effect.gen(function* () {
       const { options, source, target } = yield* moving()
       const db = yield* Redis.make({ ...options, ...brief })
@@ -53,7 +53,7 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
     })
   )
 
-  it.scopedLive("a command fails if the layer closes before the target replies", () =>
+  it.live("a command fails if the layer closes before the target replies", () =>
     Effect.gen(function* () {
       const { options, source, target } = yield* moving()
       const scope = yield* Scope.make()
@@ -68,7 +68,7 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
     })
   )
 
-  it.scopedLive("a redirection that arrives after the layer has closed opens no connection", () =>
+  it.live("a redirection that arrives after the layer has closed opens no connection", () =>
     Effect.gen(function* () {
       const { options, source } = yield* moving()
       // The client looks up the address of each redirection.
@@ -95,7 +95,7 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
     })
   )
 
-  it.scopedLive("a user without +asking is told of that right, and is served once it is granted", () =>
+  it.live("a user without +asking is told of that right, and is served once it is granted", () =>
     Effect.gen(function* () {
       const { options, target } = yield* moving(...withoutAsking)
       const db = yield* Redis.make({ ...options, ...brief, username: "app", password: Redacted.make("secret") })
@@ -108,7 +108,7 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
     })
   )
 
-  it.scopedLive("a refused ASKING fails the command of a client that pipelines, and that client stays as it is", () =>
+  it.live("a refused ASKING fails the command of a client that pipelines, and that client stays as it is", () =>
     Effect.gen(function* () {
       const { options } = yield* moving(...withoutAsking)
       const redisOptions = { username: "app", password: "secret", enableAutoPipelining: true }
@@ -124,7 +124,7 @@ describe.skipIf(!isInstalled)("while a Cluster moves a slot", () => {
 })
 
 describe.skipIf(!isInstalled)("with the program's own client", () => {
-  it.scopedLive("a database that is not a number is database 0, as it is for the client", () =>
+  it.live("a database that is not a number is database 0, as it is for the client", () =>
     Effect.gen(function* () {
       const one = yield* server
       const client = new Client({ host, port: one.port, db: Number.NaN, lazyConnect: true })
@@ -136,7 +136,7 @@ describe.skipIf(!isInstalled)("with the program's own client", () => {
     })
   )
 
-  it.scopedLive("commands are served although a Sentinel refuses to renew the subscription to failovers", () =>
+  it.live("commands are served although a Sentinel refuses to renew the subscription to failovers", () =>
     Effect.gen(function* () {
       const sentinel = yield* sentinelOf((yield* server).port)
       const client = new Client({
@@ -157,7 +157,7 @@ describe.skipIf(!isInstalled)("with the program's own client", () => {
     })
   )
 
-  it.scopedLive("a command is served if that client comes from another copy of ioredis", () =>
+  it.live("a command is served if that client comes from another copy of ioredis", () =>
     Effect.gen(function* () {
       const other: typeof import("ioredis") = createRequire(import.meta.url)("ioredis6")
       const clients = [
@@ -207,7 +207,7 @@ const damaging = Effect.gen(function* () {
 describe("a TLS connection that is damaged and then reset", () => {
   const kinds = { "one server": {}, "a Cluster": { cluster: true }, Sentinels: { sentinel: "main", sentinelTls: true } }
   for (const [kind, ofKind] of Object.entries(kinds)) {
-    it.scopedLive(`to ${kind} makes commands fail, and is replaced`, () =>
+    it.live(`to ${kind} makes commands fail, and is replaced`, () =>
       Effect.gen(function* () {
         const { resets, url } = yield* damaging
         const options = { ...ofKind, ...brief, url, tls: { ca: pem("ca.crt") } }

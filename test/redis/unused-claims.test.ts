@@ -1,15 +1,16 @@
 /** A load that stores nothing leaves no claim on Redis, and takes none from another load. */
-import { Persistence } from "effect/persistence"
-import { Deferred, Effect, Fiber, Option, Schema } from "effect"
+
 import { describe, expect, it } from "@effect/vitest"
+import { Deferred, Effect, Fiber, Option, Schema } from "effect"
+import { Persistence } from "effect/persistence"
 import { Gateway, GhostDB, type GhostDBService, Client as NodeClient, SocketTransport } from "effect-ghostdb"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
 import * as Redis from "effect-ghostdb/Redis"
 import { vi } from "vitest"
-import { backendOf } from "../../src/core/backend/Service.js"
-import { recorder } from "../support/recorder.js"
-import { isInstalled } from "./programs.js"
-import { freePort, start } from "./servers.js"
+import { backendOf } from "../../src/core/backend/Service.ts"
+import { recorder } from "../support/recorder.ts"
+import { isInstalled } from "./programs.ts"
+import { freePort, start } from "./servers.ts"
 
 const patient = { attemptTimeout: "30 seconds", deadline: "30 seconds", maxRequestBytes: 10_000 } as const
 
@@ -59,7 +60,7 @@ const ways: Record<string, Effect.Effect<unknown, unknown, GhostDB>> = {
 }
 
 describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
-  it.scopedLive("goes, whatever the reason, also through a wrapper or a gateway", () =>
+  it.live("goes, whatever the reason, also through a wrapper or a gateway", () =>
     Effect.gen(function* () {
       const { call, db, expectClaims } = yield* setUp
       const { address } = yield* Effect.provideService(Gateway.make(), GhostDB, db)
@@ -89,7 +90,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     }).pipe(Effect.provide(recorder().layer))
   )
 
-  it.scopedLive("goes from a key that a wrapper reads as a fallback, and does not write", () =>
+  it.live("goes from a key that a wrapper reads as a fallback, and does not write", () =>
     Effect.gen(function* () {
       const { db, expectClaims } = yield* setUp
       const get = (key: string) =>
@@ -104,7 +105,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     })
   )
 
-  it.scopedLive("goes if its caller has left before the reply, or the client closes at once", () =>
+  it.live("goes if its caller has left before the reply, or the client closes at once", () =>
     Effect.gen(function* () {
       const { call, db, expectClaims, options } = yield* setUp
       const { address } = yield* Effect.provideService(Gateway.make(), GhostDB, db)
@@ -127,7 +128,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     })
   )
 
-  it.scopedLive("goes when a fiber ends that has missed a key of Persistence and set nothing", () =>
+  it.live("goes when a fiber ends that has missed a key of Persistence and set nothing", () =>
     Effect.gen(function* () {
       const { db, expectClaims } = yield* setUp
       const misses = Effect.gen(function* () {
@@ -140,7 +141,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     })
   )
 
-  it.scopedLive("stays for another load of the key, and a later one is not released in its place", () =>
+  it.live("stays for another load of the key, and a later one is not released in its place", () =>
     Effect.gen(function* () {
       const { db, expectClaims, options } = yield* setUp
       const other = yield* Redis.make(options)
@@ -162,7 +163,7 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     })
   )
 
-  it.scopedLive("does not grow without end for a user who may not release it, who is told once", () =>
+  it.live("does not grow without end for a user who may not release it, who is told once", () =>
     Effect.gen(function* () {
       const { call, db } = yield* setUp
       const { layer, lines } = recorder()
@@ -175,11 +176,11 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     })
   )
 
-  it.scopedLive("is shared with the last release, which reads an entry that has been claimed", () =>
+  it.live("is shared with the last release, which reads an entry that has been claimed", () =>
     Effect.gen(function* () {
       const { db, options } = yield* setUp
       const release = yield* Effect.promise(() =>
-        import("../released/releases.js").then(({ load, previous }) => load(previous))
+        import("../released/releases.ts").then(({ load, previous }) => load(previous))
       )
       const old = yield* release.Redis.make(options)
       const theirs = release.GhostDB.forSchema(Schema.String, { prefix: "s:", ttl: 60 })

@@ -2,12 +2,12 @@
 import * as Net from "node:net"
 import { beforeAll, describe, expect, it, vi } from "@effect/vitest"
 import { Effect, Option, Redacted } from "effect"
-import { slotOf } from "../../src/redis/servers/ClusterRoute.js"
-import { listening } from "../support/listening.js"
-import { isLinux } from "../support/tools.js"
-import { poll } from "../support/until.js"
-import { type Copy, loadBoth } from "./copies.js"
-import { isInstalled } from "./programs.js"
+import { slotOf } from "../../src/redis/servers/ClusterRoute.ts"
+import { listening } from "../support/listening.ts"
+import { isLinux } from "../support/tools.ts"
+import { poll } from "../support/until.ts"
+import { type Copy, loadBoth } from "./copies.ts"
+import { isInstalled } from "./programs.ts"
 import {
   call,
   freePort,
@@ -22,8 +22,8 @@ import {
   start,
   untilReply,
   urlOf
-} from "./servers.js"
-import { nearProcessOf, processOf } from "./troubles.js"
+} from "./servers.ts"
+import { nearProcessOf, processOf } from "./troubles.ts"
 
 const lastSlots = [5460, 10_921, 16_383]
 
@@ -105,7 +105,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     ["by its epoch", []],
     ["by the majority, for a user without CLUSTER NODES", ["-cluster|nodes"]]
   ] as const) {
-    it.scopedLive(`is followed past a master that is cut off and goes on serving, ${what}`, () =>
+    it.live(`is followed past a master that is cut off and goes on serving, ${what}`, () =>
       Effect.gen(function* () {
         const { cutOff, servers } = yield* relayedCluster
         const [old, other, , heir] = servers as [Server, Server, Server, Server]
@@ -129,7 +129,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     )
   }
 
-  it.scopedLive("is asked at all its nodes, though the options name one", () =>
+  it.live("is asked at all its nodes, though the options name one", () =>
     Effect.gen(function* () {
       const { servers } = yield* masters([4000, 8000, 12_000, 16_383])
       const processes = yield* processesOf(servers.slice(0, 1))
@@ -140,7 +140,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive.skipIf(!isLinux)("keeps its near caches when a master has a new address, and names its old one", () =>
+  it.live.skipIf(!isLinux)("keeps its near caches when a master has a new address, and names its old one", () =>
     Effect.gen(function* () {
       // The test's own client reaches each node at the first address.
       const at = (host: string) => ["--bind", "127.0.0.1", host, "--bind-source-addr", host, "--protected-mode", "no"]
@@ -180,7 +180,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("is not left for the Cluster that one of its nodes was moved to, not even while it is down", () =>
+  it.live("is not left for the Cluster that one of its nodes was moved to, not even while it is down", () =>
     Effect.gen(function* () {
       const [own, foreign, moved] = yield* Effect.all([masters(lastSlots), masters([16_383]), member(60_000, [])], {
         concurrency: 3
@@ -211,7 +211,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
     })
   )
 
-  it.scopedLive("sends no command to a node of another Cluster that has got a master's address", () =>
+  it.live("sends no command to a node of another Cluster that has got a master's address", () =>
     Effect.gen(function* () {
       const { servers } = yield* masters(lastSlots)
       const processes = yield* processesOf(servers, { attemptTimeout: "500 millis" })
@@ -236,7 +236,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
   )
 })
 
-it.scopedLive.skipIf(!isInstalled)("a node that has hung is asked again after a minute", () =>
+it.live.skipIf(!isInstalled)("a node that has hung is asked again after a minute", () =>
   Effect.gen(function* () {
     const [{ options, servers }, replica] = yield* Effect.all([masters([8191, 16_383]), member(60_000, [])], {
       concurrency: 2

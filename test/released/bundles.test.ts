@@ -5,9 +5,9 @@ import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { pathToFileURL } from "node:url"
 import { describe, expect, it } from "vitest"
-import { bundleOf, previous, releases } from "../support/releasedCode.js"
-import { hasGit } from "../support/tools.js"
-import { runsCodeOf } from "./releases.js"
+import { bundleOf, previous, releases } from "../support/releasedCode.ts"
+import { hasGit } from "../support/tools.ts"
+import { runsCodeOf } from "./releases.ts"
 
 const [oldest] = releases
 

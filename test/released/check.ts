@@ -2,10 +2,10 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { importingV4 } from "../../src/build/imports.js"
-import { compile, root } from "../support/compiler.js"
-import { entries } from "../support/entries.js"
-import { type Edition, editions, effect4In } from "./editions.js"
-import { withTranslated } from "./translated.js"
+import { compile, root } from "../support/compiler.ts"
+import { entries } from "../support/entries.ts"
+import { type Edition, editions, effect4In } from "./editions.ts"
+import { withTranslated } from "./translated.ts"
 
 /** What an edition of the release offered, as statements that the compiler checks. */
 export const recordOf = (edition: Edition): string =>

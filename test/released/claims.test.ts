@@ -4,13 +4,13 @@
  */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Layer, Record } from "effect"
-import { count, isolated, noPolls, notes, pollingOnce, run, serverLayer, value } from "../outbox/support.js"
-import { isInstalled } from "../redis/programs.js"
-import * as Servers from "../redis/servers.js"
-import * as Postgres from "../support/postgres.js"
-import { poll } from "../support/until.js"
-import { cacheIdPrefix, claims, type Node, of, processesOf, reset, schemas, startNode } from "./declaredTables.js"
-import { codeSince, isSince, previous, type Release, sources } from "./releases.js"
+import { count, isolated, noPolls, notes, pollingOnce, run, serverLayer, value } from "../outbox/support.ts"
+import { isInstalled } from "../redis/programs.ts"
+import * as Servers from "../redis/servers.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll } from "../support/until.ts"
+import { cacheIdPrefix, claims, type Node, of, processesOf, reset, schemas, startNode } from "./declaredTables.ts"
+import { codeSince, isSince, previous, type Release, sources } from "./releases.ts"
 
 const releases = await codeSince("0.10.0-e14565d")
 
@@ -44,10 +44,7 @@ const storedClaims = Effect.all({
 })
 
 /** The ids, marks and times differ in each run, so words take their places. */
-const withWords = <Stored extends Effect.Success<typeof storedClaims>>(
-  stored: Stored,
-  began: number
-): Stored => {
+const withWords = <Stored extends Effect.Success<typeof storedClaims>>(stored: Stored, began: number): Stored => {
   const holders: ReadonlyArray<{ cache: string; mark: string; memory?: string }> = stored.claims[queue].holders
   const text = holders.reduce(
     (text, { cache, mark, memory }, at) => text.replaceAll(memory ?? cache, `id ${at}`).replaceAll(mark, `mark ${at}`),

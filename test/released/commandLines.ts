@@ -1,9 +1,9 @@
 /** Command lines that releases accepted: every command, option and word. They are parsed, and not run. */
 import { Effect, Result } from "effect"
-import { commands } from "../../src/cli/commands/definitions.js"
-import { read } from "../../src/cli/line/arguments.js"
-import { valuesOf } from "../../src/cli/line/parameters.js"
-import type { Missing } from "./check.js"
+import { commands } from "../../src/cli/commands/definitions.ts"
+import { read } from "../../src/cli/line/arguments.ts"
+import { valuesOf } from "../../src/cli/line/parameters.ts"
+import type { Missing } from "./check.ts"
 
 const connecting = `--nodes 10.0.0.1,10.0.0.2:7992 --port 7991 --replicas 10 --timeout 300ms --tls --ca ca.pem --cert a.crt
   --key a.key --insecure --header X-Tenant:a --header X-Other:b`

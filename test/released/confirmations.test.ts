@@ -1,11 +1,11 @@
 /** Consistent near caches on the nodes of another release. */
 import { expect, it } from "@effect/vitest"
 import { Context, Effect, Layer, Option } from "effect"
-import { codeSince, load, previous, sources } from "./releases.js"
+import { codeSince, load, previous, sources } from "./releases.ts"
 
 const clients = (await codeSince("0.7.0-78c141e")).map(({ name }) => ["client", name] as const)
 
-it.scoped.each([...clients, ["nodes", previous] as const])(
+it.effect.each([...clients, ["nodes", previous] as const])(
   "a consistent near cache answers from memory and sees each write, with the %s of %s",
   ([earlier, name]) =>
     Effect.gen(function* () {

@@ -3,11 +3,11 @@
  * processes.
  */
 import { describe, expect, it } from "@effect/vitest"
-import * as Requests from "../support/Requests.js"
 import { Effect, Option, Request, Schema } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import { all, settle } from "../support/cache.js"
-import { codeSince, isSince, load, type Release, releases, runsCodeOf, sources } from "./releases.js"
+import { all, settle } from "../support/cache.ts"
+import * as Requests from "../support/Requests.ts"
+import { codeSince, isSince, load, type Release, releases, runsCodeOf, sources } from "./releases.ts"
 
 const storeOf = ({ GhostDB }: Release) =>
   GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 60, expiry: "exact", tags: ["n"], clearable: true })
@@ -132,7 +132,9 @@ describe.each(withFunctions)("functions and resolvers beside $name", ({ client, 
         const source = Requests.fromFunction(({ id }: NameOf) => `user ${id}`)
         const resolver = mine.Resolver.cached(source, { store, key: ({ id }) => id })
         yield* store.put(1, "Ann")
-        const names = Effect.forEach([1, 2], (id) => Effect.request(new NameOf({ id }), resolver), { concurrency: "unbounded" })
+        const names = Effect.forEach([1, 2], (id) => Effect.request(new NameOf({ id }), resolver), {
+          concurrency: "unbounded"
+        })
         expect(yield* names).toEqual(["Ann", "user 2"])
         expect(yield* store.get(2)).toEqual(Option.some("user 2"))
       }).pipe(Effect.provide(client.GhostDBTest))

@@ -4,10 +4,10 @@
  */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Record } from "effect"
-import { isolated, run, serverLayer } from "../outbox/support.js"
-import * as Postgres from "../support/postgres.js"
-import * as DeclaredTables from "./declaredTables.js"
-import { codeSince, previous, sources } from "./releases.js"
+import { isolated, run, serverLayer } from "../outbox/support.ts"
+import * as Postgres from "../support/postgres.ts"
+import * as DeclaredTables from "./declaredTables.ts"
+import { codeSince, previous, sources } from "./releases.ts"
 
 const { migration, readerNames, schemas, startNode } = DeclaredTables
 

@@ -3,10 +3,10 @@ import { deepStrictEqual } from "node:assert/strict"
 import { Context, Effect, Layer, Option, Record, Schema } from "effect"
 import type { GhostDB } from "effect-ghostdb"
 import type { LayerOptions, Rows, Rule } from "effect-ghostdb/Outbox"
-import { noPolls, notes, run, session, value } from "../outbox/support.js"
-import { host } from "../support/host.js"
-import { patient } from "./namedStores.js"
-import { type Release, sources } from "./releases.js"
+import { noPolls, notes, run, session, value } from "../outbox/support.ts"
+import { host } from "../support/host.ts"
+import { patient } from "./namedStores.ts"
+import { type Release, sources } from "./releases.ts"
 
 /** The tables, as a program of this release declares them. */
 export const of = ({ Outbox }: Release) => ({

@@ -1,7 +1,7 @@
 /** The differential test notices how releases 0.6.0 and 0.7.0 harm the database. The short run has the same seeds. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Laboratory from "../lab/differential/Laboratory.js"
+import * as Laboratory from "../lab/differential/Laboratory.ts"
 
 /** In these programs an event sets off the harm, so that it does not depend on a race. */
 const harms = [

@@ -4,11 +4,11 @@ import { inspect } from "node:util"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Logger, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import * as Internals from "../../src/cache/store/Internals.js"
-import * as Random from "../lab/simulation/Random.js"
-import { seeds } from "../support/seeds.js"
-import { generate } from "./driverSchemas.js"
-import { codeSince, type Release, sources } from "./releases.js"
+import * as Internals from "../../src/cache/store/Internals.ts"
+import * as Random from "../lab/simulation/Random.ts"
+import { seeds } from "../support/seeds.ts"
+import { generate } from "./driverSchemas.ts"
+import { codeSince, type Release, sources } from "./releases.ts"
 
 const hour = { ttl: "1 hour" } as const
 

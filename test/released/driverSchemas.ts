@@ -1,7 +1,7 @@
 /** Generates schemas with dates, bigints, bytes and `undefined` on their encoded side, among texts that resemble them. */
 import { Schema } from "effect"
-import type { Random } from "../lab/simulation/Random.js"
-import type { AnySchema } from "../support/schemas.js"
+import type { Random } from "../lab/simulation/Random.ts"
+import type { AnySchema } from "../support/schemas.ts"
 
 export interface Generated {
   readonly schema: AnySchema

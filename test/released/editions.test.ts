@@ -9,12 +9,12 @@ import process from "node:process"
 import { promisify } from "node:util"
 import { build } from "esbuild"
 import { describe, expect, it } from "vitest"
-import { root } from "../support/compiler.js"
-import { bundleOf } from "../support/releasedCode.js"
-import { misread } from "./exchange.js"
-import { codeSince, type Release, sources } from "./releases.js"
-import { samples } from "./schemas-v3.js"
-import { withTranslated } from "./translated.js"
+import { root } from "../support/compiler.ts"
+import { bundleOf } from "../support/releasedCode.ts"
+import { misread } from "./exchange.ts"
+import { codeSince, type Release, sources } from "./releases.ts"
+import { samples } from "./schemas-v3.ts"
+import { withTranslated } from "./translated.ts"
 
 const shared = ["exchange", "namedStores", "schemas"].map((name) => `test/released/${name}.ts`)
 

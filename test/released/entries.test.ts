@@ -3,11 +3,11 @@
  * sources' entries on its own nodes and on Redis.
  */
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Context, Effect, Exit, Layer, Option, Record, Schedule } from "effect"
-import { isInstalled } from "../redis/programs.js"
-import { inProcess } from "../support/clusters.js"
-import { type Kind, type Kinds, kindsOf } from "./entries.js"
+import { isInstalled } from "../redis/programs.ts"
+import { inProcess } from "../support/clusters.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { type Kind, type Kinds, kindsOf } from "./entries.ts"
 import {
   type Entry,
   isSince,
@@ -22,7 +22,7 @@ import {
   releases,
   runsCodeOf,
   sources
-} from "./releases.js"
+} from "./releases.ts"
 
 /** The entries of each kind. */
 type Entries = Readonly<Record<string, ReadonlyArray<Entry>>>
@@ -110,7 +110,7 @@ for (const { name, release: before } of await recordsSince(releases[0])) {
     const isBothWays = name === previous || at === "nodes of the sources"
     const adapted = make === redis ? countedNow : portable(name)
     describe.skipIf(make === redis && !isInstalled)(`${name}, on ${at}`, () => {
-      it.scoped("the sources read what was recorded", () =>
+      it.effect("the sources read what was recorded", () =>
         Effect.gen(function* () {
           assert.sameMembers(Object.keys(entries), Object.keys(kinds))
           // The nodes were there when the entries were stored.
@@ -130,7 +130,7 @@ for (const { name, release: before } of await recordsSince(releases[0])) {
         ["the sources read what it stored", before, sources]
       ] as const) {
         if (reader === before && !isBothWays) continue
-        it.scoped(who, () =>
+        it.effect(who, () =>
           Effect.gen(function* () {
             yield* TestClock.setTime(record.at)
             const place = yield* make
@@ -151,7 +151,7 @@ for (const { name, release: before } of await recordsSince(releases[0])) {
         ["its near cache hears what one of the sources writes", sources, before],
         ["a near cache of the sources hears what its one writes", before, sources]
       ] as const) {
-        it.scoped(who, () =>
+        it.effect(who, () =>
           Effect.gen(function* () {
             const place = yield* make
             yield* Effect.flatMap(place.join(writer), (db) => db.put("near", 1))
@@ -221,7 +221,7 @@ const changes = {
 } as const
 
 for (const [release, changed] of Record.toEntries(changes)) {
-  it.scoped(`a changed format of ${release} is noticed: a member or a key with another name`, () =>
+  it.effect(`a changed format of ${release} is noticed: a member or a key with another name`, () =>
     Effect.gen(function* () {
       const { at, nodes } = recordOf(release)
       const kinds = kindsOf(release)

@@ -2,14 +2,15 @@
  * Every kind of entry that the package stores. Each is written and read by the functions that users call: by those of the current
  * sources, or by those of a release.
  */
-import * as TestClock from "../support/TestClock.js"
-import * as Requests from "../support/Requests.js"
+
+import { Clock, Deferred, Effect, Fiber, Option, Redacted, Request, Schema, type Scope, Struct } from "effect"
 import { RateLimiter } from "effect/persistence"
-import { type Scope, Clock, Deferred, Effect, Fiber, Option, Redacted, Request, Schema, Struct } from "effect"
 import type { GhostDB, JsonEncoded } from "effect-ghostdb"
-import { settle } from "../support/cache.js"
-import { ofNamedStores, patient } from "./namedStores.js"
-import { isSince, type Release } from "./releases.js"
+import { settle } from "../support/cache.ts"
+import * as Requests from "../support/Requests.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { ofNamedStores, patient } from "./namedStores.ts"
+import { isSince, type Release } from "./releases.ts"
 
 /** One kind of entry. The keys and tags of two kinds differ, since the tests store all kinds side by side. */
 export interface Kind {
@@ -201,7 +202,11 @@ const madeStale = (prefix: string, end: (store: ReturnType<typeof staleStore>) =
 const ownTags = ({ GhostDB }: Release) => GhostDB.forSchema(User, { prefix: "own:", expiry: "exact", tags: ["own"] })
 
 /** Each key has its place in the list as its value, so that two keys with one text are noticed. */
-const keysOf = <K, I>(name: string, key: Schema.ConstraintCodec<K, I> & NoInfer<Schema.Codec<K, I>> & JsonEncoded<I>, keys: ReadonlyArray<K>): Kinds => {
+const keysOf = <K, I>(
+  name: string,
+  key: Schema.ConstraintCodec<K, I> & NoInfer<Schema.Codec<K, I>> & JsonEncoded<I>,
+  keys: ReadonlyArray<K>
+): Kinds => {
   const store = ({ GhostDB }: Release) => GhostDB.forSchema(Schema.Number, { prefix: `${name}:`, key })
   return {
     [`keys that are ${name}`]: {
@@ -379,7 +384,9 @@ const since7e3bb5f: Kinds = {
       ]
     ]
   ),
-  ...callsWith("a date and an instance", Schema.Tuple([Schema.DateFromString, Point]), [[ann.since, new Point({ x: 1, y: 2 })]]),
+  ...callsWith("a date and an instance", Schema.Tuple([Schema.DateFromString, Point]), [
+    [ann.since, new Point({ x: 1, y: 2 })]
+  ]),
   ...callsWith("a union", Schema.Tuple([Schema.Union([ById, ByName])]), [
     [new ById({ id: 1 })],
     [new ByName({ name: "1" })]

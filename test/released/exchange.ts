@@ -2,9 +2,9 @@
 import { isDeepStrictEqual } from "node:util"
 import { Effect, Exit, Layer, Option, Schema } from "effect"
 import type { Json } from "effect-ghostdb"
-import type { Kind } from "./entries.js"
-import { ofNamedStores, patient } from "./namedStores.js"
-import type { Release } from "./releases.js"
+import type { Kind } from "./entries.ts"
+import { ofNamedStores, patient } from "./namedStores.ts"
+import type { Release } from "./releases.ts"
 
 /** Schemas by name, each with one of its values. */
 type Samples = Readonly<Record<string, readonly [schema: unknown, value: unknown]>>

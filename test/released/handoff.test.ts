@@ -1,15 +1,15 @@
 /** The filter of written keys between releases. 0.1.0 knows of none: beside it, the owner must lose too much rather than too little. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Option, Schedule } from "effect"
-import * as FakeTransport from "../support/FakeTransport.js"
-import { overflow } from "../support/overflow.js"
-import { codeSince, load, previous, sources } from "./releases.js"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import { overflow } from "../support/overflow.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { codeSince, load, previous, sources } from "./releases.ts"
 
 const clients = (await codeSince("0.1.0-7e3bb5f")).map(({ name }) => [name, "client"] as const)
 
 for (const [name, earlier] of [...clients, [previous, "owner"], [previous, "stand-in"]] as const) {
-  it.scoped(`a key in a stand-in's filter is not served by its owner if the ${earlier} is of ${name}`, () =>
+  it.effect(`a key in a stand-in's filter is not served by its owner if the ${earlier} is of ${name}`, () =>
     Effect.gen(function* () {
       const release = yield* Effect.promise(() => load(name))
       const of = (part: typeof earlier) => (part === earlier ? release : sources)

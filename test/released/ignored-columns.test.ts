@@ -1,11 +1,11 @@
 /** The triggers, notes and tags of tables with `ignoredColumns` are a stored format, which releases share. */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Record } from "effect"
-import { isolated, run, serverLayer } from "../outbox/support.js"
-import * as Postgres from "../support/postgres.js"
-import { startNode } from "./declaredTables.js"
-import * as IgnoredColumns from "./ignoredColumns.js"
-import { previous, recorded, recordsSince, sources } from "./releases.js"
+import { isolated, run, serverLayer } from "../outbox/support.ts"
+import * as Postgres from "../support/postgres.ts"
+import { startNode } from "./declaredTables.ts"
+import * as IgnoredColumns from "./ignoredColumns.ts"
+import { previous, recorded, recordsSince, sources } from "./releases.ts"
 
 const { expectUpgrade, readerNames, schemas, startProcess, storedTags, triggerNames, writes, writtenNotes } =
   IgnoredColumns

@@ -1,8 +1,8 @@
 /** The tables of each release's `ignored.sql`, which have `ignoredColumns`, with their readers and writes. */
 import { Effect } from "effect"
-import { value } from "../outbox/support.js"
-import { notesOf, processesOf, type Reader } from "./declaredTables.js"
-import type { Release } from "./releases.js"
+import { value } from "../outbox/support.ts"
+import { notesOf, processesOf, type Reader } from "./declaredTables.ts"
+import type { Release } from "./releases.ts"
 
 const of = ({ Outbox }: Release) => ({
   // Neither the order of a list nor a repeated column changes the names.

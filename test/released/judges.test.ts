@@ -1,6 +1,6 @@
 /** The model test notices the faults that a release is known to have. */
 import { expect, it } from "vitest"
-import { replay } from "../support/model.js"
+import { replay } from "../support/model.ts"
 
 it("the judges find the faults of 0.3.0", async () => {
   const lines = (await replay("nodes", "--released", "all", "--release", "0.3.0-7b125c3")).filter((line) =>

@@ -2,7 +2,7 @@
 import { expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDBTest } from "effect-ghostdb"
-import { load, previous, type Release, runsCodeOf, sources } from "./releases.js"
+import { load, previous, type Release, runsCodeOf, sources } from "./releases.ts"
 
 const byRoles = ({ GhostDB }: Release) =>
   GhostDB.forSchema(Schema.String, { prefix: "roles:", key: Schema.ReadonlySet(Schema.String), expiry: "exact" })

@@ -1,18 +1,18 @@
 /** The previous release's invalidations end the local values of the sources. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { counted, tagOf, watch } from "../near/local/todos.js"
-import { nearCacheOn } from "../near/processes.js"
-import { isInstalled } from "../redis/programs.js"
-import { inProcess } from "../support/clusters.js"
-import { poll } from "../support/until.js"
-import { load, nodesOf, previous, redis, sources } from "./releases.js"
+import { counted, tagOf, watch } from "../near/local/todos.ts"
+import { nearCacheOn } from "../near/processes.ts"
+import { isInstalled } from "../redis/programs.ts"
+import { inProcess } from "../support/clusters.ts"
+import { poll } from "../support/until.ts"
+import { load, nodesOf, previous, redis, sources } from "./releases.ts"
 
 const release = await load(previous)
 
 for (const [name, servers] of Object.entries({ "its nodes": nodesOf(release), Redis: redis })) {
   describe.skipIf(name === "Redis" && !isInstalled)(`the previous release on ${name}`, () => {
-    it.scoped("ends a local value by a flush and by an expiry", () =>
+    it.effect("ends a local value by a flush and by an expiry", () =>
       Effect.gen(function* () {
         const { join } = yield* servers
         const [old, near] = [

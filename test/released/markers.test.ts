@@ -1,7 +1,7 @@
 /** Code for earlier releases carries the marker that src/README.md explains. */
 import { readdirSync, readFileSync } from "node:fs"
 import { expect, it } from "@effect/vitest"
-import { releases } from "./releases.js"
+import { releases } from "./releases.ts"
 
 const read = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")
 

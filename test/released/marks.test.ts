@@ -4,12 +4,12 @@
  */
 import { assert, describe, it, layer } from "@effect/vitest"
 import { Effect, Record } from "effect"
-import { isolated, notes, run, Server, serverLayer } from "../outbox/support.js"
-import * as Postgres from "../support/postgres.js"
-import * as DeclaredTables from "./declaredTables.js"
-import * as IgnoredColumns from "./ignoredColumns.js"
-import { codeSince, isSince, previous, type Release, recorded, recordsSince, sources } from "./releases.js"
-import * as SecretColumns from "./secretColumns.js"
+import { isolated, notes, run, Server, serverLayer } from "../outbox/support.ts"
+import * as Postgres from "../support/postgres.ts"
+import * as DeclaredTables from "./declaredTables.ts"
+import * as IgnoredColumns from "./ignoredColumns.ts"
+import { codeSince, isSince, previous, type Release, recorded, recordsSince, sources } from "./releases.ts"
+import * as SecretColumns from "./secretColumns.ts"
 
 const programs = {
   tables: DeclaredTables,
@@ -129,7 +129,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
 )
 
 for (const { name, release } of await codeSince("0.7.0-78c141e")) {
-  it.scopedLive.skipIf(!Postgres.isInstalled)(`after a crash, the mark of the recovery is that of ${name}`, () =>
+  it.live.skipIf(!Postgres.isInstalled)(`after a crash, the mark of the recovery is that of ${name}`, () =>
     Effect.gen(function* () {
       const folder = yield* Postgres.copied
       yield* Effect.scoped(Postgres.serve(folder, {}, "SIGQUIT"))

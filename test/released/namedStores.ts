@@ -4,8 +4,8 @@
  */
 import { Effect, Option, Schema } from "effect"
 import type { NamespaceRule } from "effect-ghostdb"
-import type { Kind, Kinds } from "./entries.js"
-import type { Release } from "./releases.js"
+import type { Kind, Kinds } from "./entries.ts"
+import type { Release } from "./releases.ts"
 
 type Step = ReturnType<Kind["read"]>
 

@@ -1,7 +1,8 @@
 /** The outbox of each release is upgraded with its notes. Processes of the previous release may run meanwhile. */
-import { SqlClient } from "effect/sql"
-import { Effect, Fiber, Layer, Option, Schema } from "effect"
+
 import { assert, describe, layer } from "@effect/vitest"
+import { Effect, Fiber, Layer, Option, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
 import {
   cached,
@@ -20,12 +21,12 @@ import {
   startLogged,
   users,
   value
-} from "../outbox/support.js"
-import * as Postgres from "../support/postgres.js"
-import { recorder } from "../support/recorder.js"
-import { until } from "../support/until.js"
-import { isSince, type Release, recorded, recordsSince, sources } from "./releases.js"
-import { ofTenants } from "./tenantRules.js"
+} from "../outbox/support.ts"
+import * as Postgres from "../support/postgres.ts"
+import { recorder } from "../support/recorder.ts"
+import { until } from "../support/until.ts"
+import { isSince, type Release, recorded, recordsSince, sources } from "./releases.ts"
+import { ofTenants } from "./tenantRules.ts"
 
 /** The SQL of the first format, which has a note for each row. */
 const oldSql = recorded("0.2.0-8f2ed6e", "outbox.sql")

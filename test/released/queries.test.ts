@@ -1,12 +1,12 @@
 /** The entries of `Outbox.query` need a running outbox, so they are not among the kinds in `entries.ts`. */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Schema } from "effect"
-import { isolated, run, serverLayer } from "../outbox/support.js"
-import * as Postgres from "../support/postgres.js"
-import { poll } from "../support/until.js"
-import { migration, of, schemas, startLayers, startNode } from "./declaredTables.js"
-import { patient } from "./namedStores.js"
-import { codeSince, previous, type Release, sources } from "./releases.js"
+import { isolated, run, serverLayer } from "../outbox/support.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll } from "../support/until.ts"
+import { migration, of, schemas, startLayers, startNode } from "./declaredTables.ts"
+import { patient } from "./namedStores.ts"
+import { codeSince, previous, type Release, sources } from "./releases.ts"
 
 const releases = await codeSince("0.10.0-e14565d")
 

@@ -4,10 +4,10 @@
  */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
-import { isolated, notes, run, serverLayer, value } from "../outbox/support.js"
-import * as Postgres from "../support/postgres.js"
-import { migration, schemas, startNode, startProcess } from "./declaredTables.js"
-import { codeSince, recorded, sources } from "./releases.js"
+import { isolated, notes, run, serverLayer, value } from "../outbox/support.ts"
+import * as Postgres from "../support/postgres.ts"
+import { migration, schemas, startNode, startProcess } from "./declaredTables.ts"
+import { codeSince, recorded, sources } from "./releases.ts"
 
 const records = (await codeSince("0.8.0-c0bb0de")).map((one) => ({ ...one, sql: recorded(one.name, "tables.sql") }))
 

@@ -1,11 +1,11 @@
 /** Rate limits during a deploy: 0.1.0 counts with `add` and `get`, and later releases have the server count. */
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect } from "effect"
-import { isInstalled } from "../redis/programs.js"
-import { inProcess } from "../support/clusters.js"
-import { algorithms, built, passed } from "../support/limits.js"
-import { codeSince, nodesOf, type Place, type Release, redis, sources } from "./releases.js"
+import { isInstalled } from "../redis/programs.ts"
+import { inProcess } from "../support/clusters.ts"
+import { algorithms, built, passed } from "../support/limits.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { codeSince, nodesOf, type Place, type Release, redis, sources } from "./releases.ts"
 
 const limiterOf = (place: Place, release: Release) =>
   Effect.flatMap(place.join(release), (db) => inProcess(db)(built(release.RateLimiter.layer())))
@@ -18,7 +18,7 @@ const meetings = (await codeSince("0.1.0-7e3bb5f")).flatMap(({ name, release }) 
 
 for (const { before, make, name } of meetings) {
   describe.skipIf(make === redis && !isInstalled)(name, () => {
-    it.scoped("a limit holds however the two releases take turns", () =>
+    it.effect("a limit holds however the two releases take turns", () =>
       Effect.gen(function* () {
         // Redis has another time than the processes.
         yield* TestClock.setTime(1_700_000_000_000)

@@ -7,7 +7,7 @@ import { join, resolve } from "node:path"
 import process from "node:process"
 import ts from "typescript"
 import { unguarded } from "../../src/build/editionGuard.js"
-import { editions, effect4In } from "./editions.js"
+import { editions, effect4In } from "./editions.ts"
 
 /**
  * Lists of words that may get longer, because they tell what happened or what was chosen: a program that reads them has a branch

@@ -6,8 +6,8 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "nod
 import { join } from "node:path"
 import { gzipSync } from "node:zlib"
 import { Effect } from "effect"
-import { freePort } from "../support/ports.js"
-import * as Snapshots from "./snapshots.js"
+import { freePort } from "../support/ports.ts"
+import * as Snapshots from "./snapshots.ts"
 
 const { atMinute, firstWithSnapshots, firstWithWrites, leftByKilled, newFolder, nodeOf, on, sameBoot, write } =
   Snapshots

@@ -1,9 +1,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { missing, recordOf } from "./check.js"
-import { refused } from "./commandLines.js"
-import type { Edition } from "./editions.js"
-import { unansweredRoutes } from "./routes.js"
+import { missing, recordOf } from "./check.ts"
+import { refused } from "./commandLines.ts"
+import type { Edition } from "./editions.ts"
+import { unansweredRoutes } from "./routes.ts"
 
 /** An edition's record with statements changed: each by its name, the text to replace in it, and what replaces that. */
 const changed = (

@@ -2,7 +2,6 @@
 import { readFileSync } from "node:fs"
 import { setTimeout } from "node:timers/promises"
 import { pathToFileURL } from "node:url"
-import * as TestClock from "../support/TestClock.js"
 import { Context, Effect, Layer, type Scope } from "effect"
 import * as current from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
@@ -10,10 +9,11 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import * as Persistence from "effect-ghostdb/Persistence"
 import * as RateLimiter from "effect-ghostdb/RateLimiter"
 import * as Redis from "effect-ghostdb/Redis"
-import * as Reports from "../../src/cache/stats/Reports.js"
-import { freePort, start } from "../redis/servers.js"
-import { host } from "../support/host.js"
-import { bundleOf, previous, type ReleaseName, releases } from "../support/releasedCode.js"
+import * as Reports from "../../src/cache/stats/Reports.ts"
+import { freePort, start } from "../redis/servers.ts"
+import { host } from "../support/host.ts"
+import { bundleOf, previous, type ReleaseName, releases } from "../support/releasedCode.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 export { previous, type ReleaseName, releases }
 

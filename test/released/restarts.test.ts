@@ -4,13 +4,13 @@
  */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
-import { isolated, run, serverLayer } from "../outbox/support.js"
-import { isInstalled } from "../redis/programs.js"
-import * as Servers from "../redis/servers.js"
-import * as Postgres from "../support/postgres.js"
-import { poll } from "../support/until.js"
-import { migration, schemas, startProcess } from "./declaredTables.js"
-import { codeSince, sources } from "./releases.js"
+import { isolated, run, serverLayer } from "../outbox/support.ts"
+import { isInstalled } from "../redis/programs.ts"
+import * as Servers from "../redis/servers.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll } from "../support/until.ts"
+import { migration, schemas, startProcess } from "./declaredTables.ts"
+import { codeSince, sources } from "./releases.ts"
 
 const programs = [...(await codeSince("0.9.0-793bfd2")), { name: "the sources", release: sources }]
 

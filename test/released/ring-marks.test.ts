@@ -1,13 +1,13 @@
 /** A change of the nodes beside a release. The mark of a ring is a stored format, which `marks.test.ts` has at a start. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Context, Effect, Layer, Option, Schema, Stream, Latch } from "effect"
+import { Context, Effect, Latch, Layer, Option, Schema, Stream } from "effect"
 import type { GhostDB as Cache } from "effect-ghostdb"
-import { isolated, noPolls, run, serverLayer, session } from "../outbox/support.js"
-import * as Postgres from "../support/postgres.js"
-import { poll } from "../support/until.js"
-import { migration, type Node, of, reset, schemas, startNode } from "./declaredTables.js"
-import { patient } from "./namedStores.js"
-import { codeSince, previous, type Release, sources } from "./releases.js"
+import { isolated, noPolls, run, serverLayer, session } from "../outbox/support.ts"
+import * as Postgres from "../support/postgres.ts"
+import { poll } from "../support/until.ts"
+import { migration, type Node, of, reset, schemas, startNode } from "./declaredTables.ts"
+import { patient } from "./namedStores.ts"
+import { codeSince, previous, type Release, sources } from "./releases.ts"
 
 const releases = await codeSince("0.10.0-e14565d")
 

@@ -1,10 +1,10 @@
 /** The line with `replicas` in a nodes file, and the comparison of rings, beside earlier releases. */
 import { expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { replicasLine } from "../../src/core/model/NodeList.js"
-import { host } from "../support/host.js"
-import { recorder } from "../support/recorder.js"
-import { codeSince, isSince, releases, sources } from "./releases.js"
+import { replicasLine } from "../../src/core/model/NodeList.ts"
+import { host } from "../support/host.ts"
+import { recorder } from "../support/recorder.ts"
+import { codeSince, isSince, releases, sources } from "./releases.ts"
 
 /** The line as `ghostdb serve --replicas 40` of 0.4.0 writes it. */
 const line = "# ghostdb: replicas=40"
@@ -16,7 +16,7 @@ it("the sources write the line as 0.4.0 does", () => {
 for (const { name, release } of await codeSince(releases[0])) {
   const readsLine = isSince("0.4.0-65f182a", name)
   const how = readsLine ? "reads the line, and" : "ignores the line, and with the option"
-  it.scopedLive(`${name} ${how} shares its keys on nodes of either release`, () => {
+  it.live(`${name} ${how} shares its keys on nodes of either release`, () => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       const servers = yield* Effect.forEach([release, sources], ({ NodeServer }) =>

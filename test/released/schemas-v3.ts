@@ -1,6 +1,6 @@
 /** The schemas of `schemas.ts`, and those in the words of Effect 3. */
-import { Duration, Result, Schema, Option, SchemaGetter, Effect } from "effect"
-import { common } from "./schemas.js"
+import { Duration, Effect, Option, Result, Schema, SchemaGetter } from "effect"
+import { common } from "./schemas.ts"
 
 const about = { identifier: "Name", title: "name", description: "é", default: "a", examples: ["a"] } as const
 
@@ -16,7 +16,18 @@ export const samples = {
   filters: [Schema.String.pipe(Schema.pattern(/^a+$/i), Schema.maxLength(5)), "a"],
   "a filter of the user's": [Schema.Number.pipe(Schema.filter((n) => n > 0)), 1],
   annotations: [Schema.String.annotations(about), "a"],
-  "a default": [Schema.Struct({ page: Schema.optional(Schema.NullOr(Schema.Number)).pipe(Schema.decodeTo(Schema.Number, { decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 1)), encode: SchemaGetter.passthroughSubtype() }), Schema.withConstructorDefault(Effect.sync(() => 1))) }), { page: 2 }],
+  "a default": [
+    Schema.Struct({
+      page: Schema.optional(Schema.NullOr(Schema.Number)).pipe(
+        Schema.decodeTo(Schema.Number, {
+          decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 1)),
+          encode: SchemaGetter.passthroughSubtype()
+        }),
+        Schema.withConstructorDefault(Effect.sync(() => 1))
+      )
+    }),
+    { page: 2 }
+  ],
   "a renamed member": [Schema.rename(Schema.Struct({ user_id: Schema.Number }), { user_id: "id" }), { id: 1 }],
   "a tuple with a rest": [Schema.Tuple([[Schema.String], Schema.Number]), ["a", 1, 2]]
 } as const

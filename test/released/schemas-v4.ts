@@ -1,6 +1,6 @@
 /** The schemas of `schemas.ts`, and those in the words of Effect 4. The package derives the JSON of many of them. */
 import { Duration, Effect, Result, Schema, schema } from "effect"
-import { common } from "./schemas.js"
+import { common } from "./schemas.ts"
 
 class Order extends schema.Model.Class<Order>("Order")({ id: Schema.BigInt, at: Schema.DateFromString }) {}
 

@@ -1,7 +1,7 @@
 /** The table of each release's `secrets.sql`, whose columns are of the kind `"secret"`, with its readers and writes. */
 import { Effect, Redacted } from "effect"
-import { notesOf, processesOf, type Reader, uuid } from "./declaredTables.js"
-import type { Release } from "./releases.js"
+import { notesOf, processesOf, type Reader, uuid } from "./declaredTables.ts"
+import type { Release } from "./releases.ts"
 
 const of = ({ Outbox }: Release) => ({
   sessions: Outbox.table("sessions", { token: "secret", device: "secret", owner: "integer" })

@@ -1,11 +1,11 @@
 /** The triggers, notes and tags of secret columns are a stored format, which releases share with the sources. */
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Record } from "effect"
-import { isolated, notes, run, serverLayer, value } from "../outbox/support.js"
-import * as Postgres from "../support/postgres.js"
-import { startNode } from "./declaredTables.js"
-import { previous, recorded, recordsSince, sources } from "./releases.js"
-import * as SecretColumns from "./secretColumns.js"
+import { isolated, notes, run, serverLayer, value } from "../outbox/support.ts"
+import * as Postgres from "../support/postgres.ts"
+import { startNode } from "./declaredTables.ts"
+import { previous, recorded, recordsSince, sources } from "./releases.ts"
+import * as SecretColumns from "./secretColumns.ts"
 
 const { anySecret, expectUpgrade, readerNames, schemas, startProcess, storedTags, writes, writtenNotes } = SecretColumns
 

@@ -4,10 +4,10 @@
  */
 import { assert, describe, layer } from "@effect/vitest"
 import { Context, Effect, Layer, Logger } from "effect"
-import { isolated, Server, serverLayer, value } from "../outbox/support.js"
-import * as CountingProxy from "../support/CountingProxy.js"
-import * as Postgres from "../support/postgres.js"
-import * as SharedPool from "./0.6.0-f53ebfb/sharedPool.js"
+import { isolated, Server, serverLayer, value } from "../outbox/support.ts"
+import * as CountingProxy from "../support/CountingProxy.ts"
+import * as Postgres from "../support/postgres.ts"
+import * as SharedPool from "./0.6.0-f53ebfb/sharedPool.ts"
 
 const { drizzleOnPgPool, pgClient, pglite, pgPool, postgresJs, program, setUps } = SharedPool
 

@@ -8,11 +8,11 @@ import { gunzipSync } from "node:zlib"
 import { afterAll, assert, beforeAll, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { build, start } from "../cli/support.js"
-import { freePort } from "../support/ports.js"
-import { standalone } from "../support/standalone.js"
-import { until } from "../support/until.js"
-import { codeSince, previous } from "./releases.js"
+import { build, start } from "../cli/support.ts"
+import { freePort } from "../support/ports.ts"
+import { standalone } from "../support/standalone.ts"
+import { until } from "../support/until.ts"
+import { codeSince, previous } from "./releases.ts"
 import {
   atMinute,
   entries,
@@ -26,7 +26,7 @@ import {
   on,
   sameBoot,
   write
-} from "./snapshots.js"
+} from "./snapshots.ts"
 
 let command: Awaited<ReturnType<typeof build>>
 beforeAll(async () => {
@@ -71,7 +71,7 @@ const unpacked = (record: string, port: number) =>
   })
 
 for (const dialect of ["v1", "v2"] as const) {
-  it.scopedLive(`the sources read the oldest snapshot of ${dialect} on record, with its TTLs`, () =>
+  it.live(`the sources read the oldest snapshot of ${dialect} on record, with its TTLs`, () =>
     Effect.gen(function* () {
       const port = yield* freePort
       const data = yield* unpacked(`${firstWithSnapshots}/stopped-${dialect}`, port)
@@ -83,7 +83,7 @@ for (const dialect of ["v1", "v2"] as const) {
   )
 }
 
-it.scopedLive("the sources read the oldest record of writes, and leave out only the key that it has", () =>
+it.live("the sources read the oldest record of writes, and leave out only the key that it has", () =>
   Effect.gen(function* () {
     yield* sameBoot
     const port = yield* freePort
@@ -103,7 +103,7 @@ const pairsOf = async (release: string, sources: Node) => {
 for (const { name } of await codeSince(firstWithSnapshots)) {
   for (const [who, writer, reader] of await pairsOf(name, ofCommand)) {
     for (const dialect of ["v1", "v2"] as const) {
-      it.scopedLive(`a snapshot of ${dialect}: ${who}`, () =>
+      it.live(`a snapshot of ${dialect}: ${who}`, () =>
         Effect.gen(function* () {
           const port = yield* freePort
           const data = yield* newFolder
@@ -119,7 +119,7 @@ for (const { name } of await codeSince(firstWithSnapshots)) {
 
 for (const { name } of await codeSince(firstWithWrites)) {
   for (const [who, writer, reader] of await pairsOf(name, inProcess)) {
-    it.scopedLive(`the record of writes of a node that was killed: ${who}`, () =>
+    it.live(`the record of writes of a node that was killed: ${who}`, () =>
       Effect.gen(function* () {
         yield* sameBoot
         const port = yield* freePort

@@ -2,11 +2,11 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Exit, Option, Record, Schema, Scope } from "effect"
 import type { Table } from "effect-ghostdb/Outbox"
-import { count, isolated, pollingOnce, run, serverLayer, value } from "../outbox/support.js"
-import * as Postgres from "../support/postgres.js"
-import * as DeclaredTables from "./declaredTables.js"
-import { patient } from "./namedStores.js"
-import { previous, type Release, recorded, recordsSince, sources } from "./releases.js"
+import { count, isolated, pollingOnce, run, serverLayer, value } from "../outbox/support.ts"
+import * as Postgres from "../support/postgres.ts"
+import * as DeclaredTables from "./declaredTables.ts"
+import { patient } from "./namedStores.ts"
+import { previous, type Release, recorded, recordsSince, sources } from "./releases.ts"
 
 const {
   expectUpgrade,

@@ -3,11 +3,11 @@ import { describe, expect, it } from "@effect/vitest"
 import { Context, Effect, Layer, Option, Schedule, Schema, type Scope } from "effect"
 import * as Current from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import * as ReservedKeys from "../../src/core/backend/ReservedKeys.js"
-import { ownPrefix } from "../redis/observed.js"
-import { isInstalled } from "../redis/programs.js"
-import { shared } from "../redis/shared.js"
-import { load, previous, runsCodeOf } from "./releases.js"
+import * as ReservedKeys from "../../src/core/backend/ReservedKeys.ts"
+import { ownPrefix } from "../redis/observed.ts"
+import { isInstalled } from "../redis/programs.ts"
+import { shared } from "../redis/shared.ts"
+import { load, previous, runsCodeOf } from "./releases.ts"
 
 type Package = Pick<typeof Current, "Client" | "GhostDB" | "SocketTransport"> & { Redis: typeof Redis }
 type Connect = (release: Package) => Effect.Effect<Current.GhostDBService, unknown, Scope.Scope>
@@ -63,7 +63,7 @@ for (const [name, server, isSkipped] of [
     const second: Package = await load("0.2.0-8f2ed6e")
 
     describe.skipIf(isSkipped)(`tags of 0.2.0 on ${name}`, () => {
-      it.scopedLive("after one entry of 0.2.0, an expiry outlasts others that live much longer", () =>
+      it.live("after one entry of 0.2.0, an expiry outlasts others that live much longer", () =>
         Effect.gen(function* () {
           const [old, current] = yield* beside(second)
           yield* old.load("short")
@@ -77,7 +77,7 @@ for (const [name, server, isSkipped] of [
         })
       )
 
-      it.scopedLive("its entries are hits until their tag is expired", () =>
+      it.live("its entries are hits until their tag is expired", () =>
         Effect.gen(function* () {
           const [old, current] = yield* beside(second)
           // In the first round the tag has no version, and in the second it has one.
@@ -90,7 +90,7 @@ for (const [name, server, isSkipped] of [
         })
       )
 
-      it.scopedLive("its expireTags ends an entry of the sources, also with keepStale", () =>
+      it.live("its expireTags ends an entry of the sources, also with keepStale", () =>
         Effect.gen(function* () {
           const [old, current] = yield* beside(second)
           for (const keepStale of [true, false]) {
@@ -107,7 +107,7 @@ for (const [name, server, isSkipped] of [
 
     for (const writer of [0, 1] as const) {
       const who = writer === 0 ? previous : "this release"
-      it.scopedLive(`entries of both are hits for both, until ${who} expires their tag`, () =>
+      it.live(`entries of both are hits for both, until ${who} expires their tag`, () =>
         Effect.gen(function* () {
           const sides = yield* both
           const valid = Effect.forEach(sides, (side) => side.valid("old", "new", "later"))
@@ -120,33 +120,29 @@ for (const [name, server, isSkipped] of [
         })
       )
 
-      it.scopedLive(
-        `a load of ${who} that stores nothing shortens its tag version, unless the other's entry has it`,
-        () =>
-          Effect.gen(function* () {
-            const sides = yield* both
-            const [own, other] = writer === 0 ? sides : [sides[1], sides[0]]
-            const minutesLeftAfter = (meanwhile: Effect.Effect<unknown, unknown>) =>
-              Effect.gen(function* () {
-                yield* own.db.delete(ReservedKeys.tag("a"))
-                yield* Effect.andThen(own.failAfter(meanwhile), own.awaitIdle)
-                const { until } = Option.getOrThrow(yield* own.db.get(ReservedKeys.tag("a"))) as { until: number }
-                return (until - Date.now()) / 60_000
-              })
-            // A load need not wait for the version that it makes.
-            const isMade = Effect.repeat(other.db.get(ReservedKeys.tag("a")), {
-              until: Option.isSome,
-              schedule: Schedule.upTo(Schedule.spaced(5), "1 minute")
+      it.live(`a load of ${who} that stores nothing shortens its tag version, unless the other's entry has it`, () =>
+        Effect.gen(function* () {
+          const sides = yield* both
+          const [own, other] = writer === 0 ? sides : [sides[1], sides[0]]
+          const minutesLeftAfter = (meanwhile: Effect.Effect<unknown, unknown>) =>
+            Effect.gen(function* () {
+              yield* own.db.delete(ReservedKeys.tag("a"))
+              yield* Effect.andThen(own.failAfter(meanwhile), own.awaitIdle)
+              const { until } = Option.getOrThrow(yield* own.db.get(ReservedKeys.tag("a"))) as { until: number }
+              return (until - Date.now()) / 60_000
             })
-            expect(yield* minutesLeftAfter(isMade)).toBeLessThan(60)
-            expect(yield* minutesLeftAfter(Effect.all([isMade, other.load("kept"), other.awaitIdle]))).toBeGreaterThan(
-              60
-            )
-            expect(yield* own.valid("kept")).toEqual(["kept"])
+          // A load need not wait for the version that it makes.
+          const isMade = Effect.repeat(other.db.get(ReservedKeys.tag("a")), {
+            until: Option.isSome,
+            schedule: Schedule.upTo(Schedule.spaced(5), "1 minute")
           })
+          expect(yield* minutesLeftAfter(isMade)).toBeLessThan(60)
+          expect(yield* minutesLeftAfter(Effect.all([isMade, other.load("kept"), other.awaitIdle]))).toBeGreaterThan(60)
+          expect(yield* own.valid("kept")).toEqual(["kept"])
+        })
       )
 
-      it.scopedLive(`keepStale by ${who} leaves this release's entry stale for both`, () =>
+      it.live(`keepStale by ${who} leaves this release's entry stale for both`, () =>
         Effect.gen(function* () {
           const sides = yield* both
           yield* sides[1].load("new")
@@ -156,7 +152,7 @@ for (const [name, server, isSkipped] of [
       )
     }
 
-    it.scopedLive("a lost version brings no entry of this release back for either", () =>
+    it.live("a lost version brings no entry of this release back for either", () =>
       Effect.gen(function* () {
         const [old, current] = yield* both
         yield* current.load("new")
@@ -166,7 +162,7 @@ for (const [name, server, isSkipped] of [
       })
     )
 
-    it.scopedLive("inherited tags are ordinary ones to the previous release", () =>
+    it.live("inherited tags are ordinary ones to the previous release", () =>
       Effect.gen(function* () {
         const [old, current] = yield* both
         const options = { prefix: "outer:", expiry: "exact" } as const

@@ -1,7 +1,7 @@
 /** The rule of each release's `outbox-namespaces.sql`, whose rows name their tenant in the column `team`. */
 import { Schema } from "effect"
-import { patient } from "./namedStores.js"
-import type { Release } from "./releases.js"
+import { patient } from "./namedStores.ts"
+import type { Release } from "./releases.ts"
 
 /** The rule and its stores, as a program of this release has them. It ends a name by its key, and a list by a tag. */
 export const ofTenants = ({ GhostDB, Outbox }: Release) => {

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import * as Surface from "../../src/build/effect4/codemod/Surface.js"
 import * as sources from "../../src/build/effect4/sources.js"
-import { root } from "../support/compiler.js"
+import { root } from "../support/compiler.ts"
 
 const translate = (folder: string, further: ReadonlyArray<string>): void => {
   // The build's own paths lead elsewhere in a test, which imports a compiled copy of its modules.

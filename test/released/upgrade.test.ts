@@ -3,14 +3,14 @@ import { mkdtempSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Exit, Fiber, Layer, Option, Schedule, Schema, Scope, Stream, Clock, References } from "effect"
+import { Clock, Context, Effect, Exit, Fiber, Layer, Option, References, Schedule, Schema, Scope, Stream } from "effect"
 import { type GhostDBService, Ring } from "effect-ghostdb"
-import { freePort } from "../redis/servers.js"
-import * as Clocks from "../support/Clocks.js"
-import { inProcess } from "../support/clusters.js"
-import { host } from "../support/host.js"
-import { defaults, standalone } from "../support/standalone.js"
-import { fileOf, load, type Release, releases, sources } from "./releases.js"
+import { freePort } from "../redis/servers.ts"
+import * as Clocks from "../support/Clocks.ts"
+import { inProcess } from "../support/clusters.ts"
+import { host } from "../support/host.ts"
+import { defaults, standalone } from "../support/standalone.ts"
+import { fileOf, load, type Release, releases, sources } from "./releases.ts"
 
 /** Serves until the scope closes, and then writes its snapshot. */
 type Serve = (port: number, snapshot: string) => Effect.Effect<unknown, unknown, Scope.Scope>
@@ -106,7 +106,7 @@ const untilDead = (db: GhostDBService, nodes: number) =>
   Stream.runHead(Stream.filter(db.topology, ({ dead }) => dead.length === nodes))
 
 const test = (name: string, body: Effect.Effect<void, unknown, Scope.Scope>) =>
-  it.scopedLive(name, () => Effect.provideService(Effect.scoped(body), References.MinimumLogLevel, "Error"))
+  it.live(name, () => Effect.provideService(Effect.scoped(body), References.MinimumLogLevel, "Error"))
 
 for (const name of releases) {
   const release = await load(name)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
-import { BlockMemory } from "../../src/server/production/BlockMemory.js"
-import { randomOf } from "../support/workloads.js"
+import { BlockMemory } from "../../src/server/production/BlockMemory.ts"
+import { randomOf } from "../support/workloads.ts"
 
 /** A memory whose owner knows what each record begins and ends with. */
 const owned = (bytes: number) => {

@@ -1,14 +1,14 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as fc from "fast-check"
-import * as TestClock from "../support/TestClock.js"
 import { Cause, Duration, Effect, Exit, Option } from "effect"
 import { CacheNode, type Dialect } from "effect-ghostdb"
-import { goJson, goString } from "../../src/server/node/GoJson.js"
-import * as NodeMetrics from "../../src/server/node/NodeMetrics.js"
-import * as RaftGroup from "../../src/server/RaftGroup.js"
+import * as fc from "fast-check"
+import { goJson, goString } from "../../src/server/node/GoJson.ts"
+import * as NodeMetrics from "../../src/server/node/NodeMetrics.ts"
+import * as RaftGroup from "../../src/server/RaftGroup.ts"
 import wireRaft from "../fixtures/wire-raft.json" with { type: "json" }
 import wireV1 from "../fixtures/wire-v1.json" with { type: "json" }
 import wireV2 from "../fixtures/wire-v2.json" with { type: "json" }
+import * as TestClock from "../support/TestClock.ts"
 
 interface Exchange {
   readonly command: string

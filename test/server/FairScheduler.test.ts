@@ -1,10 +1,10 @@
 import { connect } from "node:net"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { ok } from "../../src/server/node/ServerDialect.js"
-import { FairScheduler } from "../../src/server/production/FairScheduler.js"
-import { listen } from "../../src/server/production/Listener.js"
-import { PartialRequests } from "../../src/server/production/PartialRequests.js"
+import { ok } from "../../src/server/node/ServerDialect.ts"
+import { FairScheduler } from "../../src/server/production/FairScheduler.ts"
+import { listen } from "../../src/server/production/Listener.ts"
+import { PartialRequests } from "../../src/server/production/PartialRequests.ts"
 
 const long = 130 * 1024
 
@@ -22,7 +22,7 @@ describe("long requests", () => {
     ["the node", "put"],
     ["node:http", "put?unusual"]
   ] as const) {
-    it.scopedLive(`that ${reader} reads are answered one in a turn, and before what follows on their connection`, () =>
+    it.live(`that ${reader} reads are answered one in a turn, and before what follows on their connection`, () =>
       Effect.gen(function* () {
         let turn = 0
         const count = () => {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
-import * as TestClock from "../support/TestClock.js"
 import { Effect } from "effect"
 import { CacheNode, type Dialect, RaftGroup } from "effect-ghostdb"
-import { Fences } from "../../src/server/node/Fences.js"
-import { WriteHistory } from "../../src/server/node/WriteHistory.js"
-import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+import * as FastCheck from "fast-check"
+import { Fences } from "../../src/server/node/Fences.ts"
+import { WriteHistory } from "../../src/server/node/WriteHistory.ts"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 describe("fences", () => {
   it("hold until their key is written", () => {

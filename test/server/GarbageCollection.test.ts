@@ -1,7 +1,7 @@
 import { setImmediate } from "node:timers/promises"
 import { GCProfiler } from "node:v8"
 import { expect, it } from "vitest"
-import { keepWithin } from "../../src/server/production/GarbageCollection.js"
+import { keepWithin } from "../../src/server/production/GarbageCollection.ts"
 
 const megabyte = 1024 * 1024
 

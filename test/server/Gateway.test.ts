@@ -1,8 +1,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Layer, Option, Schema } from "effect"
 import { Client, Gateway, GhostDB, NodeServer, SocketTransport, TestCluster } from "effect-ghostdb"
-import { contract } from "../client/service.contract.js"
-import { checkFencedWrites } from "../support/fencedWrites.js"
+import { contract } from "../client/service.contract.ts"
+import { checkFencedWrites } from "../support/fencedWrites.ts"
 
 /** Programs that know nothing but the gateway. */
 const through = (options?: Gateway.GatewayOptions) =>
@@ -18,7 +18,7 @@ contract("a gateway before other nodes", {
 })
 
 describe("a gateway", () => {
-  it.scoped("shares entries, tags and locks with programs that use the store itself", () =>
+  it.effect("shares entries, tags and locks with programs that use the store itself", () =>
     Effect.gen(function* () {
       const near = yield* through()
       const prices = GhostDB.forSchema(Schema.Number, { prefix: "price:", expiry: "exact", tags: ["prices"] })
@@ -29,14 +29,14 @@ describe("a gateway", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scopedLive("heeds the fence of a write, and lets no add end an entry, as a node does", () =>
+  it.live("heeds the fence of a write, and lets no add end an entry, as a node does", () =>
     Effect.gen(function* () {
       for (const { address } of yield* NodeServer.cluster({ nodes: 1, port: 0 })) yield* checkFencedWrites(address)
       yield* checkFencedWrites((yield* Gateway.make()).address)
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("answers 503 while the store does not answer, and lives", () =>
+  it.effect("answers 503 while the store does not answer, and lives", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const { address } = yield* Gateway.make({ token: "s3cret" })

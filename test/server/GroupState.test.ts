@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
-import * as GroupState from "../../src/server/simulation/GroupState.js"
+import * as GroupState from "../../src/server/simulation/GroupState.ts"
 
 type State = GroupState.GroupState
 type Step = readonly [now: number, transition: (state: State) => State]

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as State from "../../src/server/handoff/HandoffState.js"
+import * as State from "../../src/server/handoff/HandoffState.ts"
 
 const answered = (node: string, at: number) => ({ node, isReached: true, at })
 const missing = (node: string, at: number) => ({ node, isReached: false, at })

@@ -1,5 +1,5 @@
 import { expect, it } from "@effect/vitest"
-import { HintStore, type Lease } from "../../src/server/handoff/HintStore.js"
+import { HintStore, type Lease } from "../../src/server/handoff/HintStore.ts"
 
 const steps = ["write x", "write y", "A collects", "A confirms", "B collects", "B confirms", "leases end"] as const
 type Story = ReadonlyArray<(typeof steps)[number]>

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
-import { goJson, goString } from "../../src/server/node/GoJson.js"
-import { JsonDocument, nameOf } from "../../src/server/node/JsonDocument.js"
-import { afterPlain, givenUp } from "../../src/server/node/PlainJson.js"
+import { goJson, goString } from "../../src/server/node/GoJson.ts"
+import { JsonDocument, nameOf } from "../../src/server/node/JsonDocument.ts"
+import { afterPlain, givenUp } from "../../src/server/node/PlainJson.ts"
 
 const byCharacters = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b))
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { KeyHash } from "../../src/server/node/KeyHash.js"
+import { KeyHash } from "../../src/server/node/KeyHash.ts"
 
 const secret = [0x03020100, 0x07060504] as const
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
-import * as Keyspace from "../../src/server/node/Keyspace.js"
+import * as Keyspace from "../../src/server/node/Keyspace.ts"
 
 const never = Number.POSITIVE_INFINITY
 const entry = (value: string | Uint8Array, expiresAt = never): Keyspace.NodeEntry => ({ value, expiresAt })

@@ -5,14 +5,14 @@ import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDB, NodeServer, TestCluster } from "effect-ghostdb"
 import { vi } from "vitest"
-import { type Answer, FoundReply, ok, replyOf } from "../../src/server/node/ServerDialect.js"
-import { serve } from "../../src/server/production/HttpServer.js"
-import { type Listener, type ListenerOptions, listen } from "../../src/server/production/Listener.js"
-import { health } from "../../src/server/production/OperatorPages.js"
-import { bearer } from "../../src/server/production/TokenAuth.js"
-import { recorder } from "../support/recorder.js"
-import { pem, serverTls } from "../support/tls.js"
-import { until } from "../support/until.js"
+import { type Answer, FoundReply, ok, replyOf } from "../../src/server/node/ServerDialect.ts"
+import { serve } from "../../src/server/production/HttpServer.ts"
+import { type Listener, type ListenerOptions, listen } from "../../src/server/production/Listener.ts"
+import { health } from "../../src/server/production/OperatorPages.ts"
+import { bearer } from "../../src/server/production/TokenAuth.ts"
+import { recorder } from "../support/recorder.ts"
+import { pem, serverTls } from "../support/tls.ts"
+import { until } from "../support/until.ts"
 
 const token = "s3cret"
 const seconds = 3
@@ -48,11 +48,13 @@ const turn = () => new Promise((resolve) => setTimeout(resolve, 10))
 
 /** A connection, and all that it receives. */
 class Client {
+  readonly socket: Socket
   received = ""
   isClosed = false
   readonly closed: Promise<void>
 
-  constructor(readonly socket: Socket) {
+  constructor(socket: Socket) {
+    this.socket = socket
     this.closed = new Promise((resolve) => socket.on("close", () => resolve()))
     void this.closed.then(() => {
       this.isClosed = true
@@ -491,7 +493,7 @@ describe.each([
 ])("a listener that answers %s", (_, answer) => {
   const access = `Authorization: Bearer ${token}\r\n`
 
-  it.scopedLive.each([
+  it.live.each([
     ["POST http://node:7991/get", access, /^\S+ 200 .*"get"$/s],
     ["POST HTTPS://[::1]/g%65t?to=/put", access, /^\S+ 200 .*"get"$/s],
     ["POST http://node?to=/put", access, /^\S+ 200 .*""$/s],
@@ -512,7 +514,7 @@ describe.each([
     })
   )
 
-  it.scopedLive("lets a client that asks send 4 MiB, and refuses more with 413 after the earlier replies", () =>
+  it.live("lets a client that asks send 4 MiB, and refuses more with 413 after the earlier replies", () =>
     Effect.gen(function* () {
       const { port } = yield* listener({ answer, limits: undefined })
       const most = 4 * 1024 * 1024

@@ -3,14 +3,14 @@ import * as https from "node:https"
 import * as net from "node:net"
 import * as tls from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Logger, Random } from "effect"
 import { NodeServer } from "effect-ghostdb"
 import wireRaft from "../fixtures/wire-raft.json" with { type: "json" }
 import wireV1 from "../fixtures/wire-v1.json" with { type: "json" }
 import wireV2 from "../fixtures/wire-v2.json" with { type: "json" }
-import { run } from "../support/program.js"
-import { pem, serverTls } from "../support/tls.js"
+import { run } from "../support/program.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { pem, serverTls } from "../support/tls.ts"
 
 const ca = pem("ca.crt")
 
@@ -59,10 +59,12 @@ const connect = (server: NodeServer.NodeServer, secure = false) =>
   )
 
 class Connection {
+  readonly socket: net.Socket
   received = ""
   private error = "closed"
   readonly ended: Promise<string>
-  constructor(readonly socket: net.Socket) {
+  constructor(socket: net.Socket) {
+    this.socket = socket
     socket.on("error", (error) => {
       this.error = "code" in error ? String(error.code) : error.message
     })
@@ -102,7 +104,7 @@ const limit = 4 * 1024 * 1024
 describe("NodeServer", () => {
   const fixtures = { v1: wireV1, v2: wireV2, raft: wireRaft }
   for (const dialect of ["v1", "v2", "raft"] as const) {
-    it.scoped(`answers over HTTP as a ${dialect} server does`, () =>
+    it.effect(`answers over HTTP as a ${dialect} server does`, () =>
       Effect.gen(function* () {
         const server = yield* NodeServer.make({ dialect, emulateQuirks: true })
         for (const exchange of fixtures[dialect]) {
@@ -120,7 +122,7 @@ describe("NodeServer", () => {
     )
   }
 
-  it.scoped("expires entries by the clock of the fiber that made it", () =>
+  it.effect("expires entries by the clock of the fiber that made it", () =>
     Effect.gen(function* () {
       const server = yield* NodeServer.make()
       yield* post(server, "put", put("k", { é: 1 }, 60))
@@ -131,7 +133,7 @@ describe("NodeServer", () => {
     })
   )
 
-  it.scoped("reads the command only from the path", () =>
+  it.effect("reads the command only from the path", () =>
     Effect.gen(function* () {
       const server = yield* NodeServer.make()
       expect((yield* post(server, "ping?x=1", "{}")).body).toContain("Pong!")
@@ -141,7 +143,7 @@ describe("NodeServer", () => {
     })
   )
 
-  it.scoped("answers pipelined requests in their order, however their bytes arrive", () =>
+  it.effect("answers pipelined requests in their order, however their bytes arrive", () =>
     Effect.gen(function* () {
       const server = yield* NodeServer.make()
       const connection = yield* connect(server)
@@ -161,7 +163,7 @@ describe("NodeServer", () => {
     })
   )
 
-  it.scoped("reads a chunked body, and says when it closes the connection", () =>
+  it.effect("reads a chunked body, and says when it closes the connection", () =>
     Effect.gen(function* () {
       const server = yield* NodeServer.make()
       const connection = yield* connect(server)
@@ -180,7 +182,7 @@ describe("NodeServer", () => {
 
   describe("a request body over 4 MiB", () => {
     for (const secure of [false, true]) {
-      it.scoped(`resets the connection${secure ? " under TLS" : ""}`, () =>
+      it.effect(`resets the connection${secure ? " under TLS" : ""}`, () =>
         Effect.gen(function* () {
           const server = yield* NodeServer.make(secure ? { tls: serverTls } : {})
           const bystander = yield* connect(server, secure)
@@ -205,7 +207,7 @@ describe("NodeServer", () => {
   })
 
   describe("stop and start", () => {
-    it.scoped("stop breaks connections at once, and start listens on the same port", () =>
+    it.effect("stop breaks connections at once, and start listens on the same port", () =>
       Effect.gen(function* () {
         const server = yield* NodeServer.make()
         yield* post(server, "put", put("k", 1))
@@ -227,7 +229,7 @@ describe("NodeServer", () => {
       })
     )
 
-    it.scoped("start keeps the node's entries on demand", () =>
+    it.effect("start keeps the node's entries on demand", () =>
       Effect.gen(function* () {
         const server = yield* NodeServer.make()
         yield* post(server, "put", put("k", 1))
@@ -238,7 +240,7 @@ describe("NodeServer", () => {
       })
     )
 
-    it.scoped("a thousand pipelined requests end, answered or not, when the server stops midway", () =>
+    it.effect("a thousand pipelined requests end, answered or not, when the server stops midway", () =>
       Effect.gen(function* () {
         const server = yield* NodeServer.make()
         const connections = yield* Effect.replicateEffect(connect(server), 10)
@@ -254,7 +256,7 @@ describe("NodeServer", () => {
     )
   })
 
-  it.scoped("survives any bytes", () =>
+  it.effect("survives any bytes", () =>
     Effect.gen(function* () {
       const server = yield* NodeServer.make({ emulateQuirks: true })
       const valid = Buffer.from(raw("put", put("k", "v")))
@@ -263,7 +265,11 @@ describe("NodeServer", () => {
         Effect.fnUntraced(function* (_, i) {
           const bytes = Buffer.from(valid)
           for (let flips = 0; flips <= i % 6; flips++) {
-            bytes[yield* Random.nextIntBetween(0, bytes.length, { halfOpen: true })] = yield* Random.nextIntBetween(0, 256, { halfOpen: true })
+            bytes[yield* Random.nextIntBetween(0, bytes.length, { halfOpen: true })] = yield* Random.nextIntBetween(
+              0,
+              256,
+              { halfOpen: true }
+            )
           }
           return bytes
         })
@@ -291,7 +297,7 @@ describe("NodeServer", () => {
   )
 
   describe("TLS", () => {
-    it.scoped("serves HTTPS", () =>
+    it.effect("serves HTTPS", () =>
       Effect.gen(function* () {
         const server = yield* NodeServer.make({ tls: serverTls })
         expect((yield* post(server, "ping", "{}", { secure: true, ca })).body).toContain("Pong!")
@@ -299,7 +305,7 @@ describe("NodeServer", () => {
       })
     )
 
-    it.scoped("requires a client certificate if it has an authority to verify it", () =>
+    it.effect("requires a client certificate if it has an authority to verify it", () =>
       Effect.gen(function* () {
         const server = yield* NodeServer.make({ tls: { ...serverTls, ca } })
         const secure = { secure: true, ca }
@@ -312,7 +318,7 @@ describe("NodeServer", () => {
   })
 
   describe("listening", () => {
-    it.scoped("each server of a cluster has its own port and entries", () =>
+    it.effect("each server of a cluster has its own port and entries", () =>
       Effect.gen(function* () {
         const servers = yield* NodeServer.cluster()
         expect(new Set(servers.map(({ port }) => port)).size).toBe(3)
@@ -322,7 +328,7 @@ describe("NodeServer", () => {
       })
     )
 
-    it.scoped("a cluster with a port also takes the following ports, or none if one is in use", () =>
+    it.effect("a cluster with a port also takes the following ports, or none if one is in use", () =>
       Effect.gen(function* () {
         const { port } = yield* NodeServer.make()
         const error = yield* Effect.flip(NodeServer.cluster({ nodes: 2, port: port - 1 }))
@@ -331,7 +337,7 @@ describe("NodeServer", () => {
       })
     )
 
-    it.scoped("says why it cannot listen", () =>
+    it.effect("says why it cannot listen", () =>
       Effect.gen(function* () {
         const badCertificate = yield* Effect.flip(NodeServer.make({ tls: { ...serverTls, cert: "no certificate" } }))
         expect(badCertificate._tag).toBe("ServeError")
@@ -342,7 +348,7 @@ describe("NodeServer", () => {
       })
     )
 
-    it.scoped("writes an IPv6 address in brackets", () =>
+    it.effect("writes an IPv6 address in brackets", () =>
       Effect.gen(function* () {
         // On a machine without IPv6, the error contains the address.
         const address = yield* NodeServer.make({ host: "::1", dialect: "raft" }).pipe(
@@ -360,7 +366,7 @@ describe("NodeServer", () => {
       return { status: answer.status, message: JSON.parse(answer.body || "{}").Message }
     })
 
-    it.scoped("with any method but POST is refused, and nothing is flushed or stored", () =>
+    it.effect("with any method but POST is refused, and nothing is flushed or stored", () =>
       Effect.gen(function* () {
         for (const dialect of ["v1", "v2", "raft"] as const) {
           const server = yield* NodeServer.make({ dialect, emulateQuirks: dialect === "v2" })
@@ -376,7 +382,7 @@ describe("NodeServer", () => {
       })
     )
 
-    it.scoped("from another origin is refused", () =>
+    it.effect("from another origin is refused", () =>
       Effect.gen(function* () {
         const server = yield* NodeServer.make()
         yield* post(server, "put", put("k", 1))
@@ -410,7 +416,7 @@ describe("NodeServer", () => {
       })
     )
 
-    it.scoped("is refused in order, and the connection stays usable", () =>
+    it.effect("is refused in order, and the connection stays usable", () =>
       Effect.gen(function* () {
         const server = yield* NodeServer.make()
         const connection = yield* connect(server)
@@ -436,7 +442,7 @@ describe("NodeServer", () => {
     const warning =
       "WARN GhostDB serves on a host that other machines can reach: anyone who reaches it can read and change all its values"
 
-    it.scoped("warns once", () =>
+    it.effect("warns once", () =>
       Effect.gen(function* () {
         expect(yield* warnings(NodeServer.make({ host: "0.0.0.0" }))).toEqual([warning])
         expect(yield* warnings(NodeServer.cluster({ host: "0.0.0.0" }))).toEqual([warning])

@@ -12,13 +12,13 @@ import {
 import { hostname, tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Duration, Effect, Exit, Fiber, Scope } from "effect"
-import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.js"
-import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
-import { ownerOf } from "../../src/server/production/SnapshotOwner.js"
-import { recorder } from "../support/recorder.js"
-import { hasMkfifo } from "../support/tools.js"
+import * as NodeSnapshot from "../../src/server/production/NodeSnapshot.ts"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
+import { ownerOf } from "../../src/server/production/SnapshotOwner.ts"
+import { recorder } from "../support/recorder.ts"
+import * as TestClock from "../support/TestClock.ts"
+import { hasMkfifo } from "../support/tools.ts"
 
 const newFile = () => join(mkdtempSync(join(tmpdir(), "ghostdb-")), "7991.snapshot")
 

@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from "@effect/vitest"
 import * as fc from "fast-check"
-import type { Write } from "../../src/server/node/Keyspace.js"
-import { BlockMemory } from "../../src/server/production/BlockMemory.js"
-import { bucketsAtOnce, OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
+import type { Write } from "../../src/server/node/Keyspace.ts"
+import { BlockMemory } from "../../src/server/production/BlockMemory.ts"
+import { bucketsAtOnce, OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
 
 const never = Number.POSITIVE_INFINITY
 
@@ -22,8 +22,11 @@ const put = (key: string, value: string | Uint8Array, expiresAt = never): Write 
 
 /** The same rules over a `Map`, without a limit of memory. */
 class Model {
+  private readonly keyspaceSize: number
   readonly entries = new Map<string, { readonly value: string; readonly expiresAt: number }>()
-  constructor(private readonly keyspaceSize: number) {}
+  constructor(keyspaceSize: number) {
+    this.keyspaceSize = keyspaceSize
+  }
 
   expire(now: number) {
     for (const [key, { expiresAt }] of this.entries) if (expiresAt <= now) this.entries.delete(key)

@@ -1,15 +1,15 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as fc from "fast-check"
 import { Effect } from "effect"
 import { NodeServer } from "effect-ghostdb"
-import { httpNode } from "../support/httpNode.js"
-import { connections, exchange, malformed } from "../support/oddRequests.js"
-import { pem, serverTls } from "../support/tls.js"
+import * as fc from "fast-check"
+import { httpNode } from "../support/httpNode.ts"
+import { connections, exchange, malformed } from "../support/oddRequests.ts"
+import { pem, serverTls } from "../support/tls.ts"
 
 describe("a connection gets the same bytes as from node:http", () => {
   for (const dialect of ["v1", "v2", "raft"] as const) {
     for (const secure of dialect === "v2" ? [false, true] : [false]) {
-      it.scoped(`${dialect}${secure ? ", under TLS" : ""}`, () =>
+      it.effect(`${dialect}${secure ? ", under TLS" : ""}`, () =>
         Effect.gen(function* () {
           const port = yield* httpNode(dialect)
           const server = yield* NodeServer.make({ dialect, ...(secure ? { tls: serverTls } : {}) })

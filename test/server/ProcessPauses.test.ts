@@ -1,10 +1,10 @@
 import { afterEach, expect, it, vi } from "@effect/vitest"
 import { Effect } from "effect"
-import { standalone } from "../support/standalone.js"
+import { standalone } from "../support/standalone.ts"
 
 afterEach(() => void vi.useRealTimers())
 
-it.scopedLive("a node whose process has paused asks for a handoff before it serves again", () =>
+it.live("a node whose process has paused asks for a handoff before it serves again", () =>
   Effect.gen(function* () {
     // The clock stands still, so that a busy machine makes no pause.
     vi.useFakeTimers({ toFake: ["Date"] })

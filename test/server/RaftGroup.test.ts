@@ -1,9 +1,9 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as fc from "fast-check"
-import * as TestClock from "../support/TestClock.js"
 import { Effect, Exit, Option } from "effect"
 import { CacheNode } from "effect-ghostdb"
-import * as RaftGroup from "../../src/server/RaftGroup.js"
+import * as fc from "fast-check"
+import * as RaftGroup from "../../src/server/RaftGroup.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const put = (key: string, value: number, ttl = -1) => `{"Gobj":{"Key":"${key}","Value":${value},"TTL":"${ttl}"}}`
 const get = (key: string) => `{"Gobj":{"Key":"${key}"}}`

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { vi } from "vitest"
-import { RecentWrites } from "../../src/server/node/RecentWrites.js"
-import { listen } from "../../src/server/production/Listener.js"
-import { bearer } from "../../src/server/production/TokenAuth.js"
+import { RecentWrites } from "../../src/server/node/RecentWrites.ts"
+import { listen } from "../../src/server/production/Listener.ts"
+import { bearer } from "../../src/server/production/TokenAuth.ts"
 
 const ask = (writes: RecentWrites, After?: unknown) => JSON.parse(writes.handle(JSON.stringify({ After }), 0, []).body)
 
@@ -61,7 +61,7 @@ describe("the recent writes of a node", () => {
     expect(JSON.parse(writes.handle(body, 0, []).body).Owed).toEqual([])
   })
 
-  it.scopedLive("need the token, and are awaited until there is one, for a short time, or until the node ends", () =>
+  it.live("need the token, and are awaited until there is one, for a short time, or until the node ends", () =>
     Effect.gen(function* () {
       const writes = new RecentWrites()
       const server = yield* Effect.acquireRelease(

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as Keyspace from "../../src/server/node/Keyspace.js"
-import * as Replica from "../../src/server/simulation/Replica.js"
+import * as Keyspace from "../../src/server/node/Keyspace.ts"
+import * as Replica from "../../src/server/simulation/Replica.ts"
 
 const limits = { keyspaceSize: 100, maxMemory: 1_000_000 }
 const replica = () => Replica.make(Keyspace.make(limits))

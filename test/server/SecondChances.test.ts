@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { SecondChances } from "../../src/server/production/SecondChances.js"
+import { SecondChances } from "../../src/server/production/SecondChances.ts"
 
 /** How many entries of that share of the node the next write may spare. */
 const granted = (chances: SecondChances, share: number): number => {

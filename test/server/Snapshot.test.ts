@@ -7,9 +7,9 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Fiber } from "effect"
-import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
-import * as Snapshot from "../../src/server/production/Snapshot.js"
-import { hasMkfifo } from "../support/tools.js"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
+import * as Snapshot from "../../src/server/production/Snapshot.ts"
+import { hasMkfifo } from "../support/tools.ts"
 
 const never = Number.POSITIVE_INFINITY
 

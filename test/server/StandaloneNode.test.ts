@@ -5,16 +5,16 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { connect as connectTls, type TLSSocket } from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
-import { Duration, Effect, Result, Exit, Schedule, Scope, Clock } from "effect"
-import { ok } from "../../src/server/node/ServerDialect.js"
-import { listen } from "../../src/server/production/Listener.js"
-import * as Clocks from "../support/Clocks.js"
-import { exchange } from "../support/oddRequests.js"
-import { recorder } from "../support/recorder.js"
-import { standalone } from "../support/standalone.js"
-import { pem, serverTls } from "../support/tls.js"
-import { isLinux } from "../support/tools.js"
-import { until } from "../support/until.js"
+import { Clock, Duration, Effect, Exit, Result, Schedule, Scope } from "effect"
+import { ok } from "../../src/server/node/ServerDialect.ts"
+import { listen } from "../../src/server/production/Listener.ts"
+import * as Clocks from "../support/Clocks.ts"
+import { exchange } from "../support/oddRequests.ts"
+import { recorder } from "../support/recorder.ts"
+import { standalone } from "../support/standalone.ts"
+import { pem, serverTls } from "../support/tls.ts"
+import { isLinux } from "../support/tools.ts"
+import { until } from "../support/until.ts"
 
 interface Answer {
   readonly status: number | undefined
@@ -44,7 +44,7 @@ const raw = (command: string, body: string, header = "") =>
   Buffer.from(`POST /${command} HTTP/1.1\r\nHost: x\r\n${header}Content-Length: ${body.length}\r\n\r\n${body}`)
 
 describe("a node for production", () => {
-  it.scopedLive("has the entries of its last stop when it starts again", () =>
+  it.live("has the entries of its last stop when it starts again", () =>
     Effect.gen(function* () {
       const snapshot = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "data", "node.snapshot")
       const first = yield* Scope.make()
@@ -58,7 +58,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("keeps a snapshot that it cannot read beside its own", () =>
+  it.live("keeps a snapshot that it cannot read beside its own", () =>
     Effect.gen(function* () {
       const folder = mkdtempSync(join(tmpdir(), "ghostdb-"))
       const snapshot = join(folder, "node.snapshot")
@@ -71,7 +71,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("renames an unreadable snapshot instead of overwriting it", () =>
+  it.live("renames an unreadable snapshot instead of overwriting it", () =>
     Effect.gen(function* () {
       const snapshot = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "node.snapshot")
       // Nobody can link a folder, not even root.
@@ -83,7 +83,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("leaves the snapshot as it is if it cannot serve, as where the node runs already", () =>
+  it.live("leaves the snapshot as it is if it cannot serve, as where the node runs already", () =>
     Effect.gen(function* () {
       const snapshot = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "node.snapshot")
       yield* Effect.scoped(
@@ -100,7 +100,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("says at its start that it cannot write snapshots, and serves", () =>
+  it.live("says at its start that it cannot write snapshots, and serves", () =>
     Effect.gen(function* () {
       const file = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "file")
       writeFileSync(file, "")
@@ -111,7 +111,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("answers what it has read before it ends", () =>
+  it.live("answers what it has read before it ends", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.make()
       const { port } = yield* Scope.provide(standalone(), scope)
@@ -136,7 +136,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("serves /health and /metrics, and names its version in the Server header", () =>
+  it.live("serves /health and /metrics, and names its version in the Server header", () =>
     Effect.gen(function* () {
       const { port } = yield* standalone()
       yield* ask(port, "POST", "/put", put("k", 1))
@@ -152,41 +152,39 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive(
-    "tells what an operator acts on: evictions, refused tokens, its version, its snapshot, its certificate",
-    () =>
-      Effect.gen(function* () {
-        const snapshot = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "node.snapshot")
-        const { port } = yield* standalone({
-          entries: 2,
-          snapshot,
-          snapshotInterval: Duration.millis(10),
-          tokens: ["s3cret"],
-          tls: serverTls
-        })
-        const authorization = "Authorization: Bearer s3cret\r\n"
-        const scrape = Effect.promise(() =>
-          exchange(
-            port,
-            [
-              raw("get", get("a")),
-              ...["a", "b", "c"].map((key) => raw("put", put(key, 1), authorization)),
-              Buffer.from(`GET /metrics HTTP/1.1\r\nHost: x\r\n${authorization}Connection: close\r\n\r\n`)
-            ],
-            pem("ca.crt")
-          )
-        )
-        const metrics = yield* Effect.repeat(scrape, { until: (text) => text.includes("ghostdb_snapshot_bytes") })
-        expect(metrics).toMatch(/\nghostdb_evictions_total [1-9]\d*\n/)
-        expect(metrics).toMatch(/\nghostdb_refused_tokens_total [1-9]\d*\n/)
-        expect(metrics).toMatch(/\nghostdb_snapshot_bytes [1-9]\d*\n/)
-        expect(metrics).toContain('\nghostdb_build_info{version="test",dialect="v2"} 1\n')
-        // 31 December 2119
-        expect(metrics).toContain("\nghostdb_certificate_end_timestamp_seconds 4733510399\n")
+  it.live("tells what an operator acts on: evictions, refused tokens, its version, its snapshot, its certificate", () =>
+    Effect.gen(function* () {
+      const snapshot = join(mkdtempSync(join(tmpdir(), "ghostdb-")), "node.snapshot")
+      const { port } = yield* standalone({
+        entries: 2,
+        snapshot,
+        snapshotInterval: Duration.millis(10),
+        tokens: ["s3cret"],
+        tls: serverTls
       })
+      const authorization = "Authorization: Bearer s3cret\r\n"
+      const scrape = Effect.promise(() =>
+        exchange(
+          port,
+          [
+            raw("get", get("a")),
+            ...["a", "b", "c"].map((key) => raw("put", put(key, 1), authorization)),
+            Buffer.from(`GET /metrics HTTP/1.1\r\nHost: x\r\n${authorization}Connection: close\r\n\r\n`)
+          ],
+          pem("ca.crt")
+        )
+      )
+      const metrics = yield* Effect.repeat(scrape, { until: (text) => text.includes("ghostdb_snapshot_bytes") })
+      expect(metrics).toMatch(/\nghostdb_evictions_total [1-9]\d*\n/)
+      expect(metrics).toMatch(/\nghostdb_refused_tokens_total [1-9]\d*\n/)
+      expect(metrics).toMatch(/\nghostdb_snapshot_bytes [1-9]\d*\n/)
+      expect(metrics).toContain('\nghostdb_build_info{version="test",dialect="v2"} 1\n')
+      // 31 December 2119
+      expect(metrics).toContain("\nghostdb_certificate_end_timestamp_seconds 4733510399\n")
+    })
   )
 
-  it.scopedLive("answers HEAD where it answers GET", () =>
+  it.live("answers HEAD where it answers GET", () =>
     Effect.gen(function* () {
       const { port } = yield* standalone({ tokens: ["s3cret"] })
       const health = yield* ask(port, "HEAD", "/health")
@@ -196,7 +194,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("warns of a certificate that ends within two weeks, every day", () =>
+  it.live("warns of a certificate that ends within two weeks, every day", () =>
     Effect.gen(function* () {
       const { layer, lines } = recorder()
       const day = 24 * 60 * 60 * 1000
@@ -223,7 +221,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("has only one frequent timer when it is idle, of one second", () =>
+  it.live("has only one frequent timer when it is idle, of one second", () =>
     Effect.gen(function* () {
       const sleeps: Array<number> = []
       const clock = Clocks.make({
@@ -243,7 +241,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("takes other tokens, also on connections that are open", () =>
+  it.live("takes other tokens, also on connections that are open", () =>
     Effect.gen(function* () {
       const { port, renew } = yield* standalone({ tokens: ["old", "new"] })
       const socket = connect(port, "127.0.0.1")
@@ -267,7 +265,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("takes other certificates for new connections; those that are open go on", () =>
+  it.live("takes other certificates for new connections; those that are open go on", () =>
     Effect.gen(function* () {
       const { port, renew } = yield* standalone({ tls: serverTls })
       const open = () =>
@@ -298,7 +296,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("answers the Python SDK, which asks by a GET whether a node is back", () =>
+  it.live("answers the Python SDK, which asks by a GET whether a node is back", () =>
     Effect.gen(function* () {
       const { port } = yield* standalone()
       /** What it sends, byte for byte. */
@@ -346,7 +344,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("answers nobody without its token, except about its health", () =>
+  it.live("answers nobody without its token, except about its health", () =>
     Effect.gen(function* () {
       const { port } = yield* standalone({ tokens: ["s3cret"] })
       const right = { Authorization: "Bearer s3cret" }
@@ -371,7 +369,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive.skipIf(!isLinux)("notices clients that vanish without a word: it probes idle connections", () =>
+  it.live.skipIf(!isLinux)("notices clients that vanish without a word: it probes idle connections", () =>
     Effect.gen(function* () {
       for (const tls of [undefined, serverTls]) {
         const { port } = yield* standalone({ tls })
@@ -392,7 +390,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("under TLS, forgets clients that leave without encryption, as health checks of a port do", () =>
+  it.live("under TLS, forgets clients that leave without encryption, as health checks of a port do", () =>
     Effect.gen(function* () {
       const { port } = yield* standalone({ tls: serverTls, connections: 3 })
       const visit = () =>
@@ -407,7 +405,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("under TLS, ends connections that stay silent for longer than a request may take", () =>
+  it.live("under TLS, ends connections that stay silent for longer than a request may take", () =>
     Effect.gen(function* () {
       const visit = Effect.fnUntraced(function* (requestSeconds: number) {
         const limits = { connections: 10, unfinishedBytes: 1000, requestSeconds }
@@ -428,7 +426,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("refuses a connection beyond its limit with an answer, and accepts again afterwards", () =>
+  it.live("refuses a connection beyond its limit with an answer, and accepts again afterwards", () =>
     Effect.gen(function* () {
       const { port } = yield* standalone({ connections: 2 })
       const ping = raw("ping", "{}", "Connection: close\r\n")
@@ -443,7 +441,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("refuses a request for which there is no memory, and keeps the connection", () =>
+  it.live("refuses a request for which there is no memory, and keeps the connection", () =>
     Effect.gen(function* () {
       const { port } = yield* standalone({ unfinishedBytes: 100_000 })
       const large = put("large", "x".repeat(500_000))
@@ -468,7 +466,7 @@ describe("a node for production", () => {
     })
   )
 
-  it.scopedLive("speaks TLS", () =>
+  it.live("speaks TLS", () =>
     Effect.gen(function* () {
       const { port } = yield* standalone({ tls: serverTls })
       const ping = raw("ping", "{}", "Connection: close\r\n")

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
-import { KeyFilter } from "../../src/server/handoff/KeyFilter.js"
-import { fallbackPrefix } from "../../src/server/handoff/Terms.js"
-import { maxCharacters, WrittenKeys } from "../../src/server/handoff/WrittenKeys.js"
+import { KeyFilter } from "../../src/server/handoff/KeyFilter.ts"
+import { fallbackPrefix } from "../../src/server/handoff/Terms.ts"
+import { maxCharacters, WrittenKeys } from "../../src/server/handoff/WrittenKeys.ts"
 
 const keysOf = (start: string, length: number) => Array.from({ length }, (_, i) => start + i)
 

@@ -3,9 +3,9 @@ import { generateKeyPairSync } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Redacted } from "effect"
 import { Gateway, NodeServer, TestCluster } from "effect-ghostdb"
-import { recorder } from "../support/recorder.js"
-import { standalone } from "../support/standalone.js"
-import { pem, serverTls } from "../support/tls.js"
+import { recorder } from "../support/recorder.ts"
+import { standalone } from "../support/standalone.ts"
+import { pem, serverTls } from "../support/tls.ts"
 
 const ca = pem("ca.crt")
 const otherKey = generateKeyPairSync("ed25519").privateKey.export({ type: "pkcs8", format: "pem" })
@@ -26,7 +26,7 @@ describe("a node refuses, at its start and later,", () => {
     ["a key in place of an authority", { ca: serverTls.key }, "tls.ca holds no certificate"],
     ["a key of another algorithm", { key: otherKey }, "tls.key is not the key of tls.cert"]
   ] as const) {
-    it.scopedLive(name, () =>
+    it.live(name, () =>
       Effect.gen(function* () {
         const tls = { ...serverTls, ...texts }
         expect((yield* Effect.flip(NodeServer.make({ tls }))).message).toContain(reason)
@@ -38,7 +38,7 @@ describe("a node refuses, at its start and later,", () => {
 })
 
 describe("a gateway", () => {
-  it.scoped("lets nobody in by an empty token beside others", () =>
+  it.effect("lets nobody in by an empty token beside others", () =>
     Effect.gen(function* () {
       const { address } = yield* Gateway.make({ token: ["", "s3cret"] })
       const { status } = yield* Effect.promise(() => fetch(`http://${address}/ping`, { method: "POST", body: "{}" }))
@@ -46,7 +46,7 @@ describe("a gateway", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("warns if its only token is empty", () => {
+  it.effect("warns if its only token is empty", () => {
     const { layer, lines } = recorder()
     return Effect.gen(function* () {
       yield* Gateway.make({ token: "" })

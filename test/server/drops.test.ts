@@ -5,8 +5,8 @@ import { join } from "node:path"
 import { afterEach, beforeEach, describe, expect, it, vi } from "@effect/vitest"
 import { Effect, type Scope } from "effect"
 import { NodeServer } from "effect-ghostdb"
-import { type Line, recorder } from "../support/recorder.js"
-import { standalone } from "../support/standalone.js"
+import { type Line, recorder } from "../support/recorder.ts"
+import { standalone } from "../support/standalone.ts"
 
 // The clock stands still, since a node takes a pause of a busy machine for an absence, and logs that too.
 beforeEach(() => void vi.useFakeTimers({ toFake: ["Date"] }))

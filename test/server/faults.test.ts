@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Deferred, Effect, Exit, Fiber, Option, Stream } from "effect"
 import { CacheNode, GhostDB, type NodeFault, NoMoreServers, TestCluster, type TestClusterOptions } from "effect-ghostdb"
+import * as TestClock from "../support/TestClock.ts"
 
 const layer = (options: TestClusterOptions = {}) => TestCluster.layer({ nodes: 1, ...options })
 
@@ -70,7 +70,9 @@ describe.concurrent("a fault on a node", () => {
       yield* cluster.inject("node-1", { latency: "5 seconds" }, { times: 1 })
       const interrupted = yield* Effect.forkChild(GhostDB.put("key", "late"))
       yield* TestClock.adjust("10 millis")
-      expect(Exit.hasInterrupts(yield* Effect.andThen(Fiber.interrupt(interrupted), Fiber.await(interrupted)))).toBe(true)
+      expect(Exit.hasInterrupts(yield* Effect.andThen(Fiber.interrupt(interrupted), Fiber.await(interrupted)))).toBe(
+        true
+      )
       expect(yield* GhostDB.put("key", "now")).toBe("STORED")
       yield* TestClock.adjust("4 seconds")
       expect(yield* held).toEqual(['"now"'])

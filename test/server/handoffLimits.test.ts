@@ -1,9 +1,9 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Effect } from "effect"
 import { CacheNode } from "effect-ghostdb"
-import { HintStore } from "../../src/server/handoff/HintStore.js"
-import { madeAt } from "../../src/server/node/TagVersions.js"
+import { HintStore } from "../../src/server/handoff/HintStore.ts"
+import { madeAt } from "../../src/server/node/TagVersions.ts"
+import * as TestClock from "../support/TestClock.ts"
 
 const put = (Key: string, Value: unknown) => JSON.stringify({ Gobj: { Key, Value, TTL: -1 } })
 

@@ -2,10 +2,10 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schedule } from "effect"
 import { CacheNode, Client, Gateway, GhostDB, TestCluster } from "effect-ghostdb"
-import * as HandoffMessages from "../../src/core/model/HandoffMessages.js"
-import { listen } from "../../src/server/production/Listener.js"
-import * as FakeTransport from "../support/FakeTransport.js"
-import { recorder } from "../support/recorder.js"
+import * as HandoffMessages from "../../src/core/model/HandoffMessages.ts"
+import { listen } from "../../src/server/production/Listener.ts"
+import * as FakeTransport from "../support/FakeTransport.ts"
+import { recorder } from "../support/recorder.ts"
 
 const deep = `${"[".repeat(9000)}${"]".repeat(9000)}`
 
@@ -84,14 +84,14 @@ describe("a node", () => {
 })
 
 describe("a gateway", () => {
-  it.scoped("answers a malformed handoff with a 400", () =>
+  it.effect("answers a malformed handoff with a 400", () =>
     Effect.gen(function* () {
       const { address } = yield* Gateway.make()
       for (const body of malformed) expect((yield* post(address, "handover", body)).status, body.slice(0, 60)).toBe(400)
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("does not blame its store for a value that is nested too deeply", () =>
+  it.effect("does not blame its store for a value that is nested too deeply", () =>
     Effect.gen(function* () {
       const { address } = yield* Gateway.make()
       const { body, status } = yield* post(address, "put", put(deep))
@@ -100,7 +100,7 @@ describe("a gateway", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("serves a deeply nested value that its store holds", () =>
+  it.effect("serves a deeply nested value that its store holds", () =>
     Effect.gen(function* () {
       const node = yield* CacheNode.make()
       yield* node.handle("put", put(deep))
@@ -120,7 +120,7 @@ describe("a defect in an answer gives a 500, and one line in the log that quotes
     ["of a node", fail],
     ["of a gateway", { later: async () => fail() }]
   ] as const) {
-    it.scopedLive(name, () => {
+    it.live(name, () => {
       const { layer, lines } = recorder()
       return Effect.gen(function* () {
         const pages = new Map([["/metrics", { isOpen: true, reply: fail }]])
@@ -142,7 +142,7 @@ describe("a client", () => {
   const status = { IsBehind: true, Awaits: [], Incarnation: "a" }
   const hints = { Term: 1, Id: 1, Known: 0, Written: ["a"], Listed: ["a"], Filter: "", Awaits: [] }
 
-  it.scoped("takes a malformed reply to a handoff for a failure of that node", () =>
+  it.effect("takes a malformed reply to a handoff for a failure of that node", () =>
     Effect.forEach([...spoiled(status), ...spoiled(hints)], (reply) =>
       Effect.gen(function* () {
         const nodes = { a: yield* CacheNode.make(), b: yield* CacheNode.make() }

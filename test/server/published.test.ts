@@ -1,14 +1,21 @@
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../support/TestClock.js"
 import { Array as Arr, Effect, Option, Schedule, Schema, SchemaGetter } from "effect"
 import { CacheNode, Dialect, GhostDB, TestCluster } from "effect-ghostdb"
+import * as TestClock from "../support/TestClock.ts"
 
 /** Exchanges with a server that holds 5 entries and looks for expired ones every second. */
-const Kept = Schema.fromJsonString(Schema.Array(
+const Kept = Schema.fromJsonString(
+  Schema.Array(
     Schema.Struct({
       /** Seconds since the exchange before it. */
-      after: Schema.optional(Schema.NullOr(Schema.Number)).pipe(Schema.decodeTo(Schema.Number, { decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 0)), encode: SchemaGetter.passthroughSubtype() }), Schema.withConstructorDefault(Effect.sync(() => 0))),
+      after: Schema.optional(Schema.NullOr(Schema.Number)).pipe(
+        Schema.decodeTo(Schema.Number, {
+          decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 0)),
+          encode: SchemaGetter.passthroughSubtype()
+        }),
+        Schema.withConstructorDefault(Effect.sync(() => 0))
+      ),
       command: Schema.String,
       request: Schema.Unknown,
       /** 0: the server had ended. */
@@ -16,7 +23,8 @@ const Kept = Schema.fromJsonString(Schema.Array(
       body: Schema.String,
       note: Schema.String
     })
-  ))
+  )
+)
 
 describe("emulateQuirks keeps entries as published servers do", () => {
   for (const dialect of Dialect.literals) {
@@ -75,7 +83,7 @@ describe("a client of published servers", () => {
         }).pipe(Effect.provide(layer(dialect, { keyspaceSize: 10 })))
       )
 
-      it.scoped("a node that miscounts its entries after another client's puts is flushed and revived as usual", () =>
+      it.effect("a node that miscounts its entries after another client's puts is flushed and revived as usual", () =>
         Effect.gen(function* () {
           const cluster = yield* TestCluster
           const careless = yield* cluster.client({ overwrites: false })
@@ -103,7 +111,7 @@ describe("a client of published servers", () => {
     })
   }
 
-  it.scoped("entries whose tag has expired twice are not served again once the node has filled up", () =>
+  it.effect("entries whose tag has expired twice are not served again once the node has filled up", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const node = yield* cluster.node("node-1")

@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs"
 import { expect, it } from "@effect/vitest"
 import { Option } from "effect"
-import { memoryOf } from "../../src/cli/commands/serve/settings.js"
-import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
-import { randomOf } from "../support/workloads.js"
+import { memoryOf } from "../../src/cli/commands/serve/settings.ts"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
+import { randomOf } from "../support/workloads.ts"
 
 const guide = readFileSync(new URL("../../examples/guide/running-nodes.md", import.meta.url), "utf8")
 const formula = /`--memory`\*\* = (\d+) MiB \+ ([\d.]+) × entries × \(key \+ value \+ (\d+) bytes\)/.exec(guide) ?? []

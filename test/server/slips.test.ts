@@ -5,9 +5,9 @@ import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { afterEach, describe, expect, it, vi } from "@effect/vitest"
 import { Duration, Effect } from "effect"
-import { recorder } from "../support/recorder.js"
-import { standalone } from "../support/standalone.js"
-import { isLinux } from "../support/tools.js"
+import { recorder } from "../support/recorder.ts"
+import { standalone } from "../support/standalone.ts"
+import { isLinux } from "../support/tools.ts"
 
 const original = { openSync: fs.openSync, unlinkSync: fs.unlinkSync, writeSync: fs.writeSync }
 const { open } = fs.promises

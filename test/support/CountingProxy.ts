@@ -1,7 +1,7 @@
 /** A proxy on loopback that counts what clients send: its bytes, and its round trips. Data that follows an answer begins a new one. */
 import * as Net from "node:net"
 import { Effect } from "effect"
-import { listening } from "./listening.js"
+import { listening } from "./listening.ts"
 
 /** `rewrite` changes each piece of the server's answers. */
 export const before = (direct: { readonly port: number; readonly url: string }, rewrite?: (answer: string) => string) =>

@@ -1,6 +1,6 @@
 import { Effect, Layer } from "effect"
 import { Transport } from "effect-ghostdb"
-import { stringOf } from "../../src/core/model/JsonCodec.js"
+import { stringOf } from "../../src/core/model/JsonCodec.ts"
 
 type Post = Transport.Connections["post"]
 

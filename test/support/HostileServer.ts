@@ -6,11 +6,11 @@
 import { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import * as Tls from "node:tls"
-import * as Lacking from "../../src/core/runtime/Lacking.js"
 import { Array as Arr, type Duration, Effect, FiberSet, Option, Queue, type Scope } from "effect"
 import { type Json, Ring } from "effect-ghostdb"
-import { hostFor } from "./host.js"
-import { freePort } from "./ports.js"
+import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import { hostFor } from "./host.ts"
+import { freePort } from "./ports.ts"
 
 /** A request as it has arrived. */
 export interface Request {

@@ -1,7 +1,7 @@
 /** A network between a client and a server that a test can interrupt: a TCP proxy on loopback. */
 import * as Net from "node:net"
 import { Effect, type Scope } from "effect"
-import { listening } from "./listening.js"
+import { listening } from "./listening.ts"
 
 /** A link to a server. */
 export interface Link {
@@ -24,17 +24,18 @@ export interface Link {
 
 /** One connection through the link, with the data that is held back. */
 class Tunnel {
+  private readonly down: Net.Socket
+  private readonly isFrozen: () => boolean
+  private readonly onHeld: () => void
   private readonly up: Net.Socket
   private requests: Array<Buffer> = []
   private replies: Array<Buffer> = []
   private ended = false
 
-  constructor(
-    private readonly down: Net.Socket,
-    port: number,
-    private readonly isFrozen: () => boolean,
-    private readonly onHeld: () => void
-  ) {
+  constructor(down: Net.Socket, port: number, isFrozen: () => boolean, onHeld: () => void) {
+    this.down = down
+    this.isFrozen = isFrozen
+    this.onHeld = onHeld
     this.up = Net.connect({ host: "127.0.0.1", port, noDelay: true })
     down.setNoDelay(true)
     down.on("data", (chunk: Buffer) => {

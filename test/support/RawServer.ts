@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import * as Tls from "node:tls"
 import { Effect, type Scope } from "effect"
-import { listening } from "./listening.js"
+import { listening } from "./listening.ts"
 
 /** A request as it has arrived. */
 export interface Request {

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Scheduler from "effect/Scheduler"
 import type * as TestClock from "effect/testing/TestClock"
-import * as Clocks from "./Clocks.js"
+import * as Clocks from "./Clocks.ts"
 
 export * from "effect/testing/TestClock"
 

@@ -8,7 +8,7 @@ import {
   type Topology,
   type Transport
 } from "effect-ghostdb"
-import { hostFor } from "./host.js"
+import { hostFor } from "./host.ts"
 
 /** A client of these servers, over the socket transport by default. */
 export const clientOf = (

@@ -1,11 +1,13 @@
-import * as TestClock from "./TestClock.js"
 import { Context, type Duration, Effect, Layer } from "effect"
 import { type CacheNode, type Dialect, GhostDB, type GhostDBService, NodeServer, TestCluster } from "effect-ghostdb"
-import { clientOf } from "./clients.js"
-import { host } from "./host.js"
+import { clientOf } from "./clients.ts"
+import { host } from "./host.ts"
+import * as TestClock from "./TestClock.ts"
 
 /** The nodes behind the client under test: the requests they received, and the values they hold. */
-export class Nodes extends Context.Service<Nodes, {
+export class Nodes extends Context.Service<
+  Nodes,
+  {
     /** Number of requests to all nodes together, since the nodes were made. */
     readonly counts: Effect.Effect<CacheNode.CommandCounts>
     /** Puts a JSON text unchanged, as another client may have written it. */
@@ -14,7 +16,8 @@ export class Nodes extends Context.Service<Nodes, {
     readonly pass: (duration: Duration.Input) => Effect.Effect<void>
     readonly stop: Effect.Effect<void>
     readonly start: Effect.Effect<void>
-  }>()("test/Nodes") {}
+  }
+>()("test/Nodes") {}
 
 const nodesOf = (
   nodes: ReadonlyArray<CacheNode.CacheNode>,

@@ -1,6 +1,6 @@
 import { join } from "node:path"
 import ts from "typescript"
-import { root } from "./compiler.js"
+import { root } from "./compiler.ts"
 
 /** The language service of an editor that has this program open, as a file in `src`. */
 export const editorOn = (program: string) => {

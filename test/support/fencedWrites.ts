@@ -1,8 +1,8 @@
 /** What the protocol says of writes with a fence, which a gateway must answer as a node does. */
 import { expect } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Fence from "../../src/core/model/Fence.js"
-import * as HandoffMessages from "../../src/core/model/HandoffMessages.js"
+import * as Fence from "../../src/core/model/Fence.ts"
+import * as HandoffMessages from "../../src/core/model/HandoffMessages.ts"
 
 /** Checks `put` and `add` on the node or gateway at `address`. The server must not have these keys yet. */
 export const checkFencedWrites = (address: string): Effect.Effect<void> =>

@@ -3,17 +3,17 @@
  * changes nothing.
  */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "./TestClock.js"
 import { Clock, Effect, Fiber, Layer, Schema, type Scope } from "effect"
 import { GhostDB, NodeServer } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { ownPrefix } from "../redis/observed.js"
-import { isInstalled } from "../redis/programs.js"
-import { shared } from "../redis/shared.js"
-import { clientOf, topologyNow } from "./clients.js"
-import { step, turns } from "./inTime.js"
-import * as Link from "./Link.js"
-import { recorder } from "./recorder.js"
+import { ownPrefix } from "../redis/observed.ts"
+import { isInstalled } from "../redis/programs.ts"
+import { shared } from "../redis/shared.ts"
+import { clientOf, topologyNow } from "./clients.ts"
+import { step, turns } from "./inTime.ts"
+import * as Link from "./Link.ts"
+import { recorder } from "./recorder.ts"
+import * as TestClock from "./TestClock.ts"
 
 export const [perSecond, readTimeout, keys] = [100, 500, 1000]
 export const value = "x".repeat(4000)
@@ -87,7 +87,7 @@ const testOn =
     body: (scene: Scene) => Effect.Effect<unknown, unknown, GhostDB | Scope.Scope>,
     near: Layer.Layer<never, never, GhostDB> = Layer.empty
   ) =>
-    it.scoped(title, () =>
+    it.effect(title, () =>
       Effect.gen(function* () {
         const { clientAt, port } = yield* server
         const direct = yield* Effect.provide(GhostDB, yield* Layer.build(clientAt(`127.0.0.1:${port}`)))

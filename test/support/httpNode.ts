@@ -2,7 +2,7 @@
 import { createServer, type Server } from "node:http"
 import { Effect } from "effect"
 import { CacheNode, type Dialect } from "effect-ghostdb"
-import { requestListener } from "../../src/server/production/RequestListener.js"
+import { requestListener } from "../../src/server/production/RequestListener.ts"
 
 /** Starts it, and returns its port. */
 export const httpNode = (dialect: Dialect) =>

@@ -1,8 +1,9 @@
 /**
  * Combines the test clock with real sockets: the clock moves in steps while a client waits, and network traffic takes no time.
  */
-import * as TestClock from "./TestClock.js"
+
 import { Clock, Effect } from "effect"
+import * as TestClock from "./TestClock.ts"
 
 /**
  * Lets sent data arrive. Client and servers are in this process, so that this takes some turns of the event loop, not a fixed

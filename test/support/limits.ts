@@ -1,6 +1,7 @@
 /** Calls of a rate limiter. */
-import { RateLimiter } from "effect/persistence"
+
 import { Context, Effect, Layer } from "effect"
+import { RateLimiter } from "effect/persistence"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as GhostDBRateLimiter from "effect-ghostdb/RateLimiter"
 
@@ -22,9 +23,7 @@ export const passed = (limiter: RateLimiter.RateLimiter, call: Call, times: numb
     () =>
       limiter.consume(call).pipe(
         Effect.as(true),
-        Effect.catch((error) =>
-          error.message === "Rate limit exceeded" ? Effect.succeed(false) : Effect.fail(error)
-        )
+        Effect.catch((error) => (error.message === "Rate limit exceeded" ? Effect.succeed(false) : Effect.fail(error)))
       ),
     { concurrency }
   ).pipe(Effect.map((results) => results.filter(Boolean).length))

@@ -2,10 +2,10 @@
 import { Effect, type Scope } from "effect"
 import { Client, type GhostDBOptions, type GhostDBService, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { ownPrefix } from "../redis/observed.js"
-import { isInstalled } from "../redis/programs.js"
-import { shared } from "../redis/shared.js"
-import * as Link from "./Link.js"
+import { ownPrefix } from "../redis/observed.ts"
+import { isInstalled } from "../redis/programs.ts"
+import { shared } from "../redis/shared.ts"
+import * as Link from "./Link.ts"
 
 type Options = Pick<GhostDBOptions, "attemptTimeout" | "deadline" | "failOpen">
 

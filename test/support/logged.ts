@@ -1,9 +1,9 @@
 import { it } from "@effect/vitest"
-import * as TestClock from "./TestClock.js"
 import { Effect, type Scope } from "effect"
 import { type GhostDB, TestCluster } from "effect-ghostdb"
-import { settle } from "./cache.js"
-import { recorder } from "./recorder.js"
+import { settle } from "./cache.ts"
+import { recorder } from "./recorder.ts"
+import * as TestClock from "./TestClock.ts"
 
 /** A test on three nodes in memory. `logged` gives the lines of the log that contain a text, with their annotations. */
 export const test = (
@@ -12,7 +12,7 @@ export const test = (
     logged: (text: string) => ReadonlyArray<string>
   ) => Effect.Effect<void, unknown, GhostDB | TestCluster | Scope.Scope>
 ) =>
-  it.scoped(title, () => {
+  it.effect(title, () => {
     const { layer, lines } = recorder()
     const logged = (part: string) =>
       lines

@@ -1,7 +1,7 @@
 /** The misses that a node for production has on a trace, and those of LRU with the same room. */
-import type { Limits } from "../../src/server/node/Keyspace.js"
-import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.js"
-import type { Read } from "./workloads.js"
+import type { Limits } from "../../src/server/node/Keyspace.ts"
+import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
+import type { Read } from "./workloads.ts"
 
 export interface Misses {
   readonly node: number

@@ -1,6 +1,6 @@
 /** Runs the model test, which `lab/model/README.md` describes. It takes over timers, so it has its own process. */
 import { expect } from "vitest"
-import { run } from "./program.js"
+import { run } from "./program.ts"
 
 /** `npm test` runs so many seeds of the short run, without Redis. */
 export const quickSeeds = 20

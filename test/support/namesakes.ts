@@ -1,11 +1,11 @@
 /** Several servers behind one name, and a program that uses it. */
 import * as Net from "node:net"
 import { setTimeout as sleep } from "node:timers/promises"
-import { Effect, Clock } from "effect"
+import { Clock, Effect } from "effect"
 import { Client, Gateway, NodeServer, SocketTransport } from "effect-ghostdb"
-import * as Clocks from "./Clocks.js"
-import { listening } from "./listening.js"
-import { recorder } from "./recorder.js"
+import * as Clocks from "./Clocks.ts"
+import { listening } from "./listening.ts"
+import { recorder } from "./recorder.ts"
 
 export const hosts = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
 
@@ -26,7 +26,8 @@ export const programOf = Effect.fnUntraced(function* (node: string) {
     monotonic: () => process.hrtime.bigint() + skipped,
     sleep: (duration) => real.sleep(duration)
   })
-  const own = <A, E, R>(self: Effect.Effect<A, E, R>) => Effect.provideService(Effect.provide(self, layer), Clock.Clock, clock)
+  const own = <A, E, R>(self: Effect.Effect<A, E, R>) =>
+    Effect.provideService(Effect.provide(self, layer), Clock.Clock, clock)
   const options = { nodes: [node], attemptTimeout: "1 hour", deadline: "1 day", idleTimeout: "1 day" } as const
   const db = yield* own(Effect.provide(Client.make(options), SocketTransport.layer))
   const warnings = () => lines.filter(({ level }) => level === "WARN").map(({ text }) => text)

@@ -1,8 +1,8 @@
 /** Connections full of usual and odd requests, cut at random places, and what a server answers to them. */
 import { connect } from "node:net"
 import * as tls from "node:tls"
-import * as fc from "fast-check"
 import type { Dialect } from "effect-ghostdb"
+import * as fc from "fast-check"
 
 /** The bytes of a connection, in the pieces in which they are sent. */
 export type Pieces = ReadonlyArray<Buffer>

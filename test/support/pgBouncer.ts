@@ -4,8 +4,8 @@ import { once } from "node:events"
 import { existsSync, writeFileSync } from "node:fs"
 import { delimiter, join } from "node:path"
 import { Effect, type Scope } from "effect"
-import { freePort } from "./ports.js"
-import * as Postgres from "./postgres.js"
+import { freePort } from "./ports.ts"
+import * as Postgres from "./postgres.ts"
 
 const onPath = (process.env.PATH ?? "").split(delimiter)
 

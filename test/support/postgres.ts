@@ -8,7 +8,7 @@ import { createInterface } from "node:readline"
 import type { Readable } from "node:stream"
 import { promisify } from "node:util"
 import { Effect, type Scope } from "effect"
-import { freePort } from "./ports.js"
+import { freePort } from "./ports.ts"
 
 /** Debian keeps the server's programs off the PATH, in a folder for each version. The newest comes first. */
 const debian = "/usr/lib/postgresql"

@@ -1,7 +1,7 @@
 /** Posts over sockets, without a client above them, and their results. */
 import { Effect, type Scope } from "effect"
 import { type Fault, GhostDBConfig, SocketTransport, Transport } from "effect-ghostdb"
-import type { Server } from "./RawServer.js"
+import type { Server } from "./RawServer.ts"
 
 /** The header that marks the last reply on a connection. */
 export const closing = "Connection: close\r\n"

@@ -1,10 +1,11 @@
 /** The part of test/fixtures/private-members.ts that both editions share. */
+
+import { Effect, Layer, Schema, Stream } from "effect"
 import { Reactivity } from "effect/reactivity"
 import { SqlClient, Statement } from "effect/sql"
-import { Effect, Layer, Schema, Stream } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import * as InternalsCheck from "../../src/core/runtime/InternalsCheck.js"
-import { recorder } from "./recorder.js"
+import * as InternalsCheck from "../../src/core/runtime/InternalsCheck.ts"
+import { recorder } from "./recorder.ts"
 
 const noRows = () => Effect.succeed([])
 

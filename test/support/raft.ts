@@ -1,7 +1,7 @@
 import { Effect, Logger, Option } from "effect"
 import { type CacheNode, type NodeServer, TestCluster, type TestClusterOptions } from "effect-ghostdb"
-import { annotationsOf } from "./annotations.js"
-import { clientOf } from "./clients.js"
+import { annotationsOf } from "./annotations.ts"
+import { clientOf } from "./clients.ts"
 
 /** Enough for each node to own some keys, so that `readFrom: "any"` reads from all nodes. */
 export const replicas = 50

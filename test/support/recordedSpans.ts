@@ -1,5 +1,5 @@
 import { Layer, Tracer } from "effect"
-import * as Tracers from "./Tracers.js"
+import * as Tracers from "./Tracers.ts"
 
 /** A span as the tracer received it. */
 export interface Recorded {

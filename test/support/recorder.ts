@@ -1,5 +1,5 @@
 import { Inspectable, Logger, type Record } from "effect"
-import { annotationsOf } from "./annotations.js"
+import { annotationsOf } from "./annotations.ts"
 
 export interface Line {
   readonly level: string

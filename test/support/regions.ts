@@ -1,8 +1,9 @@
 /** Runs effects where they cannot be interrupted, and interrupts their fibers nevertheless. */
-import * as TestClock from "./TestClock.js"
-import * as Lacking from "../../src/core/runtime/Lacking.js"
-import { Deferred, Effect, type Exit, Option, Latch } from "effect"
-import { settle } from "./cache.js"
+
+import { Deferred, Effect, type Exit, Latch, Option } from "effect"
+import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import { settle } from "./cache.ts"
+import * as TestClock from "./TestClock.ts"
 
 /** Places an effect in a fiber that calls `started` once it is ready to be interrupted. */
 export type Region = <R>(

@@ -1,5 +1,5 @@
 /** Runs a program of test/fixtures beside a version of Effect or Node.js in which something private has changed. */
-import { run } from "./program.js"
+import { run } from "./program.ts"
 
 /** Each text is replaced by the other one. */
 export type Changes = Readonly<Record<string, string>>

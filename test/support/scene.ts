@@ -9,8 +9,8 @@ import {
   SocketTransport,
   type Topology
 } from "effect-ghostdb"
-import * as HostileServer from "./HostileServer.js"
-import { until } from "./until.js"
+import * as HostileServer from "./HostileServer.ts"
+import { until } from "./until.ts"
 
 export type Node = HostileServer.HostileServer
 
@@ -55,7 +55,10 @@ export const isLive =
 /** The error with which a command fails. Dies if the command succeeds. */
 export const failureOf = <A>(command: Effect.Effect<A, NoMoreServers | KeyError, GhostDB>) =>
   Effect.flip(command).pipe(
-    Effect.filterOrElse((error) => error instanceof NoMoreServers, () => Effect.die(new Error("not a NoMoreServers"))),
+    Effect.filterOrElse(
+      (error) => error instanceof NoMoreServers,
+      () => Effect.die(new Error("not a NoMoreServers"))
+    ),
     (self) => Effect.orDie(Effect.mapError(self, () => new Error("the command has succeeded")))
   )
 

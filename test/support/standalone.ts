@@ -1,8 +1,8 @@
 /** Nodes for production in the test's process. */
-import { Duration, Effect, Layer, Clock } from "effect"
+import { Clock, Duration, Effect, Layer } from "effect"
 import { Client, type Dialect, SocketTransport } from "effect-ghostdb"
-import * as StandaloneNode from "../../src/server/StandaloneNode.js"
-import * as Clocks from "./Clocks.js"
+import * as StandaloneNode from "../../src/server/StandaloneNode.ts"
+import * as Clocks from "./Clocks.ts"
 
 /** The options of a small node, which nodes of earlier releases take too. */
 export const defaults: StandaloneNode.StandaloneNodeOptions = {
@@ -27,11 +27,15 @@ export const standalone = (options: Partial<StandaloneNode.StandaloneNodeOptions
 /** The fiber's time, in which background work never begins: a test clock would run each of its steps through hours. */
 const withoutBackground = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.flatMap(Clock.Clock, (clock) =>
-    Effect.provideService(self, Clock.Clock, Clocks.make({
+    Effect.provideService(
+      self,
+      Clock.Clock,
+      Clocks.make({
         wall: () => clock.currentTimeMillisUnsafe(),
         monotonic: () => clock.monotonicTimeNanosUnsafe(),
         sleep: () => Effect.never
-      }))
+      })
+    )
   )
 
 /** A client of that many nodes. */

@@ -7,8 +7,8 @@
  */
 import { Effect, Schedule } from "effect"
 import { Client, GhostDB, type GhostDBOptions, TestCluster, type Transport } from "effect-ghostdb"
-import { backendOf } from "../../src/core/backend/Service.js"
-import * as FakeTransport from "./FakeTransport.js"
+import { backendOf } from "../../src/core/backend/Service.ts"
+import * as FakeTransport from "./FakeTransport.ts"
 
 type Send = ReturnType<Transport.Connections["post"]>
 

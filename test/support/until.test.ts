@@ -1,8 +1,8 @@
 /** The waits that the tests share. They run on the test clock here, which nobody moves. */
 import { afterEach, expect, it, vi } from "@effect/vitest"
 import { Effect } from "effect"
-import { defectOf } from "./exits.js"
-import { poll, until } from "./until.js"
+import { defectOf } from "./exits.ts"
+import { poll, until } from "./until.ts"
 
 afterEach(() => void vi.restoreAllMocks())
 

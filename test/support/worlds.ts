@@ -1,4 +1,4 @@
-import * as Scenario from "../lab/simulation/Scenario.js"
+import * as Scenario from "../lab/simulation/Scenario.ts"
 
 /** The first `count` seeds whose worlds have `from` to `to` operations. */
 const seedsOf = (count: number, from: number, to: number): ReadonlyArray<number> => {

@@ -2,13 +2,13 @@
 // @ts-nocheck: The fakes have only the members that an audit uses.
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Replay from "../../src/tables/audit/Replay.js"
-import * as RowsRead from "../../src/tables/audit/RowsRead.js"
-import * as TablesReadCache from "../../src/tables/audit/TablesReadCache.js"
-import * as DeclaredTable from "../../src/tables/declare/DeclaredTable.js"
-import * as TableTags from "../../src/tables/declare/TableTags.js"
-import { held, pass, started, stopTime } from "../outbox/stoppedTime.js"
-import { setLimits } from "../outbox/timeLimits.js"
+import * as Replay from "../../src/tables/audit/Replay.ts"
+import * as RowsRead from "../../src/tables/audit/RowsRead.ts"
+import * as TablesReadCache from "../../src/tables/audit/TablesReadCache.ts"
+import * as DeclaredTable from "../../src/tables/declare/DeclaredTable.ts"
+import * as TableTags from "../../src/tables/declare/TableTags.ts"
+import { held, pass, started, stopTime } from "../outbox/stoppedTime.ts"
+import { setLimits } from "../outbox/timeLimits.ts"
 
 const tableOf = (name, more) => ({ oid: name, schema: "public", name, family: [], referrers: [], ...more })
 
@@ -29,7 +29,7 @@ const setUp = Effect.gen(function* () {
   return { examined, sent, start: (...texts) => started(replay(statementsOf(...texts), [{ id: "users" }], examine)) }
 })
 
-it.scopedLive("an audit whose time is up keeps no connection for its further queries, nor takes one", () =>
+it.live("an audit whose time is up keeps no connection for its further queries, nor takes one", () =>
   Effect.gen(function* () {
     const { examined, sent, start } = yield* setUp
     yield* Effect.all([start("select 1 from users", "select 2 from users"), start("select 3 from users"), pass(1010)])
@@ -38,7 +38,7 @@ it.scopedLive("an audit whose time is up keeps no connection for its further que
   })
 )
 
-it.scopedLive("a query after a load's setting is examined under that setting, which no undo takes back", () =>
+it.live("a query after a load's setting is examined under that setting, which no undo takes back", () =>
   Effect.gen(function* () {
     const { examined, sent, start } = yield* setUp
     yield* start("select 1 from users", "set role tenant", "select 2 from users")

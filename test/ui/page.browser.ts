@@ -1,21 +1,21 @@
 import { rmSync, writeFileSync } from "node:fs"
 import { createServer, get } from "node:http"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
-import { Effect, Layer, Schema, type Scope, References } from "effect"
+import { Effect, Layer, References, Schema, type Scope } from "effect"
 import { Client, GhostDB, NodeServer, SocketTransport, Stats } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { type Browser, chromium, type Page } from "playwright-core"
-import * as Reports from "../../src/cache/stats/Reports.js"
-import type { StreamStart } from "../../src/cli/commands/ui/wire.js"
-import type { Snapshot } from "../../src/cli/reports/MonitorSnapshot.js"
-import { causes, sixStores, traffic } from "../cli/causes.js"
-import { fileOf, folder } from "../cli/scene.js"
-import { build, start } from "../cli/support.js"
-import { isInstalled } from "../redis/programs.js"
-import * as Servers from "../redis/servers.js"
-import { clientOf } from "../support/clients.js"
-import * as RawServer from "../support/RawServer.js"
-import { until } from "../support/until.js"
+import * as Reports from "../../src/cache/stats/Reports.ts"
+import type { StreamStart } from "../../src/cli/commands/ui/wire.ts"
+import type { Snapshot } from "../../src/cli/reports/MonitorSnapshot.ts"
+import { causes, sixStores, traffic } from "../cli/causes.ts"
+import { fileOf, folder } from "../cli/scene.ts"
+import { build, start } from "../cli/support.ts"
+import { isInstalled } from "../redis/programs.ts"
+import * as Servers from "../redis/servers.ts"
+import { clientOf } from "../support/clients.ts"
+import * as RawServer from "../support/RawServer.ts"
+import { until } from "../support/until.ts"
 
 const flags =
   "--no-sandbox --disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update --disable-sync"
@@ -41,8 +41,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true })
 })
 
-const live = (name: string, test: () => Effect.Effect<unknown, unknown, Scope.Scope>) =>
-  it.scopedLive(name, test, 120_000)
+const live = (name: string, test: () => Effect.Effect<unknown, unknown, Scope.Scope>) => it.live(name, test, 120_000)
 
 const run = <A>(thunk: () => Promise<A>) => Effect.promise(thunk)
 
@@ -168,7 +167,10 @@ describe("the page", () => {
       const servers = yield* NodeServer.cluster({ nodes: 2 })
       const context = yield* Layer.build(clientOf(servers, { attemptTimeout: "1m", deadline: "1m" }))
       const stores = { ...sixStores, [`<img src=x>${"long".repeat(30)}`]: causes.none }
-      yield* traffic(stores, 30).pipe(Effect.provideService(References.MinimumLogLevel, "None"), Effect.provide(context))
+      yield* traffic(stores, 30).pipe(
+        Effect.provideService(References.MinimumLogLevel, "None"),
+        Effect.provide(context)
+      )
       yield* Effect.provide(report, context)
       const { page, problems } = yield* open((yield* ui(servers.map(({ address }) => address))).url)
       const reasons = page.locator("#stores-rows .reasons")

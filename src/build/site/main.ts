@@ -8,12 +8,12 @@ import { basename, join } from "node:path"
 import { Application, Converter } from "typedoc"
 import { root } from "../effect4/paths.js"
 import { withTranslatedLibrary } from "../effect4/translated.js"
-import { keepCodeInAnchors } from "./anchors.js"
-import { SiteTheme } from "./navigation.js"
-import { addLinkedPages } from "./pages.js"
-import { nameEdition } from "./reference.js"
-import { SiteRouter } from "./router.js"
-import { tuneSearch } from "./search.js"
+import { keepCodeInAnchors } from "./anchors.ts"
+import { SiteTheme } from "./navigation.ts"
+import { addLinkedPages } from "./pages.ts"
+import { nameEdition } from "./reference.ts"
+import { SiteRouter } from "./router.ts"
+import { tuneSearch } from "./search.ts"
 
 const buildSite = async (tsconfig: string): Promise<void> => {
   const app = await Application.bootstrapWithPlugins({ tsconfig, markdownItLoader: keepCodeInAnchors })

@@ -1,8 +1,8 @@
 /** The site's menu. It takes the groups and the order of the pages from the guide's index, so there is no second list. */
 import { readFileSync } from "node:fs"
 import { DefaultTheme, type NavigationElement, type ProjectReflection, ReflectionKind } from "typedoc"
-import { fileOf, guideFolder, guideIndex } from "./pages.js"
-import { DescriptionFirst } from "./reference.js"
+import { fileOf, guideFolder, guideIndex } from "./pages.ts"
+import { DescriptionFirst } from "./reference.ts"
 
 /**
  * The menu's entries other than the guide and the API, each with its file. All other pages are reached only by links.

@@ -7,7 +7,7 @@ import {
   type Reflection,
   Slugger
 } from "typedoc"
-import { fileOf, isInGuide, markdownOf } from "./pages.js"
+import { fileOf, isInGuide, markdownOf } from "./pages.ts"
 
 export class SiteRouter extends KindRouter {
   protected override getIdealBaseName(reflection: Reflection): string {

@@ -1,6 +1,6 @@
 /** Makes TypeDoc's search answer a user's questions: the guide comes before the reference, and errors can be pasted. */
 import { type DocumentReflection, IndexEvent, JSX, type Reflection, ReflectionKind, type Renderer } from "typedoc"
-import { fileOf, isInGuide, markdownOf } from "./pages.js"
+import { fileOf, isInGuide, markdownOf } from "./pages.ts"
 
 /**
  * The weight of a search result: 4 for a page of the guide, 3 for a section of one, and 1 for the API and the

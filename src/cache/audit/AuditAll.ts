@@ -2,12 +2,12 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
-import type { ClientContext } from "../../core/backend/ClientContext.js"
-import { warnOnce } from "../../core/backend/WarningLog.js"
-import * as Auditing from "../context/Auditing.js"
-import * as Audited from "./Audited.js"
-import * as Leftovers from "./Leftovers.js"
-import * as SharedValues from "./SharedValues.js"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import { warnOnce } from "../../core/backend/WarningLog.ts"
+import * as Auditing from "../context/Auditing.ts"
+import * as Audited from "./Audited.ts"
+import * as Leftovers from "./Leftovers.ts"
+import * as SharedValues from "./SharedValues.ts"
 
 /**
  * Runs a test under audit. `client` is the client in the test's context, if any. However the test ends, the effect dies

@@ -4,11 +4,11 @@
  * registry.
  */
 import * as Effect from "effect/Effect"
-import type { ClientContext } from "../../core/backend/ClientContext.js"
-import { perProcess } from "../../core/model/perProcess.js"
-import { Lru } from "../../core/runtime/Lru.js"
-import * as Redaction from "../../core/telemetry/Redaction.js"
-import type { Auditing } from "../context/Auditing.js"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import { perProcess } from "../../core/model/perProcess.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import * as Redaction from "../../core/telemetry/Redaction.ts"
+import type { Auditing } from "../context/Auditing.ts"
 
 /** One run of `auditAll`. */
 export interface Test {
@@ -36,12 +36,15 @@ export interface Read {
 
 /** A client of `GhostDB.audited`. */
 export class Audited {
+  readonly context: ClientContext
   /** The last call that has read each key. */
   readonly reads = new Lru<string, Read>(10_000)
   /** The names of the stores whose keys the program has written or deleted itself. */
   readonly written = new Set<string>()
 
-  constructor(readonly context: ClientContext) {}
+  constructor(context: ClientContext) {
+    this.context = context
+  }
 }
 
 /**

@@ -3,18 +3,18 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
-import * as Stream from "effect/Stream"
 import * as Semaphore from "effect/Semaphore"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import * as ClientContext from "../../core/backend/ClientContext.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { Lru } from "../../core/runtime/Lru.js"
-import * as Redaction from "../../core/telemetry/Redaction.js"
-import { backgroundLimit } from "../load/Load.js"
-import * as StoreStats from "../stats/StoreStats.js"
-import * as Alarm from "./Alarm.js"
-import * as Round from "./Round.js"
-import type { Suspect } from "./Suspect.js"
+import * as Stream from "effect/Stream"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import * as Redaction from "../../core/telemetry/Redaction.ts"
+import { backgroundLimit } from "../load/Load.ts"
+import * as StoreStats from "../stats/StoreStats.ts"
+import * as Alarm from "./Alarm.ts"
+import * as Round from "./Round.ts"
+import type { Suspect } from "./Suspect.ts"
 
 /**
  * A client's limits. At most `loads` audits reload their keys at a time, and at most `audits` exist, including those
@@ -88,18 +88,22 @@ export const start = <A, E, R>(
  * rounds, but not for the pauses between them.
  */
 class Audit<A, E, R> {
+  private readonly subject: Round.Subject<A, E, R>
+  private readonly audits: Audits
+  private suspects: ReadonlyArray<Suspect>
+  private readonly visited: Set<string>
   /**
    * The times at which the remaining rounds are due. They are set when the first round ends, and each later round
    * removes its own, so the list is empty during the last one.
    */
   #due: Array<number> | undefined
 
-  constructor(
-    private readonly subject: Round.Subject<A, E, R>,
-    private readonly audits: Audits,
-    private suspects: ReadonlyArray<Suspect>,
-    private readonly visited: Set<string>
-  ) {}
+  constructor(subject: Round.Subject<A, E, R>, audits: Audits, suspects: ReadonlyArray<Suspect>, visited: Set<string>) {
+    this.subject = subject
+    this.audits = audits
+    this.suspects = suspects
+    this.visited = visited
+  }
 
   start(): Effect.Effect<void, never, R> {
     const { audits, subject } = this
@@ -122,10 +126,10 @@ class Audit<A, E, R> {
    * repeats for as long as some entries still differ from their loads.
    */
   #goOnAfter(task: Fiber.Fiber<void>): Effect.Effect<void, never, R> {
-    return Effect.flatMap(Fibers.stay(Fiber.await(task)), (exit) => {
+    return Effect.flatMap(Fiber.await(task), (exit) => {
       const due = this.#due?.[0]
       if (exit._tag === "Failure" || due === undefined || this.suspects.length === 0) return Effect.void
-      const next = Effect.flatMap(Fibers.stay(Fibers.sleepUntil(this.subject.clock, due)), () => this.#forkRounds())
+      const next = Effect.flatMap(Fibers.sleepUntil(this.subject.clock, due), () => this.#forkRounds())
       return Effect.flatMap(next, (task) => this.#goOnAfter(task))
     })
   }
@@ -151,7 +155,7 @@ class Audit<A, E, R> {
       onSuccess: (ended) => (Option.isSome(ended) ? Effect.void : giveUp(undefined))
     })
     audits.rounds++
-    return ClientContext.fork(subject.backend.context, Fibers.stay(audits.inTurn(limited)), () => audits.rounds--)
+    return ClientContext.fork(subject.backend.context, audits.inTurn(limited), () => audits.rounds--)
   }
 
   #round(): Effect.Effect<ReadonlyArray<Suspect>, never, R> {

@@ -2,7 +2,7 @@
  * Warns of a load on an audited client that seems to name a row's children by the ids that its query has found. Those
  * cover all rows that there are, so the check of `where` passes, but they miss the next child.
  */
-import type * as UndeclaredRows from "./UndeclaredRows.js"
+import type * as UndeclaredRows from "./UndeclaredRows.ts"
 
 /** A table whose rows may be children. `columns` are those of its foreign keys to the `parents`. */
 export interface Finding {

@@ -1,6 +1,6 @@
 /** Finds the parts in which an entry differs from fresh loads that agree with each other. It is pure. */
-import * as JsonValue from "../../core/model/JsonValue.js"
-import * as KeyText from "../keys/KeyText.js"
+import * as JsonValue from "../../core/model/JsonValue.ts"
+import * as KeyText from "../keys/KeyText.ts"
 
 export type Path = ReadonlyArray<string | number>
 

@@ -1,6 +1,6 @@
 /** Reports a load on an audited client that reads a column whose changes invalidate nothing. */
-import { shown } from "../../core/model/shown.js"
-import type * as UndeclaredRows from "./UndeclaredRows.js"
+import { shown } from "../../core/model/shown.ts"
+import type * as UndeclaredRows from "./UndeclaredRows.ts"
 
 /** A query names or returns these `ignoredColumns` of a table. */
 export interface Finding {

@@ -3,11 +3,11 @@
  * object may fill in by itself when it is read, such as a cached hash.
  */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Equal from "effect/Equal"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
-import type { Json } from "../../core/model/Json.js"
+import * as Result from "effect/Result"
+import type { Json } from "../../core/model/Json.ts"
 
 export const of = (value: unknown): Json => {
   const visited = new Set<object>()

@@ -10,8 +10,8 @@
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import * as SchemaParts from "../../core/telemetry/SchemaParts.js"
-import { changed, mapped } from "./SchemaNodes.js"
+import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
+import { changed, mapped } from "./SchemaNodes.ts"
 
 /**
  * The encoded types that a store accepts. All are accepted, since a type does not show whether its schema has a JSON

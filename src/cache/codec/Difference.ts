@@ -1,7 +1,6 @@
 /** Compares a key or a value with what its encoded form decodes to, in order to find what the encoding has lost. */
 
 import * as Chunk from "effect/Chunk"
-import * as Result from "effect/Result"
 import * as Equal from "effect/Equal"
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
@@ -9,6 +8,7 @@ import * as Option from "effect/Option"
 import * as Order from "effect/Order"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
+import * as Result from "effect/Result"
 
 /** The names of the members that lead to a part of a value. */
 export type Path = ReadonlyArray<string>

@@ -6,8 +6,8 @@
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
-import * as SchemaNodes from "./SchemaNodes.js"
-import type { Struct } from "./Shape.js"
+import * as SchemaNodes from "./SchemaNodes.ts"
+import type { Struct } from "./Shape.ts"
 
 /** The objects that enclose the part being copied, each with its copy. A cyclic reference is resolved to that copy. */
 type Ancestors = Map<object, object>

@@ -3,14 +3,14 @@
  * and keeps the value out of error messages.
  */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaIssue from "effect/SchemaIssue"
-import { maxDepth } from "../../core/model/JsonLosses.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Redaction from "../../core/telemetry/Redaction.js"
+import { maxDepth } from "../../core/model/JsonLosses.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Redaction from "../../core/telemetry/Redaction.ts"
 
 /** Whether JSON has at most `depth` levels, and no member `__proto__`. */
 export const isPlain = (json: unknown, depth: number): boolean => {
@@ -50,7 +50,7 @@ export const withoutValue = <A, R>(
       (error) => Redaction.withoutValue(error, ast)
     )
   }
-  return Result.isFailure(immediate) ? Fibers.fail(Redaction.withoutValue(immediate.failure, ast)) : result
+  return Result.isFailure(immediate) ? Effect.fail(Redaction.withoutValue(immediate.failure, ast)) : result
 }
 
 /**
@@ -62,13 +62,15 @@ export const decoder = <A, I, R>(
 ): ((json: unknown) => Effect.Effect<A, Schema.SchemaError, R>) => {
   const decode = Schema.decodeUnknownEffect(schema)
   const tooDeep = (json: unknown) =>
-    new Schema.SchemaError(new SchemaIssue.InvalidValue({ message: `JSON nested more than ${maxDepth} levels deep is not decoded` }, json))
+    new Schema.SchemaError(
+      new SchemaIssue.InvalidValue({ message: `JSON nested more than ${maxDepth} levels deep is not decoded` }, json)
+    )
   return (json) => {
     try {
       if (isPlain(json, maxDepth)) return withoutValue(decode(json), schema.ast)
       // A record schema would use `__proto__` as the prototype of its result; deep nesting overflows its recursion.
       const plain = copy(json)
-      return isPlain(plain, maxDepth) ? withoutValue(decode(plain), schema.ast) : Fibers.fail(tooDeep(json))
+      return isPlain(plain, maxDepth) ? withoutValue(decode(plain), schema.ast) : Effect.fail(tooDeep(json))
     } catch (defect) {
       return Effect.die(Redaction.thrownBySchema(defect))
     }

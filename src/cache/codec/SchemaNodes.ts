@@ -1,7 +1,7 @@
 /** Helpers that inspect and copy a schema's nodes, for code that walks through a schema, or a value alongside it. */
 import type * as SchemaAST from "effect/SchemaAST"
-import type { List, Shape, Struct } from "./Shape.js"
-import { guardOf, shapeOf } from "./shapeOf.js"
+import type { List, Shape, Struct } from "./Shape.ts"
+import { guardOf, shapeOf } from "./shapeOf.ts"
 
 /** Keeps the answer of a function for each node. */
 export const memoized = <A>(make: (ast: SchemaAST.AST) => A): ((ast: SchemaAST.AST) => A) => {

@@ -1,5 +1,5 @@
 /** Tells the compiler which encoded types get a JSON form. */
-import type { Json } from "../../core/model/Json.js"
+import type { Json } from "../../core/model/Json.ts"
 
 /** An encoded type with the JSON forms of its dates, bigints, bytes and `undefined`. */
 export type Stored<I> = [I] extends [Json] ? I : PartsStored<I>

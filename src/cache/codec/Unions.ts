@@ -5,8 +5,8 @@
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
 import type * as SchemaAST from "effect/SchemaAST"
-import * as SchemaMessages from "../../core/telemetry/SchemaMessages.js"
-import * as SchemaNodes from "./SchemaNodes.js"
+import * as SchemaMessages from "../../core/telemetry/SchemaMessages.ts"
+import * as SchemaNodes from "./SchemaNodes.ts"
 
 type Path = ReadonlyArray<PropertyKey>
 
@@ -57,7 +57,12 @@ export const changedPart = (ast: SchemaAST.AST, value: unknown, copy: unknown): 
  * Compares a value with its copy. It follows all members of a union at once, because trying one after the other takes
  * exponential time in a recursive schema.
  */
-const compare = (types: ReadonlyArray<SchemaAST.AST>, value: unknown, copy: unknown, isInUnion: boolean): Path | undefined => {
+const compare = (
+  types: ReadonlyArray<SchemaAST.AST>,
+  value: unknown,
+  copy: unknown,
+  isInUnion: boolean
+): Path | undefined => {
   if (value === undefined || Object.is(value, copy)) return undefined
   if (!isInUnion && !types.some(hasOverlap)) return undefined
   const isDoubtful = isInUnion || types.some(overlaps)

@@ -3,7 +3,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaGetter from "effect/SchemaGetter"
-import type { Declared, Shape } from "./Shape.js"
+import type { Declared, Shape } from "./Shape.ts"
 
 /**
  * Makes the `map` function of a declared type, such as `Option`, which applies `f` to each value in the container. The

@@ -3,7 +3,7 @@
  * `auditAll` and the hits inside it, and between an audit and the reads inside its load, so this state cannot be passed
  * as an argument.
  */
-import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Fibers from "../../core/runtime/Fibers.ts"
 
 export interface Auditing {
   /** The fiber runs inside `auditAll`, which collects the reports of outdated entries here. */

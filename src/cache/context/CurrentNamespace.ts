@@ -1,6 +1,6 @@
 /** The namespace that a fiber has entered or inherited. `Namespaces.ts` decides whether a call really uses it. */
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Owners from "./Owners.js"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Owners from "./Owners.ts"
 
 export interface Namespace {
   /** The tenant of the namespace, or else the special owner of {@link outside} or {@link ambiguous}. */

@@ -10,8 +10,8 @@ import type * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Metric from "effect/Metric"
 import * as Scope from "effect/Scope"
-import * as EffectInternals from "../../core/runtime/EffectInternals.js"
-import { Lru } from "../../core/runtime/Lru.js"
+import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
 
 /**
  * How many forks a `Family` remembers. There is a limit, since a worker may stay in its namespace and fork for ever.
@@ -23,15 +23,18 @@ let tenantFibers = 0
 
 /** The fiber that has entered a namespace, its forks, and their forks. */
 class Family implements Metric.FiberRuntimeMetricsService {
+  private readonly root: number
+  private readonly isOfTenant: boolean
+  /** The program's own service for fiber metrics, to which all events are passed on. */
+  readonly metrics: Metric.FiberRuntimeMetricsService | undefined
   readonly #forks = new Lru<number, true>(keptForks)
   readonly #knownScopes = new WeakSet<Scope.Scope>()
 
-  constructor(
-    private readonly root: number,
-    private readonly isOfTenant: boolean,
-    /** The program's own service for fiber metrics, to which all events are passed on. */
-    readonly metrics: Metric.FiberRuntimeMetricsService | undefined
-  ) {}
+  constructor(root: number, isOfTenant: boolean, metrics: Metric.FiberRuntimeMetricsService | undefined) {
+    this.root = root
+    this.isOfTenant = isOfTenant
+    this.metrics = metrics
+  }
 
   has(id: number): boolean {
     return id === this.root || this.#forks.use(id) === true

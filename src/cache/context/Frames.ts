@@ -3,8 +3,8 @@
  * load and the reads inside it, so a read finds its enclosing load through the frame that its fiber inherits.
  */
 import type * as Effect from "effect/Effect"
-import { version } from "../../core/backend/Backend.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
+import { version } from "../../core/backend/Backend.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
 
 export interface Frame {
   /** The loads whose effect runs in this frame. `tags/EnclosingLoads.ts` has their type. */

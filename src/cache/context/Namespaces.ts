@@ -1,13 +1,12 @@
 /** Runs effects in a namespace, and tells a store which tenant its caller works for. */
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { ambiguous, ambiguousOutside, local, type Namespace, outside } from "./CurrentNamespace.js"
-import * as Frames from "./Frames.js"
-import * as Owners from "./Owners.js"
-import * as Traversals from "./Traversals.js"
+import { ambiguous, ambiguousOutside, local, type Namespace, outside } from "./CurrentNamespace.ts"
+import * as Frames from "./Frames.ts"
+import * as Owners from "./Owners.ts"
+import * as Traversals from "./Traversals.ts"
 
-export type { Namespace } from "./CurrentNamespace.js"
+export type { Namespace } from "./CurrentNamespace.ts"
 
 /** The namespace in which a fiber reads. */
 export const ofReader = (fiber: Fiber.Fiber<unknown, unknown>): Namespace => {
@@ -35,7 +34,7 @@ export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E
  * caller's own namespace.
  */
 export const enter = <A, E, R>(owner: Owners.Owner, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Fibers.withCaller((fiber) => {
+  Effect.withFiber((fiber) => {
     const outer = local.of(fiber)
     // Loads are recorded as having chosen the namespace themselves only if the owner changes. A load that names its
     // caller's own tenant has probably got that name from its caller.

@@ -8,8 +8,8 @@
  * | a tenant    | nobody and that tenant  | there, or in that tenant's namespace |
  * | everybody   | nobody and everybody    | anywhere                             |
  */
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import { illegal, shown } from "../../core/model/shown.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import { illegal, shown } from "../../core/model/shown.ts"
 
 /** This is {@link nobody}, {@link everybody}, or the escaped name of a namespace. */
 export type Owner = string

@@ -2,9 +2,9 @@
  * Says which databases an entry's declared tables were read from, so that two databases on one cache do not serve each
  * other's rows. An entry stores that itself, since a tag would add a version to each read.
  */
-import type { ClientContext } from "../../core/backend/ClientContext.js"
-import { perOwner } from "../../core/model/perProcess.js"
-import * as TableTagPrefix from "../tags/TableTagPrefix.js"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import { perOwner } from "../../core/model/perProcess.ts"
+import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
 
 /** The database of one outbox. */
 export interface Database {

@@ -10,16 +10,16 @@
  *
  * Guesses cover the tags of `dependsOn`, of declared tables, of inner entries, and those that are made of the value.
  */
-import type { Backend } from "../../core/backend/Backend.js"
-import * as ClientContext from "../../core/backend/ClientContext.js"
-import { Lru } from "../../core/runtime/Lru.js"
-import * as KeyText from "../keys/KeyText.js"
-import type { Settings } from "../options/Settings.js"
-import * as StoreStats from "../stats/StoreStats.js"
-import type { Subject } from "../tags/KeyParts.js"
-import type { Expected } from "../tags/Prefetched.js"
-import { TagPatterns } from "../tags/TagPatterns.js"
-import type { Entries } from "./Entries.js"
+import type { Backend } from "../../core/backend/Backend.ts"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import * as KeyText from "../keys/KeyText.ts"
+import type { Settings } from "../options/Settings.ts"
+import * as StoreStats from "../stats/StoreStats.ts"
+import type { Subject } from "../tags/KeyParts.ts"
+import type { Expected } from "../tags/Prefetched.ts"
+import { TagPatterns } from "../tags/TagPatterns.ts"
+import type { Entries } from "./Entries.ts"
 
 /** A store as one call uses it. */
 interface Use<A, R> {

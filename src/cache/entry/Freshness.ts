@@ -2,8 +2,8 @@
 
 import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
-import type { Settings } from "../options/Settings.js"
-import type { Found, StoredEntry } from "./EntryFormat.js"
+import type { Settings } from "../options/Settings.ts"
+import type { Found, StoredEntry } from "./EntryFormat.ts"
 
 export type Freshness =
   /** If `isDue`, the value should be refreshed before it expires. */

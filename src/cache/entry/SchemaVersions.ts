@@ -9,16 +9,15 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type { Backend, Entry, KeyResult } from "../../core/backend/Backend.js"
-import * as Batch from "../../core/backend/Batch.js"
-import type { Written } from "../../core/model/Answer.js"
-import type { Json } from "../../core/model/Json.js"
-import { ttlForServer } from "../../core/model/Ttl.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Fill } from "../flight/Fill.js"
-import type { Name } from "../stats/StoreStats.js"
-import * as Warnings from "../Warnings.js"
-import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothing, versionsIn } from "./EntryFormat.js"
+import type { Backend, Entry, KeyResult } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import type { Written } from "../../core/model/Answer.ts"
+import type { Json } from "../../core/model/Json.ts"
+import { ttlForServer } from "../../core/model/Ttl.ts"
+import type { Fill } from "../flight/Fill.ts"
+import type { Name } from "../stats/StoreStats.ts"
+import * as Warnings from "../Warnings.ts"
+import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothing, versionsIn } from "./EntryFormat.ts"
 
 /**
  * At most this many other schema versions are kept beside a newly written one. Without a limit, a value that never
@@ -112,7 +111,7 @@ export const store = (
   const reported = (answers: ReadonlyMap<string, KeyResult<Written>>) => {
     const large = writes.find(({ key }) => isTooLarge(answers.get(key)))
     return large === undefined
-      ? Fibers.succeed(answers)
+      ? Effect.succeed(answers)
       : Effect.as(Warnings.tooLarge(backend.context, name.text, large.key), answers)
   }
   const isAlone = version === undefined || writes.every(({ found }) => found === undefined)
@@ -126,4 +125,5 @@ export const store = (
   )
 }
 
-const isTooLarge = (answer: KeyResult<Written> | undefined) => answer?._tag === "Success" && answer.success === "TOO_LARGE"
+const isTooLarge = (answer: KeyResult<Written> | undefined) =>
+  answer?._tag === "Success" && answer.success === "TOO_LARGE"

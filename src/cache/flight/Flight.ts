@@ -6,12 +6,12 @@ import type * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import type { Backend, Doubt } from "../../core/backend/Backend.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Frame, Framed } from "../context/Frames.js"
-import type { MissReason } from "../stats/Reasons.js"
-import * as FlightState from "./FlightState.js"
+import type { Backend, Doubt } from "../../core/backend/Backend.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import type { Frame, Framed } from "../context/Frames.ts"
+import type { MissReason } from "../stats/Reasons.ts"
+import * as FlightState from "./FlightState.ts"
 
 /**
  * What a flight does. A `"lookup"` reads an entry, a `"load"` loads a missing value, a `"refresh"` loads a value that
@@ -104,6 +104,11 @@ export interface Load {
  * a request among the long-lived objects, where they keep all that they refer to.
  */
 export class OwnedFlight implements Flight {
+  readonly key: string
+  readonly kind: Kind
+  readonly asker: Asker | undefined
+  readonly origin: string | undefined
+  state: FlightState.FlightState
   /**
    * The callers that wait for this flight. The first waiter creates the list, since most flights have no waiter, and
    * the list costs as much as the rest of the flight.
@@ -133,12 +138,18 @@ export class OwnedFlight implements Flight {
   number = 0
 
   constructor(
-    readonly key: string,
-    readonly kind: Kind,
-    readonly asker: Asker | undefined,
-    readonly origin: string | undefined,
-    public state: FlightState.FlightState
-  ) {}
+    key: string,
+    kind: Kind,
+    asker: Asker | undefined,
+    origin: string | undefined,
+    state: FlightState.FlightState
+  ) {
+    this.key = key
+    this.kind = kind
+    this.asker = asker
+    this.origin = origin
+    this.state = state
+  }
 }
 
 /** Tag versions, by their keys. */

@@ -14,16 +14,15 @@
 
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
-import * as Latch from "effect/Latch"
-import type { Backend, Read } from "../../core/backend/Backend.js"
-import * as Batch from "../../core/backend/Batch.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.js"
-import { type DurationLike, durationMillis, type ShortText, ttlForServer } from "../../core/model/Ttl.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
+import type { Backend, Read } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.ts"
+import { type DurationLike, durationMillis, type ShortText, ttlForServer } from "../../core/model/Ttl.ts"
 
 /**
  * How processes take turns on a key.
@@ -111,7 +110,7 @@ const make = (backend: Backend, key: string, { lease }: LockSettings): Lock => {
       const ended = Latch.makeUnsafe()
       // The releasing fiber starts before the work: a closing client interrupts background loads without waiting for
       // their end.
-      const later = Effect.flatMap(Fibers.stay(ended.await), () => (added ? release : Effect.void))
+      const later = Effect.flatMap(ended.await, () => (added ? release : Effect.void))
       return Effect.acquireUseRelease(
         backend.context.forkWrite(later),
         () => work,
@@ -163,7 +162,7 @@ export const withLock = <A, E extends { readonly _tag: string }, R, E2, R2, E3>(
       })
     })
     const turns = Effect.repeat(turn, { schedule: options.poll, until: (isOver) => isOver })
-    const turnOrTimeout = Effect.map(Fibers.timeoutOption(turns, options.wait), () => answer)
+    const turnOrTimeout = Effect.map(Effect.timeoutOption(turns, options.wait), () => answer)
     return turnOrTimeout.pipe(
       Effect.catchIf(isOutage, (error) => {
         reachable = false

@@ -3,9 +3,9 @@
  * transaction, the very connection that the load needs. Nothing tells which caller that is, so all waits end.
  * `tables/driver/Standstill.ts` decides when a pool is stuck.
  */
-import { perProcess } from "../../core/model/perProcess.js"
-import { type Joined, owned, wake } from "./Flight.js"
-import * as FlightState from "./FlightState.js"
+import { perProcess } from "../../core/model/perProcess.ts"
+import { type Joined, owned, wake } from "./Flight.ts"
+import * as FlightState from "./FlightState.ts"
 
 const shared = /* @__PURE__ */ perProcess("Flight/1/stuckPools", () => ({ reports: 0, waits: new Set<() => void>() }))
 

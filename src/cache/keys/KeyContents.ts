@@ -1,7 +1,7 @@
 /** Finds the parts of a key that its encoded form no longer shows: secrets, Sets, Maps and `undefined`. */
 
 import * as Redacted from "effect/Redacted"
-import { isUnordered } from "../codec/Difference.js"
+import { isUnordered } from "../codec/Difference.ts"
 
 export interface Contents {
   readonly hasSecret: boolean

@@ -1,6 +1,6 @@
 /** Copies of keys, which the caller cannot change while a load runs. */
 
-import { isPlainObject, namesOf } from "../codec/Difference.js"
+import { isPlainObject, namesOf } from "../codec/Difference.ts"
 
 /** Copies arrays and plain objects deeply. Any other part is replaced by the result of `leaf`. */
 export const plain = <A>(part: A, leaf: (part: unknown) => unknown = (part) => part): A => {

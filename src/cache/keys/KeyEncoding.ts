@@ -3,15 +3,15 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
-import { illegal, shown } from "../../core/model/shown.js"
-import * as Redaction from "../../core/telemetry/Redaction.js"
-import * as AsJson from "../codec/AsJson.js"
-import * as Difference from "../codec/Difference.js"
-import * as SafeDecode from "../codec/SafeDecode.js"
-import * as KeyContents from "./KeyContents.js"
-import * as KeyCopy from "./KeyCopy.js"
-import * as KeyText from "./KeyText.js"
-import * as OptionalElements from "./OptionalElements.js"
+import { illegal, shown } from "../../core/model/shown.ts"
+import * as Redaction from "../../core/telemetry/Redaction.ts"
+import * as AsJson from "../codec/AsJson.ts"
+import * as Difference from "../codec/Difference.ts"
+import * as SafeDecode from "../codec/SafeDecode.ts"
+import * as KeyContents from "./KeyContents.ts"
+import * as KeyCopy from "./KeyCopy.ts"
+import * as KeyText from "./KeyText.ts"
+import * as OptionalElements from "./OptionalElements.ts"
 
 export interface Encoded<K> {
   readonly encoded: unknown
@@ -54,7 +54,9 @@ const encoderOf = <K, I>(schema: Schema.Codec<K, I>): ((id: K) => Encoded<K>) =>
     )
 
   const encodesTo = (id: K, text: string) => {
-    const same = Effect.runSyncExit(Effect.map(Schema.encodeEffect(schema)(id), (encoded) => KeyText.of(encoded) === text))
+    const same = Effect.runSyncExit(
+      Effect.map(Schema.encodeEffect(schema)(id), (encoded) => KeyText.of(encoded) === text)
+    )
     return Exit.isSuccess(same) && same.value
   }
 

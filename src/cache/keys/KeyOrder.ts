@@ -6,8 +6,8 @@
  */
 
 import * as Order from "effect/Order"
-import * as KeyCopy from "./KeyCopy.js"
-import * as KeyText from "./KeyText.js"
+import * as KeyCopy from "./KeyCopy.ts"
+import * as KeyText from "./KeyText.ts"
 
 type List = Array<unknown>
 

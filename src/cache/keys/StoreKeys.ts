@@ -2,15 +2,15 @@
 
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import { illegal, kindOf } from "../../core/model/shown.js"
-import { shapeOf } from "../codec/shapeOf.js"
-import * as KeyContents from "./KeyContents.js"
-import * as KeyCopy from "./KeyCopy.js"
-import * as KeyEncoding from "./KeyEncoding.js"
-import * as KeyOrder from "./KeyOrder.js"
-import * as KeyText from "./KeyText.js"
-import * as OptionalElements from "./OptionalElements.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import { illegal, kindOf } from "../../core/model/shown.ts"
+import { shapeOf } from "../codec/shapeOf.ts"
+import * as KeyContents from "./KeyContents.ts"
+import * as KeyCopy from "./KeyCopy.ts"
+import * as KeyEncoding from "./KeyEncoding.ts"
+import * as KeyOrder from "./KeyOrder.ts"
+import * as KeyText from "./KeyText.ts"
+import * as OptionalElements from "./OptionalElements.ts"
 
 /** A snapshot of a user's key, taken when a call begins: its text on the server, and a copy of the key. */
 export interface Fixed<K> {

@@ -1,24 +1,35 @@
 /** The argument of `getOrElse` as a source: an effect, or a function that makes one from the previous value. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as misuse from "../../core/model/misuse.js"
-import * as ValueCodec from "../codec/ValueCodec.js"
-import * as Entries from "../entry/Entries.js"
-import type { Settings } from "../options/Settings.js"
-import * as EnclosingLoads from "../tags/EnclosingLoads.js"
-import type { Source, Wanted } from "./Source.js"
+import * as misuse from "../../core/model/misuse.ts"
+import * as ValueCodec from "../codec/ValueCodec.ts"
+import * as Entries from "../entry/Entries.ts"
+import type { Settings } from "../options/Settings.ts"
+import * as EnclosingLoads from "../tags/EnclosingLoads.ts"
+import type { Source, Wanted } from "./Source.ts"
 
 export class EffectSource<A, E, R> implements Source<A, E, R> {
+  private readonly key: string
+  private readonly id: unknown
+  private readonly entries: Entries.Entries<A, R>
+  private readonly settings: Settings<A>
+  private readonly effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
   readonly way = "one"
   readonly isOwnFailure = true
 
   constructor(
-    private readonly key: string,
-    private readonly id: unknown,
-    private readonly entries: Entries.Entries<A, R>,
-    private readonly settings: Settings<A>,
-    private readonly effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
-  ) {}
+    key: string,
+    id: unknown,
+    entries: Entries.Entries<A, R>,
+    settings: Settings<A>,
+    effect: Effect.Effect<A, E, R> | ((previous: Option.Option<A>) => Effect.Effect<A, E, R>)
+  ) {
+    this.key = key
+    this.id = id
+    this.entries = entries
+    this.settings = settings
+    this.effect = effect
+  }
 
   idOf(): unknown {
     return this.id

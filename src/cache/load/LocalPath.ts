@@ -4,13 +4,13 @@
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import type { Backend, Memory, Miss } from "../../core/backend/Backend.js"
-import { perProcess } from "../../core/model/perProcess.js"
-import type { Entries } from "../entry/Entries.js"
-import type { Found } from "../entry/EntryFormat.js"
-import type { Prepared } from "../entry/Prepare.js"
-import type { Flight } from "../flight/Flight.js"
-import type { NotStoredReason } from "../stats/Reasons.js"
+import type { Backend, Memory, Miss } from "../../core/backend/Backend.ts"
+import { perProcess } from "../../core/model/perProcess.ts"
+import type { Entries } from "../entry/Entries.ts"
+import type { Found } from "../entry/EntryFormat.ts"
+import type { Prepared } from "../entry/Prepare.ts"
+import type { Flight } from "../flight/Flight.ts"
+import type { NotStoredReason } from "../stats/Reasons.ts"
 
 /** A store on one client. */
 export interface Use<A, R> {

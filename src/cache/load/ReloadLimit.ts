@@ -2,14 +2,14 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import * as ClientContext from "../../core/backend/ClientContext.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { Lru } from "../../core/runtime/Lru.js"
-import type { Call } from "../lookup/Call.js"
-import type { Missing } from "../lookup/Verdict.js"
-import * as ReloadPauses from "./ReloadPauses.js"
-import { ReloadTurns } from "./ReloadTurns.js"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { Call } from "../lookup/Call.ts"
+import type { Missing } from "../lookup/Verdict.ts"
+import * as ReloadPauses from "./ReloadPauses.ts"
+import { ReloadTurns } from "./ReloadTurns.ts"
 
 /** The right to reload one key. */
 export interface Permit {

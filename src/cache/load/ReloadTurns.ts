@@ -11,7 +11,7 @@
  * permit. Had B not been read in time, A would skip four reads the next time, and while its own reloads fail, 16, 64 and
  * so on. At most one read a second counts, and the skipping ends as soon as B is reloaded.
  */
-import { Lru } from "../../core/runtime/Lru.js"
+import { Lru } from "../../core/runtime/Lru.ts"
 
 /** A key's first and last refusal since its last reload. Points in time are the store's counts of refusals. */
 interface Wait {

@@ -1,5 +1,5 @@
 /** The keys that a call asks for. In a call that loads, the `Source` of `load/Source.ts` implements `Asked`. */
-import type { Fixed } from "../keys/StoreKeys.js"
+import type { Fixed } from "../keys/StoreKeys.ts"
 
 /** The keys of a call, and the way in which it asks for them. */
 export interface Asked {
@@ -18,9 +18,12 @@ export interface Asked {
 
 /** The key of a `get`. */
 export class OneKey implements Asked {
+  private readonly id: unknown
   readonly way = "get"
 
-  constructor(private readonly id: unknown) {}
+  constructor(id: unknown) {
+    this.id = id
+  }
 
   idOf(): unknown {
     return this.id
@@ -29,10 +32,13 @@ export class OneKey implements Asked {
 
 /** The keys of a `getMany`. Only a store with tags asks for their ids. */
 export class ManyKeys implements Asked {
+  private readonly keys: ReadonlyArray<Fixed<unknown>>
   readonly way = "get"
   #ids: ReadonlyMap<string, unknown> | undefined = undefined
 
-  constructor(private readonly keys: ReadonlyArray<Fixed<unknown>>) {}
+  constructor(keys: ReadonlyArray<Fixed<unknown>>) {
+    this.keys = keys
+  }
 
   idOf(key: string): unknown {
     this.#ids ??= new Map(this.keys.map(({ id, key }) => [key, id]))

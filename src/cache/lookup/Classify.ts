@@ -1,24 +1,24 @@
 /** The first step of a lookup: it says what a server's reply means to a call, and decodes the entry that answers it. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
-import type { CommandError } from "../../core/backend/Backend.js"
-import { originOf } from "../../core/backend/Origins.js"
-import * as JsonValue from "../../core/model/JsonValue.js"
-import * as Eager from "../../core/runtime/Eager.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RoundTrip from "../codec/RoundTrip.js"
-import * as ValueCodec from "../codec/ValueCodec.js"
-import * as Databases from "../entry/Databases.js"
-import type { Entries } from "../entry/Entries.js"
-import { type Found, nothing, type StoredEntry } from "../entry/EntryFormat.js"
-import * as Freshness from "../entry/Freshness.js"
-import type { MissReason } from "../stats/Reasons.js"
-import * as TableTagPrefix from "../tags/TableTagPrefix.js"
-import * as TagState from "../tags/TagState.js"
-import type { Call } from "./Call.js"
-import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./Verdict.js"
+import type { CommandError } from "../../core/backend/Backend.ts"
+import { originOf } from "../../core/backend/Origins.ts"
+import * as JsonValue from "../../core/model/JsonValue.ts"
+import type * as Eager from "../../core/runtime/Eager.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as RoundTrip from "../codec/RoundTrip.ts"
+import * as ValueCodec from "../codec/ValueCodec.ts"
+import * as Databases from "../entry/Databases.ts"
+import type { Entries } from "../entry/Entries.ts"
+import { type Found, nothing, type StoredEntry } from "../entry/EntryFormat.ts"
+import * as Freshness from "../entry/Freshness.ts"
+import type { MissReason } from "../stats/Reasons.ts"
+import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
+import * as TagState from "../tags/TagState.ts"
+import type { Call } from "./Call.ts"
+import { type Miss, type Reply, reasonOfOld, unusable, type Verdict } from "./Verdict.ts"
 
 type Meaning<A, E, R> = Eager.Maybe<Verdict<A, E>, R>
 
@@ -116,7 +116,7 @@ const undecodable = <A, E, R>({ settings }: Call<A, E, R>, found: Found, error: 
 const ofFailure = <A, E, R>(call: Call<A, E, R>, found: Found, { json }: StoredEntry): Meaning<A, E, R> => {
   const { failures } = call.settings
   if (failures === undefined) return unusable(found, "negative")
-  return Eager.map(orNone(call, failures.decode(json)), (error) =>
+  return Effect.mapEager(orNone(call, failures.decode(json)), (error) =>
     Option.isSome(error) ? { _tag: "Failure", found, error: error.value } : unusable(found, "undecodable")
   )
 }

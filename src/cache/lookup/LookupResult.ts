@@ -1,7 +1,7 @@
 /** What `lookup` says about a value besides the value itself. */
 import type * as Duration from "effect/Duration"
 import type * as Option from "effect/Option"
-import type { MissReason, NotStoredReason } from "../stats/Reasons.js"
+import type { MissReason, NotStoredReason } from "../stats/Reasons.ts"
 
 /**
  * A value, and where it came from.

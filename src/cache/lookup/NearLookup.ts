@@ -4,13 +4,13 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import type { Memory, ReadOptions } from "../../core/backend/Backend.js"
-import * as ExpectedTags from "../entry/ExpectedTags.js"
-import * as HeldEntries from "../entry/HeldEntries.js"
-import * as Settings from "../options/Settings.js"
-import type { Expected } from "../tags/Prefetched.js"
-import type { Call } from "./Call.js"
-import type { Reply } from "./Verdict.js"
+import type { Memory, ReadOptions } from "../../core/backend/Backend.ts"
+import * as ExpectedTags from "../entry/ExpectedTags.ts"
+import * as HeldEntries from "../entry/HeldEntries.ts"
+import * as Settings from "../options/Settings.ts"
+import type { Expected } from "../tags/Prefetched.ts"
+import type { Call } from "./Call.ts"
+import type { Reply } from "./Verdict.ts"
 
 /**
  * The replies from memory, in the order of the keys. A key without one is read with the options that come with them.

@@ -1,9 +1,9 @@
 /** Tells from a finished call where its value came from. */
 import * as Duration from "effect/Duration"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
-import type { Call } from "./Call.js"
-import type { LookupResult } from "./LookupResult.js"
+import * as Result from "effect/Result"
+import type { Call } from "./Call.ts"
+import type { LookupResult } from "./LookupResult.ts"
 
 export const resultOf = <A, E, R>(call: Call<A, E, R>, value: A): LookupResult<A> => {
   const { answeredBy, isStale } = call

@@ -1,7 +1,7 @@
 /** The option `audit` of a store, and the settings that it stands for. */
 import type * as Equivalence from "effect/Equivalence"
-import { illegal, shown } from "../../core/model/shown.js"
-import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
+import { illegal, shown } from "../../core/model/shown.ts"
+import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
 
 /**
  * How hits are compared with their source.

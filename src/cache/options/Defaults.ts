@@ -1,7 +1,7 @@
 /**
  * The defaults of `GhostDB.store`. The defaults of `GhostDB.forSchema` are set where each option is resolved.
  */
-import { illegal, shown } from "../../core/model/shown.js"
+import { illegal, shown } from "../../core/model/shown.ts"
 
 /**
  * The key prefix for a store's name. A colon in the name is escaped, or the key "post:7" of the store "user" would be

@@ -2,7 +2,7 @@
  * The error of a load that outlasts `timeout.hard`.
  */
 import * as Schema from "effect/Schema"
-import { shown } from "../../core/model/shown.js"
+import { shown } from "../../core/model/shown.ts"
 
 /**
  * The effect of a `getOrElse` has not ended within `timeout.hard`. It continues in the background, and its value is

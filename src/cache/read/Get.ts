@@ -1,16 +1,15 @@
 /** `get` and `getMany` of a store. They load nothing, so they answer only with values that are fresh. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
-import type { CommandError } from "../../core/backend/Backend.js"
-import * as Eager from "../../core/runtime/Eager.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as ExpectedTags from "../entry/ExpectedTags.js"
-import type { Call } from "../lookup/Call.js"
-import * as Lookup from "../lookup/Lookup.js"
-import * as NearLookup from "../lookup/NearLookup.js"
-import { errorReply, type Reply, type Verdict } from "../lookup/Verdict.js"
+import type { CommandError } from "../../core/backend/Backend.ts"
+import * as Eager from "../../core/runtime/Eager.ts"
+import * as ExpectedTags from "../entry/ExpectedTags.ts"
+import type { Call } from "../lookup/Call.ts"
+import * as Lookup from "../lookup/Lookup.ts"
+import * as NearLookup from "../lookup/NearLookup.ts"
+import { errorReply, type Reply, type Verdict } from "../lookup/Verdict.ts"
 
 type GetError = CommandError | Schema.SchemaError
 
@@ -34,9 +33,9 @@ const after = <A, E, R>(call: Call<A, E, R>, key: string, reply: Eager.Maybe<Rep
 }
 
 const resultOf = <A, E, R>(call: Call<A, E, R>, verdict: Verdict<A, E>): Got<A, R> => {
-  if (verdict._tag !== "Miss") return Fibers.succeed(valueOf(verdict))
-  if (verdict.error !== undefined) return Fibers.fail(verdict.error)
-  return Eager.map(Lookup.reportOutages(call, [verdict]), () => Option.none())
+  if (verdict._tag !== "Miss") return Effect.succeed(valueOf(verdict))
+  if (verdict.error !== undefined) return Effect.fail(verdict.error)
+  return Effect.mapEager(Lookup.reportOutages(call, [verdict]), () => Option.none())
 }
 
 /** Reads many keys. The results are in the order of the keys. */
@@ -46,7 +45,7 @@ export const many = <A, E, R>(
 ): Effect.Effect<ReadonlyArray<Result.Result<Option.Option<A>, GetError>>, never, R> =>
   Effect.flatMap(Lookup.many(call, keys), (verdicts) => {
     const missing = verdicts.filter((verdict) => verdict._tag === "Miss").filter(({ error }) => error === undefined)
-    return Eager.map(Lookup.reportOutages(call, missing), () =>
+    return Effect.mapEager(Lookup.reportOutages(call, missing), () =>
       verdicts.map((verdict) =>
         verdict._tag === "Miss" && verdict.error !== undefined
           ? Result.fail(verdict.error)

@@ -3,12 +3,12 @@
  * Only reads in a transaction do any work for this.
  */
 import * as Effect from "effect/Effect"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { Lru } from "../../core/runtime/Lru.js"
-import type { Call } from "../lookup/Call.js"
-import { statsOf } from "../stats/ReadCounts.js"
-import * as StoreStats from "../stats/StoreStats.js"
-import * as Warnings from "../transactions/Warnings.js"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { Call } from "../lookup/Call.ts"
+import { statsOf } from "../stats/ReadCounts.ts"
+import * as StoreStats from "../stats/StoreStats.ts"
+import * as Warnings from "../transactions/Warnings.ts"
 
 /** The share of a store's reads that counts as nearly all. */
 const nearlyAll = 0.95

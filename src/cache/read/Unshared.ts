@@ -7,14 +7,14 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
-import * as Batch from "../../core/backend/Batch.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Entries from "../entry/Entries.js"
-import { type LoadCall, type LookupError, reasonOfEnd } from "../load/Source.js"
-import * as Lookup from "../lookup/Lookup.js"
-import type { Missing } from "../lookup/Verdict.js"
-import { LoadTimeout } from "../options/LoadTimeout.js"
-import * as InTransactions from "./InTransactions.js"
+import * as Batch from "../../core/backend/Batch.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Entries from "../entry/Entries.ts"
+import { type LoadCall, type LookupError, reasonOfEnd } from "../load/Source.ts"
+import * as Lookup from "../lookup/Lookup.ts"
+import type { Missing } from "../lookup/Verdict.ts"
+import { LoadTimeout } from "../options/LoadTimeout.ts"
+import * as InTransactions from "./InTransactions.ts"
 
 /** Finds the values of distinct keys, and leaves out those that have none. A stale value is not reloaded. */
 export const find = Effect.fnUntraced(function* <A, E, R>(call: LoadCall<A, E, R>, keys: ReadonlyArray<string>) {
@@ -70,7 +70,7 @@ const limited = <A, E, R, B>(
   load: Effect.Effect<B, E, R>
 ): Effect.Effect<B, E | LoadTimeout, R> =>
   Number.isFinite(hard)
-    ? Effect.flatMap(Fibers.timeoutOption(load, hard), (loaded) =>
+    ? Effect.flatMap(Effect.timeoutOption(load, hard), (loaded) =>
         Option.isSome(loaded) ? Effect.succeed(loaded.value) : Effect.fail(new LoadTimeout({ key, waited: hard }))
       )
     : load

@@ -1,7 +1,6 @@
 /** Lets a client that closes wait for its invalidations, for a limited time. */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import * as Fibers from "../../core/runtime/Fibers.js"
 
 /** Something that a closing client waits for. */
 export interface Hold {
@@ -63,7 +62,7 @@ export class Holds {
 
   /** Waits until no hold of a kind is left, or its time is up. */
   await(kind: Hold["kind"]): Effect.Effect<void> {
-    return Fibers.withCaller((closer) => {
+    return Effect.withFiber((closer) => {
       const isFree = () => {
         for (const hold of this.#open) if (hold.kind === kind && hold.includes?.(closer) !== true) return false
         return true
@@ -75,7 +74,7 @@ export class Holds {
         isLate = true
         this.#onRelease()
       }, patience[kind])
-      const free = Fibers.async<void>((resume) => {
+      const free = Effect.callback<void>((resume) => {
         this.#onRelease = () => {
           if (!isLate && !isFree()) return
           this.#onRelease = () => {}

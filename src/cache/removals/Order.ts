@@ -5,8 +5,8 @@
  * from their old entries. So each call is a step of its own, as it is outside a transaction, until the round trips
  * become too many.
  */
-import type { Backend } from "../../core/backend/Backend.js"
-import type { Removal } from "./Removals.js"
+import type { Backend } from "../../core/backend/Backend.ts"
+import type { Removal } from "./Removals.ts"
 
 /**
  * If a store is called more than this many times in a row, the calls are taken for a loop over unrelated keys, and go

@@ -3,9 +3,9 @@
  * retry, a reader may rebuild the entries of these later removals from the old entry that is still cached. So the later
  * removals are sent once more when the failed one is confirmed, one after the other.
  */
-import type { Backend } from "../../core/backend/Backend.js"
-import * as Order from "./Order.js"
-import { capacity, type Removal } from "./Removals.js"
+import type { Backend } from "../../core/backend/Backend.ts"
+import * as Order from "./Order.ts"
+import { capacity, type Removal } from "./Removals.ts"
 
 /**
  * A removal to send again once all calls up to `number` are confirmed. `Invalidation.ts` numbers the calls in order.

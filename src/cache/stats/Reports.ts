@@ -6,19 +6,19 @@
 import * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import type * as Scope from "effect/Scope"
 import * as SchemaGetter from "effect/SchemaGetter"
-import type { Backend, Read } from "../../core/backend/Backend.js"
-import * as Batch from "../../core/backend/Batch.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import * as Service from "../../core/backend/Service.js"
-import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.js"
-import type { GhostDBService } from "../../core/model/GhostDBService.js"
-import { perOwner } from "../../core/model/perProcess.js"
-import * as StoreStats from "./StoreStats.js"
+import type * as Scope from "effect/Scope"
+import type { Backend, Read } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as Service from "../../core/backend/Service.ts"
+import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.ts"
+import type { GhostDBService } from "../../core/model/GhostDBService.ts"
+import { perOwner } from "../../core/model/perProcess.ts"
+import * as StoreStats from "./StoreStats.ts"
 
 /**
  * The numbers of one store in a report. The reasons are any strings, because a later release may count more of them.
@@ -45,7 +45,13 @@ export interface Report {
 }
 
 /** COMPAT(0.3.0, data): A count of audits, which is 0 for the reports of that release. */
-const countOrNone = Schema.optional(Schema.NullOr(Schema.Finite)).pipe(Schema.decodeTo(Schema.Finite, { decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 0)), encode: SchemaGetter.passthroughSubtype() }), Schema.withConstructorDefault(Effect.sync(() => 0)))
+const countOrNone = Schema.optional(Schema.NullOr(Schema.Finite)).pipe(
+  Schema.decodeTo(Schema.Finite, {
+    decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 0)),
+    encode: SchemaGetter.passthroughSubtype()
+  }),
+  Schema.withConstructorDefault(Effect.sync(() => 0))
+)
 
 const Reasons = Schema.Record(Schema.String, Schema.Finite)
 

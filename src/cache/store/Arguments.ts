@@ -3,12 +3,12 @@ import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
-import * as misuse from "../../core/model/misuse.js"
-import { refuseOldSchema } from "../../core/model/oldSchema.js"
-import { illegal } from "../../core/model/shown.js"
-import * as SchemaNodes from "../codec/SchemaNodes.js"
-import type { List, Shape } from "../codec/Shape.js"
-import * as KeyEncoding from "../keys/KeyEncoding.js"
+import * as misuse from "../../core/model/misuse.ts"
+import { refuseOldSchema } from "../../core/model/oldSchema.ts"
+import { illegal } from "../../core/model/shown.ts"
+import * as SchemaNodes from "../codec/SchemaNodes.ts"
+import type { List, Shape } from "../codec/Shape.ts"
+import * as KeyEncoding from "../keys/KeyEncoding.ts"
 
 export type Args = ReadonlyArray<unknown>
 

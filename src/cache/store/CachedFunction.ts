@@ -1,15 +1,15 @@
 /** A function whose results are cached by its arguments: a store whose keys are those arguments. */
 
 import * as Effect from "effect/Effect"
-import type { NoMoreServers } from "../../core/model/GhostDBError.js"
-import type { DeleteResult } from "../../core/model/GhostDBService.js"
-import { illegal, shown } from "../../core/model/shown.js"
-import type { Written } from "../options/StoreOptions.js"
-import type { Args } from "./Arguments.js"
-import * as Arguments from "./Arguments.js"
-import * as DroppedArguments from "./DroppedArguments.js"
-import * as Internals from "./Internals.js"
-import type { Invalidating, StoreOf } from "./StoreOf.js"
+import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
+import type { DeleteResult } from "../../core/model/GhostDBService.ts"
+import { illegal, shown } from "../../core/model/shown.ts"
+import type { Written } from "../options/StoreOptions.ts"
+import type { Args } from "./Arguments.ts"
+import * as Arguments from "./Arguments.ts"
+import * as DroppedArguments from "./DroppedArguments.ts"
+import * as Internals from "./Internals.ts"
+import type { Invalidating, StoreOf } from "./StoreOf.ts"
 
 /**
  * A function with a cache in front: see `GhostDB.memoize`. `E` and `R` are those of the function, `G` the errors

@@ -5,7 +5,7 @@
  * Both overloads have two type parameters for this. `Fn` is the type of the user's function. `AtCall` is `object` in each
  * call, but `unknown` where `Parameters` looks at the signature.
  */
-import type { Args } from "./Arguments.js"
+import type { Args } from "./Arguments.ts"
 
 /**
  * The rest parameter that selects the overload. It is empty if `Expected` says rightly whether `Fn` has more parameters

@@ -3,10 +3,10 @@
  * dropped, so page 2 would be page 1. That is no error, because a program may leave it out on purpose.
  */
 import * as Effect from "effect/Effect"
-import * as Service from "../../core/backend/Service.js"
-import type { GhostDBService } from "../../core/model/GhostDBService.js"
-import * as Warnings from "../Warnings.js"
-import type { Args } from "./Arguments.js"
+import * as Service from "../../core/backend/Service.ts"
+import type { GhostDBService } from "../../core/model/GhostDBService.ts"
+import * as Warnings from "../Warnings.ts"
+import type { Args } from "./Arguments.ts"
 
 /** A cached function whose `args` describe `arity` of the parameters that it has `declared`. */
 export interface Definition<Self> {

@@ -4,11 +4,11 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Backend } from "../../core/backend/Backend.js"
-import * as ClientContext from "../../core/backend/ClientContext.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import * as WithReadTimeout from "../../core/backend/WithReadTimeout.js"
-import * as Warnings from "../Warnings.js"
+import type { Backend } from "../../core/backend/Backend.ts"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as WithReadTimeout from "../../core/backend/WithReadTimeout.ts"
+import * as Warnings from "../Warnings.ts"
 
 /** The stores that a client has used outside any namespace, by name, and whether the warning has been logged. */
 const storesOf = /* @__PURE__ */ ClientContext.slot(() => new Map<string, boolean>())

@@ -1,14 +1,14 @@
 /** A store as its users see it. `Store` makes one. */
 
 import type * as Effect from "effect/Effect"
-import type * as Result from "effect/Result"
 import type * as Option from "effect/Option"
-import type * as Types from "effect/Types"
+import type * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
-import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.js"
-import type { DeleteResult, StoreResult } from "../../core/model/GhostDBService.js"
-import type { DurationLike, ShortText, Ttl } from "../../core/model/Ttl.js"
-import type { LookupResult } from "../lookup/LookupResult.js"
+import type * as Types from "effect/Types"
+import type { KeyError, NoMoreServers } from "../../core/model/GhostDBError.ts"
+import type { DeleteResult, StoreResult } from "../../core/model/GhostDBService.ts"
+import type { DurationLike, ShortText, Ttl } from "../../core/model/Ttl.ts"
+import type { LookupResult } from "../lookup/LookupResult.ts"
 import type {
   CallDecodeError,
   ExpireOptions,
@@ -21,7 +21,7 @@ import type {
   PutOptions,
   TimeoutError,
   Written
-} from "../options/StoreOptions.js"
+} from "../options/StoreOptions.ts"
 
 /**
  * A command of a {@link StoreOf} that writes one value.

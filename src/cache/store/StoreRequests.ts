@@ -9,9 +9,9 @@ import type * as Option from "effect/Option"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import * as Result from "effect/Result"
-import { groupOf } from "../../core/backend/Service.js"
-import type { GhostDBService } from "../../core/model/GhostDBService.js"
-import * as Callers from "../../core/runtime/Callers.js"
+import { groupOf } from "../../core/backend/Service.ts"
+import type { GhostDBService } from "../../core/model/GhostDBService.ts"
+import * as Callers from "../../core/runtime/Callers.ts"
 
 interface Get<K, A, E, R> extends Request.Request<Option.Option<A>, E, R> {
   readonly _tag: "effect-ghostdb/Get"

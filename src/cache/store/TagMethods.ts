@@ -2,19 +2,19 @@
  * Invalidations by tags, which stores and `GhostDB` itself both offer.
  */
 import type * as Effect from "effect/Effect"
-import type { CommandError } from "../../core/backend/Backend.js"
-import * as Batch from "../../core/backend/Batch.js"
-import * as Service from "../../core/backend/Service.js"
-import type { GhostDBService } from "../../core/model/GhostDBService.js"
-import * as Namespaces from "../context/Namespaces.js"
-import * as Owners from "../context/Owners.js"
-import type { Caller } from "../lookup/Caller.js"
-import { keepsStale } from "../options/checkOptions.js"
-import type { ExpireOptions } from "../options/StoreOptions.js"
-import * as AfterWrite from "../removals/AfterWrite.js"
-import type { Operations } from "./Operations.js"
-import * as Rule from "./TransactionRule.js"
-import * as Writes from "./Writes.js"
+import type { CommandError } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import * as Service from "../../core/backend/Service.ts"
+import type { GhostDBService } from "../../core/model/GhostDBService.ts"
+import * as Namespaces from "../context/Namespaces.ts"
+import * as Owners from "../context/Owners.ts"
+import type { Caller } from "../lookup/Caller.ts"
+import { keepsStale } from "../options/checkOptions.ts"
+import type { ExpireOptions } from "../options/StoreOptions.ts"
+import * as AfterWrite from "../removals/AfterWrite.ts"
+import type { Operations } from "./Operations.ts"
+import * as Rule from "./TransactionRule.ts"
+import * as Writes from "./Writes.ts"
 
 /** Finds the client and the caller of a call. */
 export type Enter<Self> = <B, F, S>(

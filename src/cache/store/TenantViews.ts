@@ -1,14 +1,14 @@
 /**
  * The views of a store. A view is the store with one owner's keys and tags. No code beneath it knows of namespaces.
  */
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import { illegal, shown } from "../../core/model/shown.js"
-import { Lru } from "../../core/runtime/Lru.js"
-import * as Owners from "../context/Owners.js"
-import * as Entries from "../entry/Entries.js"
-import type { Fixed } from "../keys/StoreKeys.js"
-import * as Settings from "../options/Settings.js"
-import type { NamespaceRule } from "../options/StoreOptions.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import { illegal, shown } from "../../core/model/shown.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import * as Owners from "../context/Owners.ts"
+import * as Entries from "../entry/Entries.ts"
+import type { Fixed } from "../keys/StoreKeys.ts"
+import * as Settings from "../options/Settings.ts"
+import type { NamespaceRule } from "../options/StoreOptions.ts"
 
 /** The part of a view that reads need. */
 export interface Keyed<A, R, K> {
@@ -37,16 +37,18 @@ interface Options {
 const keptViews = 1000
 
 export class Views<A, R, K> {
+  private readonly entries: Entries.Entries<A, R>
+  private readonly fix: (id: K) => Fixed<K>
+  private readonly options: Options
   /** The view for callers outside any namespace. It is the only view of a store with `namespace: "common"`. */
   readonly root: View<A, R, K>
   readonly rule: Options["rule"]
   #ofTenants: Lru<Owners.Owner, View<A, R, K>> | undefined
 
-  constructor(
-    private readonly entries: Entries.Entries<A, R>,
-    private readonly fix: (id: K) => Fixed<K>,
-    private readonly options: Options
-  ) {
+  constructor(entries: Entries.Entries<A, R>, fix: (id: K) => Fixed<K>, options: Options) {
+    this.entries = entries
+    this.fix = fix
+    this.options = options
     this.rule = options.rule
     this.root = this.#make(options.rule === "common" ? Owners.everybody : Owners.nobody)
   }

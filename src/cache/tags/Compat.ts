@@ -4,9 +4,9 @@
  * it had one. The danger is that such an entry would be valid again if the tag version that `expireTags` wrote expired
  * first.
  */
-import type { ClientContext } from "../../core/backend/ClientContext.js"
-import { perOwner } from "../../core/model/perProcess.js"
-import { isAbsence } from "./TagIds.js"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import { perOwner } from "../../core/model/perProcess.ts"
+import { isAbsence } from "./TagIds.ts"
 
 /**
  * The version id that an entry has recorded for a tag, given the fields of a record that has no token (see

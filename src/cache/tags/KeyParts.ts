@@ -1,7 +1,7 @@
 /** The parts of an entry's key that may appear in its tags, such as the `7` of `{ org: 7 }` or of `"user:7"`. */
 import * as Redacted from "effect/Redacted"
-import * as Owners from "../context/Owners.js"
-import { hashesOf } from "./TableTagPrefix.js"
+import * as Owners from "../context/Owners.ts"
+import { hashesOf } from "./TableTagPrefix.ts"
 
 /** An entry's key as the user gave it, and the entry's owner. */
 export interface Subject {

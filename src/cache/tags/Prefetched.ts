@@ -3,12 +3,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type { Backend } from "../../core/backend/Backend.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Lifetimes } from "./Lifetimes.js"
-import type { Compared } from "./SeenVersions.js"
-import { HeldVersion, type TagState } from "./TagState.js"
-import type { States } from "./TagVersions.js"
+import type { Backend } from "../../core/backend/Backend.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import type { Lifetimes } from "./Lifetimes.ts"
+import type { Compared } from "./SeenVersions.ts"
+import { HeldVersion, type TagState } from "./TagState.ts"
+import type { States } from "./TagVersions.ts"
 
 /** The keys of the versions that an entry will probably record. `entry/ExpectedTags.ts` says where they come from. */
 export interface Expected {
@@ -75,10 +75,10 @@ export const makingMissing = <A, E, R>(
   states.forEach((state, key) => {
     if (state._tag === "Missing" && !skipped.has(key)) missing.set(key, state)
   })
-  if (missing.size === 0) return load(Fibers.succeed(states))
+  if (missing.size === 0) return load(Effect.succeed(states))
   return Effect.acquireUseRelease(
     Fibers.forkNow(lifetimes.makeMissing(missing, { entryLifetime, mayShorten: true })),
-    (fiber) => load(Effect.map(Fibers.stay(Fiber.join(fiber)), (made) => new Map([...states, ...made]))),
+    (fiber) => load(Effect.map(Fiber.join(fiber), (made) => new Map([...states, ...made]))),
     (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
   )
 }

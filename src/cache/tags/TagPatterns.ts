@@ -3,7 +3,7 @@
  * gaps for parts of the entry's key, as `user:7` becomes `user:${id}`. Entries that have the pattern's tag raise its
  * score.
  */
-import * as KeyParts from "./KeyParts.js"
+import * as KeyParts from "./KeyParts.ts"
 
 interface Pattern {
   readonly parts: ReadonlyArray<string | { readonly gap: KeyParts.KeyPart }>

@@ -7,10 +7,10 @@
  * entry.
  */
 import * as Effect from "effect/Effect"
-import type { Backend, CommandError } from "../../core/backend/Backend.js"
-import * as Fill from "../flight/Fill.js"
-import type * as TagState from "./TagState.js"
-import * as TagVersions from "./TagVersions.js"
+import type { Backend, CommandError } from "../../core/backend/Backend.ts"
+import * as Fill from "../flight/Fill.ts"
+import type * as TagState from "./TagState.ts"
+import * as TagVersions from "./TagVersions.ts"
 
 /**
  * Whether entries had a tag. `used` does not prove that an entry was still there, since a version outlives its entries.

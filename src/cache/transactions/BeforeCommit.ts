@@ -1,8 +1,8 @@
 /** Steps that run in each outermost tracked transaction of an SQL client, after its body and before its commit. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { perProcess } from "../../core/model/perProcess.js"
-import * as Statements from "./Statements.js"
+import { perProcess } from "../../core/model/perProcess.ts"
+import * as Statements from "./Statements.ts"
 
 /**
  * Runs once and uninterruptibly, when the transaction has returned its connection and the program's own removals have

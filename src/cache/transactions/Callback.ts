@@ -2,9 +2,9 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as misuse from "../../core/model/misuse.js"
-import * as DriverTransactions from "../context/DriverTransactions.js"
-import * as Transaction from "./Transaction.js"
+import * as misuse from "../../core/model/misuse.ts"
+import * as DriverTransactions from "../context/DriverTransactions.ts"
+import * as Transaction from "./Transaction.ts"
 
 /** Calls `callback` in a new transaction, which commits if its promise is fulfilled, and otherwise rolls back. */
 export type Begin<Tx> = <A>(callback: (tx: Tx) => Promise<A>) => PromiseLike<A>

@@ -7,9 +7,8 @@ import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import { perProcess } from "../../core/model/perProcess.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
+import { perProcess } from "../../core/model/perProcess.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
 
 export interface Statement {
   compile(): readonly [text: string, parameters: ReadonlyArray<unknown>]
@@ -52,8 +51,8 @@ const bare = /* @__PURE__ */ Symbol.for("effect-ghostdb/Transaction/1/statement"
 const ways: ReadonlyArray<unknown> = ["raw", "unprepared", "values", "valuesUnprepared", "withoutTransform"]
 
 const followed = (hook: Hook, statements: ReadonlyArray<Statement>, query: Query): Query =>
-  Fibers.withCaller((fiber) => {
-    const after = hook(statements, Fibers.contextOf(fiber))
+  Effect.withFiber((fiber) => {
+    const after = hook(statements, fiber.context)
     return after === undefined ? query : Effect.onExit(query, after)
   })
 
@@ -63,8 +62,8 @@ const followed = (hook: Hook, statements: ReadonlyArray<Statement>, query: Query
  */
 const followedStream = (hook: Hook, statement: Statement, rows: Stream.Stream<unknown, unknown>) =>
   Stream.unwrap(
-    Fibers.withCaller((fiber) => {
-      const after = hook([statement], Fibers.contextOf(fiber))
+    Effect.withFiber((fiber) => {
+      const after = hook([statement], fiber.context)
       return Effect.succeed(after === undefined ? rows : Lacking.ensuringWith(rows, after))
     })
   )

@@ -1,8 +1,8 @@
 /** Warnings about a program's use of transactions. Each names its remedy, and is logged once for a client. */
 import * as Effect from "effect/Effect"
-import type { Backend } from "../../core/backend/Backend.js"
-import * as ClientContext from "../../core/backend/ClientContext.js"
-import { shown } from "../../core/model/shown.js"
+import type { Backend } from "../../core/backend/Backend.ts"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import { shown } from "../../core/model/shown.ts"
 
 const logged = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
 

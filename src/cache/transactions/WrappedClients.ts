@@ -3,7 +3,7 @@
  * wait for its notes, so a helper of `Transactions` need not look for them again. Each copy of the package knows only
  * the drivers that it has wrapped, and waits a second time on the others.
  */
-import type { Outbox } from "./Outboxes.js"
+import type { Outbox } from "./Outboxes.ts"
 
 /** A transaction as a driver's hook sees it. */
 export interface HookedTransaction {

@@ -2,8 +2,8 @@
  * The drivers that the application has wrapped in `Outbox.driver`, so that a layer can look for their connections. They
  * are held weakly, since a program may wrap one for each request.
  */
-import { perProcess } from "../../core/model/perProcess.js"
-import type { Writer } from "./Outboxes.js"
+import { perProcess } from "../../core/model/perProcess.ts"
+import type { Writer } from "./Outboxes.ts"
 
 export const all = /* @__PURE__ */ perProcess("Outbox/1/writers", () => new Set<WeakRef<Writer>>())
 

@@ -1,14 +1,14 @@
 /** The commands `expire` and `clear`, which invalidate many entries. */
 import * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
-import type { GhostDBService } from "../../core/model/GhostDBService.js"
-import { GhostDB } from "../../GhostDB.js"
-import { type CacheOptions, underPrefix, withClient } from "../connect/client.js"
-import { noting } from "../connect/ringNotes.js"
-import * as ExpireTags from "../entries/ExpireTags.js"
-import { ownerOf } from "../line/tenant.js"
-import { NegativeAnswer } from "../terminal/exit.js"
-import { escapeControls, print, printNote, toJson } from "../terminal/output.js"
+import type { GhostDBService } from "../../core/model/GhostDBService.ts"
+import { GhostDB } from "../../GhostDB.ts"
+import { type CacheOptions, underPrefix, withClient } from "../connect/client.ts"
+import { noting } from "../connect/ringNotes.ts"
+import * as ExpireTags from "../entries/ExpireTags.ts"
+import { ownerOf } from "../line/tenant.ts"
+import { NegativeAnswer } from "../terminal/exit.ts"
+import { escapeControls, print, printNote, toJson } from "../terminal/output.ts"
 
 interface Options {
   readonly connection: CacheOptions

@@ -3,14 +3,14 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type * as Probe from "../../client/operator/Probe.js"
-import * as Rates from "../../client/operator/Rates.js"
-import { between, type Row, rates } from "../../client/operator/Rates.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.js"
-import { allAnswered, type ConnectionOptions, withProbe } from "../connect/nodeClient.js"
-import { NoAnswer, UsageError } from "../terminal/exit.js"
-import { faultText } from "../terminal/faults.js"
+import type * as Probe from "../../client/operator/Probe.ts"
+import * as Rates from "../../client/operator/Rates.ts"
+import { between, type Row, rates } from "../../client/operator/Rates.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
+import { allAnswered, type ConnectionOptions, withProbe } from "../connect/nodeClient.ts"
+import { NoAnswer, UsageError } from "../terminal/exit.ts"
+import { faultText } from "../terminal/faults.ts"
 import {
   bytes,
   type Cell,
@@ -28,8 +28,8 @@ import {
   sparkline,
   table,
   toJson
-} from "../terminal/output.js"
-import { exposition } from "./prometheus.js"
+} from "../terminal/output.ts"
+import { exposition } from "./prometheus.ts"
 
 const sparkWidth = 32
 

@@ -3,16 +3,16 @@
 import * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
-import { advice } from "../../client/operator/checkName.js"
-import * as Monitor from "../../client/operator/Monitor.js"
-import type * as Probe from "../../client/operator/Probe.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import { allAnswered, type ConnectionOptions, nameCheck, withMonitor, withProbe } from "../connect/nodeClient.js"
-import { NoAnswer } from "../terminal/exit.js"
-import { faultText } from "../terminal/faults.js"
+import { advice } from "../../client/operator/checkName.ts"
+import * as Monitor from "../../client/operator/Monitor.ts"
+import type * as Probe from "../../client/operator/Probe.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { allAnswered, type ConnectionOptions, nameCheck, withMonitor, withProbe } from "../connect/nodeClient.ts"
+import { NoAnswer } from "../terminal/exit.ts"
+import { faultText } from "../terminal/faults.ts"
 import {
   type Cell,
   type Column,
@@ -26,8 +26,8 @@ import {
   table,
   toJson,
   write
-} from "../terminal/output.js"
-import { Standard } from "../terminal/Standard.js"
+} from "../terminal/output.ts"
+import { Standard } from "../terminal/Standard.ts"
 
 interface PingAnswer {
   readonly node: string

@@ -1,9 +1,9 @@
 /** Formats the nodes' latest metrics, and the statistics of stores, in Prometheus' text format. Pure. */
 
-import { missReasons, notStoredReasons } from "../../cache/stats/Reasons.js"
-import type { Report, ReportedStore } from "../../cache/stats/Reports.js"
-import { requests } from "../../client/operator/Rates.js"
-import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.js"
+import { missReasons, notStoredReasons } from "../../cache/stats/Reasons.ts"
+import type { Report, ReportedStore } from "../../cache/stats/Reports.ts"
+import { requests } from "../../client/operator/Rates.ts"
+import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
 
 /** The metrics of one node; `rows` is undefined if it did not answer. */
 export interface ScrapedNode {

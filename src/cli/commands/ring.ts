@@ -2,20 +2,20 @@
 
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
-import * as NodesFile from "../../client/discovery/NodesFile.js"
-import type * as Probe from "../../client/operator/Probe.js"
-import * as RingPlan from "../../client/operator/RingPlan.js"
-import type { Dialect } from "../../core/model/Dialect.js"
-import * as NodeList from "../../core/model/NodeList.js"
-import * as Ring from "../../core/ring/Ring.js"
-import { type ConnectionOptions, ringOf, withProbe } from "../connect/nodeClient.js"
-import { noteSameServer, readNodes } from "../connect/nodeList.js"
-import { noteOverride } from "../connect/ringNotes.js"
-import { keyOf, ownerOf } from "../line/tenant.js"
-import { replicasTried, starved } from "../reports/starvedNodes.js"
-import { NoAnswer, UsageError } from "../terminal/exit.js"
+import * as Result from "effect/Result"
+import * as NodesFile from "../../client/discovery/NodesFile.ts"
+import type * as Probe from "../../client/operator/Probe.ts"
+import * as RingPlan from "../../client/operator/RingPlan.ts"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import * as NodeList from "../../core/model/NodeList.ts"
+import * as Ring from "../../core/ring/Ring.ts"
+import { type ConnectionOptions, ringOf, withProbe } from "../connect/nodeClient.ts"
+import { noteSameServer, readNodes } from "../connect/nodeList.ts"
+import { noteOverride } from "../connect/ringNotes.ts"
+import { keyOf, ownerOf } from "../line/tenant.ts"
+import { replicasTried, starved } from "../reports/starvedNodes.ts"
+import { NoAnswer, UsageError } from "../terminal/exit.ts"
 import {
   bar,
   type Cell,
@@ -26,7 +26,7 @@ import {
   printNote,
   printTable,
   toJson
-} from "../terminal/output.js"
+} from "../terminal/output.ts"
 
 /** The options of `ghostdb ring`. */
 export interface RingOptions {

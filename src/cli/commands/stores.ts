@@ -3,13 +3,13 @@
  * loads that stored nothing.
  */
 import * as Effect from "effect/Effect"
-import * as Reports from "../../cache/stats/Reports.js"
-import { GhostDB } from "../../GhostDB.js"
-import { type CacheOptions, underPrefix, withClient } from "../connect/client.js"
-import { glossary, loadParts, type Part, readParts } from "../reports/reasons.js"
-import type { StoreSummary } from "../reports/StoreSummary.js"
-import { noReports, summarize } from "../reports/sumReports.js"
-import { NegativeAnswer, UsageError } from "../terminal/exit.js"
+import * as Reports from "../../cache/stats/Reports.ts"
+import { GhostDB } from "../../GhostDB.ts"
+import { type CacheOptions, underPrefix, withClient } from "../connect/client.ts"
+import { glossary, loadParts, type Part, readParts } from "../reports/reasons.ts"
+import type { StoreSummary } from "../reports/StoreSummary.ts"
+import { noReports, summarize } from "../reports/sumReports.ts"
+import { NegativeAnswer, UsageError } from "../terminal/exit.ts"
 import {
   type Column,
   count,
@@ -21,8 +21,8 @@ import {
   printTable,
   table,
   toJson
-} from "../terminal/output.js"
-import { storeExposition } from "./prometheus.js"
+} from "../terminal/output.ts"
+import { storeExposition } from "./prometheus.ts"
 
 const columns: ReadonlyArray<Column> = [
   { title: "STORE" },

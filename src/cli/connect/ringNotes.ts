@@ -4,9 +4,9 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as NodeList from "../../core/model/NodeList.js"
-import * as RingId from "../../core/model/RingId.js"
-import { printNote } from "../terminal/output.js"
+import * as NodeList from "../../core/model/NodeList.ts"
+import * as RingId from "../../core/model/RingId.ts"
+import { printNote } from "../terminal/output.ts"
 
 /** Prints a warning if `--replicas` contradicts the nodes file. */
 export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<number>): Effect.Effect<void> =>

@@ -2,9 +2,9 @@
  * Describes a cache entry for `ghostdb get --explain` and `ghostdb ui`: as a JSON document, and as labelled lines of
  * text.
  */
-import * as Owners from "../../cache/context/Owners.js"
-import { span, toJson } from "../terminal/output.js"
-import type * as InspectEntry from "./InspectEntry.js"
+import * as Owners from "../../cache/context/Owners.ts"
+import { span, toJson } from "../terminal/output.ts"
+import type * as InspectEntry from "./InspectEntry.ts"
 
 /**
  * An entry as `--json` prints it. Null means unknown, and the time left is below 0 when the TTL is over. `keptFor` is

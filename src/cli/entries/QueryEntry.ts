@@ -5,13 +5,13 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import type { GhostDBService } from "../../core/model/GhostDBService.js"
-import type { Json } from "../../core/model/Json.js"
-import type { SharedEntry } from "../../pgcache/read/SharedTier.js"
-import { toJson } from "../terminal/output.js"
-import { type Line, timeLeft } from "./EntryView.js"
+import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import type { GhostDBService } from "../../core/model/GhostDBService.ts"
+import type { Json } from "../../core/model/Json.ts"
+import type { SharedEntry } from "../../pgcache/read/SharedTier.ts"
+import { toJson } from "../terminal/output.ts"
+import { type Line, timeLeft } from "./EntryView.ts"
 
 const hasFields = Schema.is(
   Schema.Struct({

@@ -1,9 +1,10 @@
 /** Options that name a file. */
-import * as FileSystem from "effect/FileSystem"
+
 import * as Effect from "effect/Effect"
-import { decodeText } from "../../client/discovery/PathOrUrl.js"
-import { UsageError } from "../terminal/exit.js"
-import { tokenVariable } from "./values.js"
+import * as FileSystem from "effect/FileSystem"
+import { decodeText } from "../../client/discovery/PathOrUrl.ts"
+import { UsageError } from "../terminal/exit.ts"
+import { tokenVariable } from "./values.ts"
 
 /** The text of the file that an option names. It may be in UTF-16, as Windows saves it. */
 export const readText = (option: string, file: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>

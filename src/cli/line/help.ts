@@ -1,10 +1,10 @@
 /** The help texts, from the definitions of the commands. Pure. */
 
-import { exitCodes } from "../terminal/exit.js"
-import type { Paint } from "../terminal/output.js"
-import { alone, everywhere, usageOf } from "./arguments.js"
-import type { Definition } from "./define.js"
-import type { Parameter } from "./parameters.js"
+import { exitCodes } from "../terminal/exit.ts"
+import type { Paint } from "../terminal/output.ts"
+import { alone, everywhere, usageOf } from "./arguments.ts"
+import type { Definition } from "./define.ts"
+import type { Parameter } from "./parameters.ts"
 
 type Pair = readonly [term: string, text: string]
 

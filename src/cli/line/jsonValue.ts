@@ -1,10 +1,10 @@
 /** Reads a value that a user has typed as JSON. */
 import * as Effect from "effect/Effect"
-import type { Json } from "../../core/model/Json.js"
-import { isTooDeep } from "../../core/model/JsonLosses.js"
-import { shorten } from "../../core/model/shown.js"
-import { UsageError } from "../terminal/exit.js"
-import { firstInexact } from "./numbers.js"
+import type { Json } from "../../core/model/Json.ts"
+import { isTooDeep } from "../../core/model/JsonLosses.ts"
+import { shorten } from "../../core/model/shown.ts"
+import { UsageError } from "../terminal/exit.ts"
+import { firstInexact } from "./numbers.ts"
 
 /** The advice that an error gives: for a text that is not JSON, and for a number that would not be stored exactly. */
 export interface StoreAdvice {

@@ -2,10 +2,11 @@
  * Describes the arguments and options of commands. The parser, the help and the shell completions read these
  * descriptions.
  */
-import * as Result from "effect/Result"
+
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
-import type { Parser } from "./values.js"
+import * as Result from "effect/Result"
+import type { Parser } from "./values.ts"
 
 export interface Parameter<A = unknown> {
   /** A setting is an option with a value, and a flag is an option without one. */
@@ -59,7 +60,9 @@ export const argument = <A>(self: Parameter<A>): Parameter<A> => ({ ...self, kin
  * may hold anything.
  */
 export const words = (name: string, description: string): Parameter<ReadonlyArray<string>> => ({
-  ...argument(setting<ReadonlyArray<string>>(`${name}...`, description, (text) => Result.succeed(JSON.parse(text)), [])),
+  ...argument(
+    setting<ReadonlyArray<string>>(`${name}...`, description, (text) => Result.succeed(JSON.parse(text)), [])
+  ),
   repeats: true
 })
 

@@ -4,9 +4,9 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Owners from "../../cache/context/Owners.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import { UsageError } from "../terminal/exit.js"
+import * as Owners from "../../cache/context/Owners.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import { UsageError } from "../terminal/exit.ts"
 
 /** The owner for `--namespace`. An empty name is refused, since it usually comes from an unset shell variable. */
 export const ownerOf = (namespace: Option.Option<string>): Effect.Effect<Owners.Owner, UsageError> =>

@@ -1,9 +1,9 @@
 /** The state of a monitor at one moment, as `top --json` and the page of `ui` receive it. */
 
-import type { MonitorEvent } from "../../client/operator/Monitor.js"
-import type { Dialect } from "../../core/model/Dialect.js"
-import type { NodeMemory } from "../../core/model/NodeMemory.js"
-import type { Placement } from "../../core/model/Topology.js"
+import type { MonitorEvent } from "../../client/operator/Monitor.ts"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import type { NodeMemory } from "../../core/model/NodeMemory.ts"
+import type { Placement } from "../../core/model/Topology.ts"
 
 /** A number, or null if it is not known. */
 export type Known = number | null

@@ -1,5 +1,5 @@
 /** The numbers of one store over all processes. */
-import type { AuditStats, StoreStats } from "../../cache/stats/StoreStats.js"
+import type { AuditStats, StoreStats } from "../../cache/stats/StoreStats.ts"
 
 export interface StoreSummary extends StoreStats, AuditStats {
   /** The share of `hits` among `hits` and `misses`, from 0 to 1; null before the first lookup. */

@@ -1,9 +1,9 @@
 /** How full the nodes are, for `top` and `ui`. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type * as Monitor from "../../client/operator/Monitor.js"
-import type * as Probe from "../../client/operator/Probe.js"
-import type { Memories } from "./MonitorSnapshot.js"
+import type * as Monitor from "../../client/operator/Monitor.ts"
+import type * as Probe from "../../client/operator/Probe.ts"
+import type { Memories } from "./MonitorSnapshot.ts"
 
 /** Asks each node that is not dead. One that fails or does not tell, such as a Go server, is left out. */
 export const readMemories = (monitor: Monitor.Monitor, probe: Probe.Probe): Effect.Effect<Memories> =>

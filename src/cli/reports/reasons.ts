@@ -2,8 +2,8 @@
  * Explains each reason why a read missed or a load stored nothing, and breaks a store's counts down by these reasons.
  * Pure.
  */
-import type { MissReason, NotStoredReason } from "../../cache/stats/Reasons.js"
-import type { StoreSummary } from "./StoreSummary.js"
+import type { MissReason, NotStoredReason } from "../../cache/stats/Reasons.ts"
+import type { StoreSummary } from "./StoreSummary.ts"
 
 const unknown = "the process reports no reasons, as before release 0.5.0" // COMPAT(0.4.0, data): Its reports have none.
 

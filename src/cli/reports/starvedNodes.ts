@@ -1,6 +1,6 @@
 /** Finds the nodes that a ring gives hardly any keys, for `ghostdb ring` and `ghostdb ui`. */
-import { advisedReplicas as advised, replicasLine } from "../../core/model/NodeList.js"
-import * as Ring from "../../core/ring/Ring.js"
+import { advisedReplicas as advised, replicasLine } from "../../core/model/NodeList.ts"
+import * as Ring from "../../core/ring/Ring.ts"
 
 /**
  * The values of `replicas`, the points of each node on the ring, for which the spread of keys is shown as a comparison.

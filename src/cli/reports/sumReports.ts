@@ -1,8 +1,8 @@
 /** Sums the processes' reports for each store. Pure. */
-import type { Report, ReportedStore } from "../../cache/stats/Reports.js"
-import { conclusionOf } from "./conclusion.js"
-import { total } from "./reasons.js"
-import type { StoreSummary } from "./StoreSummary.js"
+import type { Report, ReportedStore } from "../../cache/stats/Reports.ts"
+import { conclusionOf } from "./conclusion.ts"
+import { total } from "./reasons.ts"
+import type { StoreSummary } from "./StoreSummary.ts"
 
 const byReason = (all: ReadonlyArray<Readonly<Record<string, number>> | undefined>): Record<string, number> => {
   const sums = new Map<string, number>()

@@ -1,7 +1,7 @@
 /** Why a node did not answer, in a few words. Pure. */
-import { type Fault, isAboutTls, isHangUp } from "../../core/model/GhostDBError.js"
-import { passwordVariable } from "../line/values.js"
-import { escapeControls } from "./escape.js"
+import { type Fault, isAboutTls, isHangUp } from "../../core/model/GhostDBError.ts"
+import { passwordVariable } from "../line/values.ts"
+import { escapeControls } from "./escape.ts"
 
 const words: { readonly [reason in Fault["reason"]]: string } = {
   Refused: "connection refused: nothing listens there",

@@ -2,7 +2,7 @@
  * What happens when standard output or standard error cannot be written: nobody reads it any more, or the disk is full.
  */
 import { writeSync } from "node:fs"
-import { exitCodes } from "./exit.js"
+import { exitCodes } from "./exit.ts"
 
 /**
  * The exit code when a reader such as `head` stops early. That is no error, so the process exits like a program that

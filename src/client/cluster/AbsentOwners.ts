@@ -4,15 +4,15 @@
  * All times are milliseconds of the monotonic clock.
  */
 import type * as Clock from "effect/Clock"
-import { encodeAbsent, encodeSeen, type Redirect, type Sighting } from "../../core/model/Fallback.js"
-import type { Settings } from "../../core/model/GhostDBConfig.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { onFallback } from "../protocol/HandoffRequests.js"
-import type { Protocol } from "../protocol/Protocol.js"
-import * as ClusterState from "./ClusterState.js"
-import { isTimeout } from "./Handshake.js"
-import * as Routing from "./Routing.js"
-import type { StateRef } from "./StateRef.js"
+import { encodeAbsent, encodeSeen, type Redirect, type Sighting } from "../../core/model/Fallback.ts"
+import type { Settings } from "../../core/model/GhostDBConfig.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import { onFallback } from "../protocol/HandoffRequests.ts"
+import type { Protocol } from "../protocol/Protocol.ts"
+import * as ClusterState from "./ClusterState.ts"
+import { isTimeout } from "./Handshake.ts"
+import * as Routing from "./Routing.ts"
+import type { StateRef } from "./StateRef.ts"
 
 /**
  * An owner's current term on each fallback node. A term is the number that a fallback node gives to one absence of the

@@ -1,15 +1,16 @@
 /** Decides what a failure means: whether the node is dead, is suspect, or has done nothing wrong. */
+
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import type { Dialect } from "../../core/model/Dialect.js"
-import type { Settings } from "../../core/model/GhostDBConfig.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Connections } from "../transport/Transport.js"
-import * as ClusterState from "./ClusterState.js"
-import { type Handshake, isTimeout, type PingFault, pingTimeout, repliesOf } from "./Handshake.js"
-import type { StateRef } from "./StateRef.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import type { Settings } from "../../core/model/GhostDBConfig.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import type { Connections } from "../transport/Transport.ts"
+import * as ClusterState from "./ClusterState.ts"
+import { type Handshake, isTimeout, type PingFault, pingTimeout, repliesOf } from "./Handshake.ts"
+import type { StateRef } from "./StateRef.ts"
 
 /**
  * The consequence of a failed attempt.

@@ -3,18 +3,19 @@
  * The written entries are deleted when the owner is back. Otherwise the owner's next outage would bring back old
  * values.
  */
+
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import type { Settings } from "../../core/model/GhostDBConfig.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Dialects from "../protocol/Dialects.js"
-import type { Connections } from "../transport/Transport.js"
-import type * as ClusterState from "./ClusterState.js"
-import { headroom } from "./Handshake.js"
-import * as Routing from "./Routing.js"
-import { request } from "./request.js"
-import type { StateRef } from "./StateRef.js"
+import type { Settings } from "../../core/model/GhostDBConfig.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Dialects from "../protocol/Dialects.ts"
+import type { Connections } from "../transport/Transport.ts"
+import type * as ClusterState from "./ClusterState.ts"
+import { headroom } from "./Handshake.ts"
+import * as Routing from "./Routing.ts"
+import { request } from "./request.ts"
+import type { StateRef } from "./StateRef.ts"
 
 export interface FallbackWrites {
   /** Called before a write to a fallback node. */

@@ -1,6 +1,6 @@
 /** Decides which member leads, from the answers of raft members: the leader that each names, and who claims to lead. */
-import * as NodeAddress from "../../core/model/NodeAddress.js"
-import * as ClusterState from "./ClusterState.js"
+import * as NodeAddress from "../../core/model/NodeAddress.ts"
+import * as ClusterState from "./ClusterState.ts"
 
 /**
  * A restarted member needs at least this many milliseconds to become the leader, with the configuration of real
@@ -36,9 +36,12 @@ export const hostOf = (address: string, port: number): string => NodeAddress.par
 
 /** The addresses that members name as their leader. */
 export class Votes {
+  private members: number
   readonly #counts = new Map<string, number>()
 
-  constructor(private members: number) {}
+  constructor(members: number) {
+    this.members = members
+  }
 
   /** Whether any member names a leader. */
   get isLed(): boolean {

@@ -15,13 +15,15 @@ const pageSize = 128
 
 /** The states of a cluster's nodes, by address and in the order of the nodes file. Immutable. */
 export class NodeTable<State extends Named> {
+  private readonly positions: ReadonlyMap<string, number>
+  /** The states in their order, {@link pageSize} to a page. */
+  private readonly pages: ReadonlyArray<ReadonlyArray<State>>
   #states: ReadonlyArray<State> | undefined
 
-  private constructor(
-    private readonly positions: ReadonlyMap<string, number>,
-    /** The states in their order, {@link pageSize} to a page. */
-    private readonly pages: ReadonlyArray<ReadonlyArray<State>>
-  ) {}
+  private constructor(positions: ReadonlyMap<string, number>, pages: ReadonlyArray<ReadonlyArray<State>>) {
+    this.positions = positions
+    this.pages = pages
+  }
 
   /** A table of these states in their order. No two may have the same address. */
   static make<State extends Named>(states: ReadonlyArray<State>): NodeTable<State> {

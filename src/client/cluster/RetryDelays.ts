@@ -2,12 +2,12 @@
  * The delays between attempts on a node, which end early if the node dies.
  */
 
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import * as Deadlines from "../../core/runtime/Deadlines.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Connections } from "../transport/Transport.js"
+import * as Deadlines from "../../core/runtime/Deadlines.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import type { Connections } from "../transport/Transport.ts"
 
 export interface Delays {
   /**
@@ -41,7 +41,7 @@ export const make = Effect.fnUntraced(function* (
   })
 
   const untilWoken: Delays["delay"] = (node, millis) =>
-    Fibers.async((resume) => {
+    Effect.callback((resume) => {
       if (closed) return resume(Effect.void)
       const leave = () => {
         waiting.delete(end)

@@ -5,9 +5,9 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Schedule from "effect/Schedule"
-import * as Backoff from "../../core/runtime/Backoff.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { StateRef } from "./StateRef.js"
+import * as Backoff from "../../core/runtime/Backoff.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import type { StateRef } from "./StateRef.ts"
 
 export interface ReviveSchedule {
   /** Runs `probe` on the schedule whenever a node is dead. */

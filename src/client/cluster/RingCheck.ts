@@ -2,17 +2,18 @@
  * Compares a client's ring with the ring that each node knows from its other clients. That is a part of the handshake,
  * so even a script with one command hears of a difference. Times are milliseconds of the monotonic clock.
  */
+
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import * as RingId from "../../core/model/RingId.js"
-import * as Ring from "../../core/ring/Ring.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { reminder } from "../protocol/RingRequest.js"
-import type { Connections } from "../transport/Transport.js"
-import * as ClusterState from "./ClusterState.js"
-import { request } from "./request.js"
-import type { StateRef } from "./StateRef.js"
+import * as RingId from "../../core/model/RingId.ts"
+import * as Ring from "../../core/ring/Ring.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import { reminder } from "../protocol/RingRequest.ts"
+import type { Connections } from "../transport/Transport.ts"
+import * as ClusterState from "./ClusterState.ts"
+import { request } from "./request.ts"
+import type { StateRef } from "./StateRef.ts"
 
 export interface RingCheck {
   /**

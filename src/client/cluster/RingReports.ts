@@ -1,8 +1,8 @@
 /** Reports the new lists of nodes by which keys move. */
-import type { RingChange, RingChanges } from "../../core/backend/RingChanges.js"
-import * as Ring from "../../core/ring/Ring.js"
-import { idOf } from "./RingCheck.js"
-import type { StateRef } from "./StateRef.js"
+import type { RingChange, RingChanges } from "../../core/backend/RingChanges.ts"
+import * as Ring from "../../core/ring/Ring.ts"
+import { idOf } from "./RingCheck.ts"
+import type { StateRef } from "./StateRef.ts"
 
 export interface RingReports extends RingChanges {
   readonly reloaded: (before: Ring.Ring, after: Ring.Ring) => void

@@ -1,7 +1,7 @@
 /** Chooses the node for a command, from the state of the cluster. Pure. */
-import type { Settings } from "../../core/model/GhostDBConfig.js"
-import * as Ring from "../../core/ring/Ring.js"
-import * as ClusterState from "./ClusterState.js"
+import type { Settings } from "../../core/model/GhostDBConfig.ts"
+import * as Ring from "../../core/ring/Ring.ts"
+import * as ClusterState from "./ClusterState.ts"
 
 /**
  * The destination of a command: a node, or why there is none. `"no leader"`: no leader is known; `"no node"`: no node

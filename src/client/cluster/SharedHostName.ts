@@ -3,14 +3,15 @@
  * moved while its old node still runs. Each process stays with the node that it has reached, and misses the writes on
  * the other nodes. Times are milliseconds of the monotonic clock.
  */
+
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import * as Fence from "../../core/model/Fence.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Dialects from "../protocol/Dialects.js"
-import type { Connections, Names } from "../transport/Transport.js"
-import { request } from "./request.js"
+import * as Fence from "../../core/model/Fence.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Dialects from "../protocol/Dialects.ts"
+import type { Connections, Names } from "../transport/Transport.ts"
+import { request } from "./request.ts"
 
 /** A name is looked up at this interval while its node gets commands. */
 const lookupInterval = 5000

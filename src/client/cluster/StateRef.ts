@@ -4,10 +4,10 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Latest from "../../core/runtime/Latest.js"
-import * as Registry from "../../core/runtime/Registry.js"
-import * as Telemetry from "../../core/telemetry/Telemetry.js"
-import * as ClusterState from "./ClusterState.js"
+import * as Latest from "../../core/runtime/Latest.ts"
+import * as Registry from "../../core/runtime/Registry.ts"
+import * as Telemetry from "../../core/telemetry/Telemetry.ts"
+import * as ClusterState from "./ClusterState.ts"
 
 export type StateRef = Latest.Latest<ClusterState.ClusterState>
 

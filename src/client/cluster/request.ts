@@ -2,10 +2,10 @@
  * Sends the requests that a client makes on its own behalf, such as pings and handoffs.
  */
 import * as Effect from "effect/Effect"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type * as Protocol from "../protocol/Protocol.js"
-import { inOrder } from "../transport/PostOnly.js"
-import type { Connections } from "../transport/Transport.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type * as Protocol from "../protocol/Protocol.ts"
+import { inOrder } from "../transport/PostOnly.ts"
+import type { Connections } from "../transport/Transport.ts"
 
 /**
  * The fault for a handoff redirect in the reply to one of the client's own requests. A node may redirect only a command

@@ -5,18 +5,19 @@
  *
  * One request and one probe for each node are enough for that, so no more are kept here.
  */
+
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import type { Waiting } from "../../core/backend/CircuitBreaker.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import { parse } from "../../core/model/JsonCodec.js"
-import { type Reply, withheld } from "../../core/model/Wire.js"
-import * as AsyncContext from "../../core/runtime/AsyncContext.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Cluster } from "../cluster/Cluster.js"
-import * as ClusterState from "../cluster/ClusterState.js"
-import { answersKey, faultOfStatus } from "../protocol/Decode.js"
+import type { Waiting } from "../../core/backend/CircuitBreaker.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { parse } from "../../core/model/JsonCodec.ts"
+import { type Reply, withheld } from "../../core/model/Wire.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import type { Cluster } from "../cluster/Cluster.ts"
+import * as ClusterState from "../cluster/ClusterState.ts"
+import { answersKey, faultOfStatus } from "../protocol/Decode.ts"
 
 /** Takes the outcome of an abandoned request, or nothing if it has ended without one. */
 export type OnOutcome = (outcome?: Reply | Fault) => void

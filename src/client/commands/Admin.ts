@@ -1,16 +1,16 @@
 /** The commands that take no key, on nodes. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
-import type { Admin } from "../../core/backend/Backend.js"
-import type { NoMoreServers } from "../../core/model/GhostDBError.js"
-import type { Metrics } from "../../core/model/Metrics.js"
-import * as Telemetry from "../../core/telemetry/Telemetry.js"
-import * as ClusterState from "../cluster/ClusterState.js"
-import * as Routing from "../cluster/Routing.js"
-import { entriesOf } from "../protocol/Protocol.js"
-import { type Environment, handshake, noMoreServers, now, type ToRequest } from "./Command.js"
-import { runOn, runUnkeyed } from "./Execute.js"
+import * as Result from "effect/Result"
+import type { Admin } from "../../core/backend/Backend.ts"
+import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
+import type { Metrics } from "../../core/model/Metrics.ts"
+import * as Telemetry from "../../core/telemetry/Telemetry.ts"
+import * as ClusterState from "../cluster/ClusterState.ts"
+import * as Routing from "../cluster/Routing.ts"
+import { entriesOf } from "../protocol/Protocol.ts"
+import { type Environment, handshake, noMoreServers, now, type ToRequest } from "./Command.ts"
+import { runOn, runUnkeyed } from "./Execute.ts"
 
 /**
  * Runs a command on all live nodes at once. Returns their answers in the order of the nodes file. With `wantsLeader`,

@@ -3,29 +3,29 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import type * as CircuitBreaker from "../../core/backend/CircuitBreaker.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import type { Dialect } from "../../core/model/Dialect.js"
-import type * as GhostDBConfig from "../../core/model/GhostDBConfig.js"
-import { type Fault, type KeyError, type NodeFailure, NoMoreServers } from "../../core/model/GhostDBError.js"
-import { oversizeBytes } from "../../core/model/JsonCodec.js"
-import * as RequestLimit from "../../core/model/RequestLimit.js"
-import { escaped, shorten } from "../../core/model/shown.js"
-import { type JsonText, type Reply, withheld } from "../../core/model/Wire.js"
-import type { Deadlines } from "../../core/runtime/Deadlines.js"
-import * as EventLoop from "../../core/runtime/EventLoop.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { Registry } from "../../core/runtime/Registry.js"
-import type * as Telemetry from "../../core/telemetry/Telemetry.js"
-import type * as Cluster from "../cluster/Cluster.js"
-import type * as ClusterState from "../cluster/ClusterState.js"
-import * as Routing from "../cluster/Routing.js"
-import { protocolOf } from "../protocol/Dialects.js"
-import type * as Protocol from "../protocol/Protocol.js"
-import type { Connections, EarlierRequest } from "../transport/Transport.js"
-import type { Abandoned } from "./Abandoned.js"
-import type * as FailoverState from "./FailoverState.js"
-import * as NodeLimit from "./NodeLimit.js"
+import type * as CircuitBreaker from "../../core/backend/CircuitBreaker.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import type * as GhostDBConfig from "../../core/model/GhostDBConfig.ts"
+import { type Fault, type KeyError, type NodeFailure, NoMoreServers } from "../../core/model/GhostDBError.ts"
+import { oversizeBytes } from "../../core/model/JsonCodec.ts"
+import * as RequestLimit from "../../core/model/RequestLimit.ts"
+import { escaped, shorten } from "../../core/model/shown.ts"
+import { type JsonText, type Reply, withheld } from "../../core/model/Wire.ts"
+import type { Deadlines } from "../../core/runtime/Deadlines.ts"
+import * as EventLoop from "../../core/runtime/EventLoop.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import type { Registry } from "../../core/runtime/Registry.ts"
+import type * as Telemetry from "../../core/telemetry/Telemetry.ts"
+import type * as Cluster from "../cluster/Cluster.ts"
+import type * as ClusterState from "../cluster/ClusterState.ts"
+import * as Routing from "../cluster/Routing.ts"
+import { protocolOf } from "../protocol/Dialects.ts"
+import type * as Protocol from "../protocol/Protocol.ts"
+import type { Connections, EarlierRequest } from "../transport/Transport.ts"
+import type { Abandoned } from "./Abandoned.ts"
+import type * as FailoverState from "./FailoverState.ts"
+import * as NodeLimit from "./NodeLimit.ts"
 
 /** What every command needs. */
 export interface Environment {
@@ -166,16 +166,19 @@ export const earlierOn = (
 
 /** A request on its way to one node. It is encoded only when the transport can write it. */
 export class Outgoing<A> {
+  protected readonly env: Environment
+  protected readonly request: Protocol.Request<A>
+  protected readonly key: string | undefined
   /** The request's size, if it was found to exceed `maxRequestBytes`. */
   #oversize: number | undefined
   #wasRefused = false
   #isOverNodeLimit = false
 
-  constructor(
-    protected readonly env: Environment,
-    protected readonly request: Protocol.Request<A>,
-    protected readonly key: string | undefined
-  ) {}
+  constructor(env: Environment, request: Protocol.Request<A>, key: string | undefined) {
+    this.env = env
+    this.request = request
+    this.key = key
+  }
 
   /** Encodes the request. Gives undefined if it is too large. */
   body(): JsonText | undefined {
@@ -275,7 +278,7 @@ export const noMoreServers = (failures: ReadonlyArray<NodeFailure>): NoMoreServe
  * answers take no turn of the event loop either.
  */
 export const beforeFailing = (isInProcess: boolean): Effect.Effect<void> =>
-  isInProcess ? Effect.yieldNow : Fibers.async<void>((resume) => EventLoop.inLaterTurn(() => resume(Effect.void)))
+  isInProcess ? Effect.yieldNow : Effect.callback<void>((resume) => EventLoop.inLaterTurn(() => resume(Effect.void)))
 
 /** Records in the metrics that a command has failed because its key is invalid, and returns the error. */
 export const refuse = (recorder: Telemetry.Recorder, error: KeyError): KeyError => {

@@ -1,17 +1,17 @@
 /** Runs commands: on the fast path as long as nothing fails, with failover when something does. */
 import * as Effect from "effect/Effect"
 import type * as Tracer from "effect/Tracer"
-import { type Fault, KeyError, type NoMoreServers } from "../../core/model/GhostDBError.js"
-import { keyError } from "../../core/model/keyError.js"
-import type { Reply } from "../../core/model/Wire.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as CommandSpan from "../../core/telemetry/CommandSpan.js"
-import * as Telemetry from "../../core/telemetry/Telemetry.js"
-import type * as ClusterState from "../cluster/ClusterState.js"
-import * as Routing from "../cluster/Routing.js"
-import { protocolOf } from "../protocol/Dialects.js"
-import type * as Protocol from "../protocol/Protocol.js"
-import type { EarlierRequest, Exchange } from "../transport/Transport.js"
+import { type Fault, KeyError, type NoMoreServers } from "../../core/model/GhostDBError.ts"
+import { keyError } from "../../core/model/keyError.ts"
+import type { Reply } from "../../core/model/Wire.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as CommandSpan from "../../core/telemetry/CommandSpan.ts"
+import * as Telemetry from "../../core/telemetry/Telemetry.ts"
+import type * as ClusterState from "../cluster/ClusterState.ts"
+import * as Routing from "../cluster/Routing.ts"
+import { protocolOf } from "../protocol/Dialects.ts"
+import type * as Protocol from "../protocol/Protocol.ts"
+import type { EarlierRequest, Exchange } from "../transport/Transport.ts"
 import {
   type AddEvent,
   type Command,
@@ -26,9 +26,9 @@ import {
   prepare,
   refuse,
   type ToRequest
-} from "./Command.js"
-import { runWithFailover } from "./Failover.js"
-import * as NodeLimit from "./NodeLimit.js"
+} from "./Command.ts"
+import { runWithFailover } from "./Failover.ts"
+import * as NodeLimit from "./NodeLimit.ts"
 
 /** Makes the function that adds the steps of a command to its span, as events. */
 export const eventsOf =
@@ -92,17 +92,31 @@ export const runKeyed = <A>(
  * timer and no frame on the fiber's stack. In any other case it falls back to {@link runWithFailover}.
  */
 class FastPath<A> implements Keyed<A> {
+  private readonly env: Environment
+  readonly recorder: Telemetry.Recorder
+  readonly key: string
+  readonly access: "read" | "write"
+  readonly toRequest: ToRequest<A>
+  private readonly caller: Fibers.Caller
+  private readonly addEvent: AddEvent | undefined
   readonly startedAt: number
 
   constructor(
-    private readonly env: Environment,
-    readonly recorder: Telemetry.Recorder,
-    readonly key: string,
-    readonly access: "read" | "write",
-    readonly toRequest: ToRequest<A>,
-    private readonly caller: Fibers.Caller,
-    private readonly addEvent?: AddEvent
+    env: Environment,
+    recorder: Telemetry.Recorder,
+    key: string,
+    access: "read" | "write",
+    toRequest: ToRequest<A>,
+    caller: Fibers.Caller,
+    addEvent?: AddEvent
   ) {
+    this.env = env
+    this.recorder = recorder
+    this.key = key
+    this.access = access
+    this.toRequest = toRequest
+    this.caller = caller
+    this.addEvent = addEvent
     this.startedAt = env.startedAt ?? now(env)
   }
 
@@ -142,13 +156,13 @@ class FastPath<A> implements Keyed<A> {
  * command. A fault or a redirection hands the command to `runWithFailover`, since the fast path does not retry.
  */
 class FastExchange<A> extends Outgoing<A> implements Exchange<A, NoMoreServers | KeyError> {
-  constructor(
-    env: Environment,
-    request: Protocol.Request<A>,
-    private readonly command: FastPath<A>,
-    private readonly to: ClusterState.NodeState
-  ) {
+  private readonly command: FastPath<A>
+  private readonly to: ClusterState.NodeState
+
+  constructor(env: Environment, request: Protocol.Request<A>, command: FastPath<A>, to: ClusterState.NodeState) {
     super(env, request, command.key)
+    this.command = command
+    this.to = to
   }
 
   get earlier(): ReadonlyArray<EarlierRequest> | undefined {

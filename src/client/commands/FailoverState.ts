@@ -3,10 +3,10 @@
  * carries their steps out.
  */
 
-import type { NodeFailure } from "../../core/model/GhostDBError.js"
-import * as ClusterState from "../cluster/ClusterState.js"
-import type { FailureVerdict } from "../cluster/FailureDetector.js"
-import type * as Routing from "../cluster/Routing.js"
+import type { NodeFailure } from "../../core/model/GhostDBError.ts"
+import * as ClusterState from "../cluster/ClusterState.ts"
+import type { FailureVerdict } from "../cluster/FailureDetector.ts"
+import type * as Routing from "../cluster/Routing.ts"
 
 /** Where a command goes. */
 export interface Destination {

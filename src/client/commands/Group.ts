@@ -1,10 +1,10 @@
 /** The keys of a batch that go to one node together. */
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { JsonText, Reply } from "../../core/model/Wire.js"
-import type { NodeState } from "../cluster/ClusterState.js"
-import type { Protocol } from "../protocol/Protocol.js"
-import type { Exchanges } from "../transport/Transport.js"
-import type { Abandoned, OnOutcome } from "./Abandoned.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { JsonText, Reply } from "../../core/model/Wire.ts"
+import type { NodeState } from "../cluster/ClusterState.ts"
+import type { Protocol } from "../protocol/Protocol.ts"
+import type { Exchanges } from "../transport/Transport.ts"
+import type { Abandoned, OnOutcome } from "./Abandoned.ts"
 
 /** What a group needs of its batch. `index` is a key's place in the batch. */
 export interface GroupOwner {
@@ -15,6 +15,8 @@ export interface GroupOwner {
 
 /** It is a class and not an object literal, for the same reason as `KeyRequest` in protocol/. */
 export class Group implements Exchanges {
+  readonly to: NodeState
+  readonly protocol: Protocol
   readonly indices: Array<number> = []
   /**
    * The batch's count of failures when this group's last reply arrived. A comparison with `Failed.at` shows whether a
@@ -32,11 +34,9 @@ export class Group implements Exchanges {
   /** Set if the group is kept after its caller has left. It then sends nothing, and waits for one more outcome. */
   #onOutcome: OnOutcome | undefined
 
-  constructor(
-    batch: GroupOwner,
-    readonly to: NodeState,
-    readonly protocol: Protocol
-  ) {
+  constructor(batch: GroupOwner, to: NodeState, protocol: Protocol) {
+    this.to = to
+    this.protocol = protocol
     this.body = (at) => {
       const body = this.#onOutcome === undefined ? batch.encode(this, this.indices[at] ?? 0) : undefined
       if (body === undefined && ++this.#ended === this.size) this.#onOutcome?.()

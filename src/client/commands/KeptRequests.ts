@@ -1,14 +1,14 @@
 /** Sends single requests so that they can outlive their callers, for which `Abandoned.ts` has the reason. */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import { type Body, type JsonText, type Reply, textOf } from "../../core/model/Wire.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { exchangeOf } from "../transport/PostOnly.js"
-import type { Connections } from "../transport/Transport.js"
-import type { Abandoned, OnOutcome } from "./Abandoned.js"
-import type { Environment } from "./Command.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { type Body, type JsonText, type Reply, textOf } from "../../core/model/Wire.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import { exchangeOf } from "../transport/PostOnly.ts"
+import type { Connections } from "../transport/Transport.ts"
+import type { Abandoned, OnOutcome } from "./Abandoned.ts"
+import type { Environment } from "./Command.ts"
 
 /** The transport's own way to report abandoned requests, unless a wrapper has replaced its `exchange`. */
 export const reportingOf = ({ exchange, handlesEarlier, reporting }: Connections): Connections["reporting"] =>
@@ -27,7 +27,7 @@ export const make = (connections: Connections, abandoned: Abandoned): Pick<Envir
     send: (body: () => JsonText | undefined) => Effect.Effect<Reply, Fault>
   ): Effect.Effect<Reply, Fault> =>
     Effect.flatMap(Effect.context<never>(), (runtime) =>
-      Fibers.async<Reply, Fault>((resume) => {
+      Effect.callback<Reply, Fault>((resume) => {
         let isAbandoned = false
         let onOutcome: OnOutcome | undefined
         const sent = send(() => (isAbandoned ? undefined : textOf(body))).pipe(

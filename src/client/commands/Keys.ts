@@ -1,26 +1,26 @@
 /** The commands on keys, on nodes. Each makes its request, and has `Execute` or `Batches` run it. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Fiber from "effect/Fiber"
-import type { Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../../core/backend/Backend.js"
-import * as Batch from "../../core/backend/Batch.js"
-import * as Guesses from "../../core/backend/Guesses.js"
-import type { Written } from "../../core/model/Answer.js"
-import * as Fence from "../../core/model/Fence.js"
-import { stringify } from "../../core/model/JsonCodec.js"
-import { Ttl } from "../../core/model/Ttl.js"
-import * as AsyncContext from "../../core/runtime/AsyncContext.js"
-import type { ForkWrite } from "../../core/runtime/BackgroundWrites.js"
-import * as Telemetry from "../../core/telemetry/Telemetry.js"
-import * as ClusterState from "../cluster/ClusterState.js"
-import * as Routing from "../cluster/Routing.js"
-import { request } from "../cluster/request.js"
-import * as Dialects from "../protocol/Dialects.js"
-import { type OwnRequest, send, takeFences } from "../protocol/HandoffRequests.js"
-import { type ManyCommand, runMany } from "./Batches.js"
-import { type Environment, now } from "./Command.js"
-import { routeKey, runKeyed } from "./Execute.js"
-import { leavingHints } from "./UnreachableOwners.js"
+import * as Result from "effect/Result"
+import type { Commands, Entry, Read, ReadOptions, Results, WriteOptions } from "../../core/backend/Backend.ts"
+import * as Batch from "../../core/backend/Batch.ts"
+import * as Guesses from "../../core/backend/Guesses.ts"
+import type { Written } from "../../core/model/Answer.ts"
+import * as Fence from "../../core/model/Fence.ts"
+import { stringify } from "../../core/model/JsonCodec.ts"
+import { Ttl } from "../../core/model/Ttl.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import type { ForkWrite } from "../../core/runtime/BackgroundWrites.ts"
+import * as Telemetry from "../../core/telemetry/Telemetry.ts"
+import * as ClusterState from "../cluster/ClusterState.ts"
+import * as Routing from "../cluster/Routing.ts"
+import { request } from "../cluster/request.ts"
+import * as Dialects from "../protocol/Dialects.ts"
+import { type OwnRequest, send, takeFences } from "../protocol/HandoffRequests.ts"
+import { type ManyCommand, runMany } from "./Batches.ts"
+import { type Environment, now } from "./Command.ts"
+import { routeKey, runKeyed } from "./Execute.ts"
+import { leavingHints } from "./UnreachableOwners.ts"
 
 /** Makes the function that gives an entry's value each time that its request is written. */
 const valuesOfAttempts = ({ valueForRetry }: WriteOptions = {}): ((entry: Entry) => unknown) => {
@@ -125,7 +125,9 @@ export const commands = (
         (results) =>
           results.map(
             (result) =>
-              Result.isSuccess(result) && result.success._tag === "Miss" && result.success.fence?.text === Fence.stillHolds
+              Result.isSuccess(result) &&
+              result.success._tag === "Miss" &&
+              result.success.fence?.text === Fence.stillHolds
           )
       )
   }

@@ -4,12 +4,12 @@
  * take such a request, and any connection can break. So `Failover` sends the request once more, and takes it for too
  * large if it is cut off again while the node answers a ping.
  */
-import type { Settings } from "../../core/model/GhostDBConfig.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import { oversizeBytes } from "../../core/model/JsonCodec.js"
-import { cutOff, nodeLimit } from "../../core/model/RequestLimit.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import type { Redirected } from "../protocol/Protocol.js"
+import type { Settings } from "../../core/model/GhostDBConfig.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { oversizeBytes } from "../../core/model/JsonCodec.ts"
+import { cutOff, nodeLimit } from "../../core/model/RequestLimit.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import type { Redirected } from "../protocol/Protocol.ts"
 
 /** Whether the client sends requests over the nodes' limit at all. */
 export const isRaised = ({ maxRequestBytes }: Settings): boolean => maxRequestBytes > nodeLimit

@@ -1,10 +1,10 @@
 /** Counts rate limits on the nodes that take the command `count`, and remembers which nodes do not. */
 import * as Effect from "effect/Effect"
-import type { Counter } from "../../core/model/RateLimitProtocol.js"
-import * as Telemetry from "../../core/telemetry/Telemetry.js"
-import { count } from "../protocol/RateLimitRequest.js"
-import { type Environment, now } from "./Command.js"
-import { routeKey, runKeyed } from "./Execute.js"
+import type { Counter } from "../../core/model/RateLimitProtocol.ts"
+import * as Telemetry from "../../core/telemetry/Telemetry.ts"
+import { count } from "../protocol/RateLimitRequest.ts"
+import { type Environment, now } from "./Command.ts"
+import { routeKey, runKeyed } from "./Execute.ts"
 
 /** After how many milliseconds a node that did not know the command is asked again: it may have been upgraded. */
 const askAgainAfter = 10_000

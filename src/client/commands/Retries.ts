@@ -3,26 +3,28 @@
  * the next node, because ordinary schedules such as `Schedule.exponential` never end.
  */
 import * as Effect from "effect/Effect"
-import type { Dialect } from "../../core/model/Dialect.js"
-import type { NodeFailure } from "../../core/model/GhostDBError.js"
-import * as Backoff from "../../core/runtime/Backoff.js"
-import * as ClusterState from "../cluster/ClusterState.js"
-import * as Routing from "../cluster/Routing.js"
-import { type Command, type Environment, now } from "./Command.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import type { NodeFailure } from "../../core/model/GhostDBError.ts"
+import * as Backoff from "../../core/runtime/Backoff.ts"
+import * as ClusterState from "../cluster/ClusterState.ts"
+import * as Routing from "../cluster/Routing.ts"
+import { type Command, type Environment, now } from "./Command.ts"
 
 /** The retries of one command on one node, from its first failure. Times are milliseconds of the monotonic clock. */
 export class Retries {
+  private readonly env: Environment
+  private readonly command: Command<unknown>
+  /** When the latest attempt began. */
+  private attemptedAt: number
   readonly #backoff: Backoff.Backoff<NodeFailure>
   readonly #firstFailedAt: number
   /** The reason of a failure for which the node was checked already. One check is enough, since it may take a ping. */
   #checkedFor: NodeFailure["reason"] | undefined
 
-  constructor(
-    private readonly env: Environment,
-    private readonly command: Command<unknown>,
-    /** When the latest attempt began. */
-    private attemptedAt: number
-  ) {
+  constructor(env: Environment, command: Command<unknown>, attemptedAt: number) {
+    this.env = env
+    this.command = command
+    this.attemptedAt = attemptedAt
     this.#backoff = Backoff.make(env.settings.retry, env.clock)
     this.#firstFailedAt = now(env)
   }

@@ -5,10 +5,10 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Results } from "../../core/backend/Backend.js"
-import { runMany } from "./Batches.js"
-import { type Environment, now } from "./Command.js"
-import { routeKey } from "./Execute.js"
+import type { Results } from "../../core/backend/Backend.ts"
+import { runMany } from "./Batches.ts"
+import { type Environment, now } from "./Command.ts"
+import { routeKey } from "./Execute.ts"
 
 /**
  * Runs `write`. With `failover: "whenDown"`, each key that fails because its owner is unreachable is then deleted on

@@ -2,25 +2,24 @@
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Ref from "effect/Ref"
+import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import type { NodesFileError } from "../../core/model/GhostDBError.js"
-import * as HttpError from "../../core/model/HttpError.js"
-import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { type Directory, directoriesOf } from "./directories.js"
-import type { Changes, Files, Paths } from "./Files.js"
-import type { Parsed } from "./Parse.js"
-import { nodesFileError } from "./Parse.js"
-import { mistaken, redact } from "./PathOrUrl.js"
-import { maxFileBytes, TooLarge, tooLarge } from "./SizeLimit.js"
-import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./Watched.js"
+import type { NodesFileError } from "../../core/model/GhostDBError.ts"
+import * as HttpError from "../../core/model/HttpError.ts"
+import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import { type Directory, directoriesOf } from "./directories.ts"
+import type { Changes, Files, Paths } from "./Files.ts"
+import type { Parsed } from "./Parse.ts"
+import { nodesFileError } from "./Parse.ts"
+import { mistaken, redact } from "./PathOrUrl.ts"
+import { maxFileBytes, TooLarge, tooLarge } from "./SizeLimit.ts"
+import { defaultPoll, load, type RemovalOptions, type Watched, watched } from "./Watched.ts"
 
 const firstSteps =
   "there is no such file: npx ghostdb serve starts nodes for development and writes it (with --data or GHOSTDB_TOKEN, add --file); for a list of nodes, use Client.layer({ nodes })"
@@ -118,7 +117,7 @@ const readContent = (fs: Files, { file, locate }: PinnedFile, timeout: number): 
         reason: error instanceof TooLarge ? tooLarge : `cannot be read: ${reasonOf(file, error)}`
       })
     ),
-    (read) => Fibers.timeoutOption(read, timeout),
+    (read) => Effect.timeoutOption(read, timeout),
     Effect.flatMap((content) => {
       if (Option.isSome(content)) return Effect.succeed(content.value)
       const reason = `cannot be read within ${Duration.format(Duration.fromInputUnsafe(timeout))}`

@@ -1,7 +1,7 @@
 /** The lines of a nodes file and their problems; free of Effect. */
-import { addressProblem, serverOf } from "../../core/model/NodeAddress.js"
-import * as NodeList from "../../core/model/NodeList.js"
-import { shorten } from "../../core/model/shown.js"
+import { addressProblem, serverOf } from "../../core/model/NodeAddress.ts"
+import * as NodeList from "../../core/model/NodeList.ts"
+import { shorten } from "../../core/model/shown.ts"
 
 /**
  * A line that has no effect, and the reason: it repeats an address, or misspells the comment that sets `replicas`.

@@ -9,11 +9,11 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
-import type { NodesFileError } from "../../core/model/GhostDBError.js"
-import type { Changes, Files } from "./Files.js"
-import * as FileWatch from "./FileWatch.js"
-import { maxFileBytes, TooLarge } from "./SizeLimit.js"
-import type { Watched } from "./Watched.js"
+import type { NodesFileError } from "../../core/model/GhostDBError.ts"
+import type { Changes, Files } from "./Files.ts"
+import * as FileWatch from "./FileWatch.ts"
+import { maxFileBytes, TooLarge } from "./SizeLimit.ts"
+import type { Watched } from "./Watched.ts"
 
 const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)))
 

@@ -3,7 +3,7 @@
  * while, so a removal must be confirmed by a second reading. The same goes for a change of `replicas`, whose line may
  * be missing or cut short. The functions are pure.
  */
-import * as NodeList from "../../core/model/NodeList.js"
+import * as NodeList from "../../core/model/NodeList.ts"
 
 /** The nodes that a source lists, and those whose removal is not confirmed yet. */
 export interface Removals {

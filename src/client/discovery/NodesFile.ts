@@ -12,28 +12,29 @@
  * GhostDB's Python and JavaScript SDKs take each line for a node: a file that they share has no comments and no blank
  * lines, and for the JavaScript SDK no final newline.
  */
+
+import * as Effect from "effect/Effect"
 import type * as FileSystem from "effect/FileSystem"
 import type * as HttpClient from "effect/http/HttpClient"
 import type * as Path from "effect/Path"
-import * as Effect from "effect/Effect"
-import type { NodesFileError } from "../../core/model/GhostDBError.js"
-import type { WatchFileOptions } from "./FileWatch.js"
-import type { Parsed } from "./Parse.js"
-import type { WatchUrlOptions } from "./UrlWatch.js"
-import type { Watched } from "./Watched.js"
+import type { NodesFileError } from "../../core/model/GhostDBError.ts"
+import type { WatchFileOptions } from "./FileWatch.ts"
+import type { Parsed } from "./Parse.ts"
+import type { WatchUrlOptions } from "./UrlWatch.ts"
+import type { Watched } from "./Watched.ts"
 
-export { type Endpoint, parseAddress } from "../../core/model/NodeAddress.js"
-export type { NodeList } from "../../core/model/NodeList.js"
-export type { WatchFileOptions } from "./FileWatch.js"
-export { type Parsed, parse, validate, type Warning } from "./Parse.js"
-export { isUrl, redact } from "./PathOrUrl.js"
-export type { WatchUrlOptions } from "./UrlWatch.js"
-export type { RemovalOptions, Watched } from "./Watched.js"
+export { type Endpoint, parseAddress } from "../../core/model/NodeAddress.ts"
+export type { NodeList } from "../../core/model/NodeList.ts"
+export type { WatchFileOptions } from "./FileWatch.ts"
+export { type Parsed, parse, validate, type Warning } from "./Parse.ts"
+export { isUrl, redact } from "./PathOrUrl.ts"
+export type { WatchUrlOptions } from "./UrlWatch.ts"
+export type { RemovalOptions, Watched } from "./Watched.ts"
 
 // These modules are loaded on demand, because they import @effect/platform, which takes as long to load as the whole
 // client.
-const files = /* @__PURE__ */ Effect.promise(() => import("./PlatformFile.js"))
-const urls = /* @__PURE__ */ Effect.promise(() => import("./UrlWatch.js"))
+const files = /* @__PURE__ */ Effect.promise(() => import("./PlatformFile.ts"))
+const urls = /* @__PURE__ */ Effect.promise(() => import("./UrlWatch.ts"))
 
 /**
  * Reads the nodes file at a path once. The parser's warnings are logged.

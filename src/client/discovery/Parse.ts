@@ -2,10 +2,10 @@
  * Parses a nodes file or a list of addresses, and reports a problem as a `NodesFileError`.
  */
 import * as Result from "effect/Result"
-import { NodesFileError } from "../../core/model/GhostDBError.js"
-import * as Lines from "./Lines.js"
+import { NodesFileError } from "../../core/model/GhostDBError.ts"
+import * as Lines from "./Lines.ts"
 
-export type { Parsed, Warning } from "./Lines.js"
+export type { Parsed, Warning } from "./Lines.ts"
 
 /** An error that prints as one line: a stack of calls does not help to correct a file. */
 export const nodesFileError = (file: string, problem: Lines.Problem): NodesFileError => {

@@ -1,7 +1,7 @@
 /** The source of a nodes file, a path or a URL: which of them it is, how it may be shown, and its text. */
 import * as Result from "effect/Result"
-import { isRedisUrl, ofRedis } from "../../core/model/NodeAddress.js"
-import { validate } from "./Parse.js"
+import { isRedisUrl, ofRedis } from "../../core/model/NodeAddress.ts"
+import { validate } from "./Parse.ts"
 
 /** A URL without blanks and quotes around it: an environment file or a secret's file may keep them. */
 export const bareUrl = (source: string): string => source.trim().replace(/^(["'])(.*)\1$/s, (_, __, url) => url.trim())

@@ -1,13 +1,14 @@
 /** Reads and watches a nodes file with the program's `FileSystem` and `Path`. */
+
+import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"
 import * as Path from "effect/Path"
-import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { NodesFileError } from "../../core/model/GhostDBError.js"
-import type { Changes } from "./Files.js"
-import * as FileWatch from "./FileWatch.js"
-import type { Parsed } from "./Parse.js"
-import type { Watched } from "./Watched.js"
+import type { NodesFileError } from "../../core/model/GhostDBError.ts"
+import type { Changes } from "./Files.ts"
+import * as FileWatch from "./FileWatch.ts"
+import type { Parsed } from "./Parse.ts"
+import type { Watched } from "./Watched.ts"
 
 /** See {@link NodesFile.readFile}. */
 export const readFile = (file: string): Effect.Effect<Parsed, NodesFileError, FileSystem.FileSystem> =>

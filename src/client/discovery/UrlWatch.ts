@@ -1,32 +1,32 @@
 /**
  * Fetches a nodes file from a URL, and polls it for changes.
  */
+
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Base64 from "effect/encoding/Base64"
 import * as FetchHttpClient from "effect/http/FetchHttpClient"
 import * as HttpClient from "effect/http/HttpClient"
 import type * as HttpClientError from "effect/http/HttpClientError"
 import * as HttpClientRequest from "effect/http/HttpClientRequest"
 import type * as HttpClientResponse from "effect/http/HttpClientResponse"
-import * as Duration from "effect/Duration"
-import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Ref from "effect/Ref"
+import * as Result from "effect/Result"
 import type * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import * as Base64 from "effect/encoding/Base64"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import { fromEither } from "../../core/model/fromEither.js"
-import type { NodesFileError } from "../../core/model/GhostDBError.js"
-import * as HttpError from "../../core/model/HttpError.js"
-import { isRedisUrl, ofRedis } from "../../core/model/NodeAddress.js"
-import { shorten } from "../../core/model/shown.js"
-import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { nodesFileError } from "./Parse.js"
-import { bareUrl, decodeText, hiddenUrl, isUrl, withoutSecrets } from "./PathOrUrl.js"
-import { defaultPoll, type RemovalOptions, type Watched, watched } from "./Watched.js"
+import { fromEither } from "../../core/model/fromEither.ts"
+import type { NodesFileError } from "../../core/model/GhostDBError.ts"
+import * as HttpError from "../../core/model/HttpError.ts"
+import { isRedisUrl, ofRedis } from "../../core/model/NodeAddress.ts"
+import { shorten } from "../../core/model/shown.ts"
+import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import { nodesFileError } from "./Parse.ts"
+import { bareUrl, decodeText, hiddenUrl, isUrl, withoutSecrets } from "./PathOrUrl.ts"
+import { defaultPoll, type RemovalOptions, type Watched, watched } from "./Watched.ts"
 
 /**
  * Options of {@link watchUrl}.
@@ -174,7 +174,7 @@ const fetchUrl = (
         ? error
         : fail(`cannot be fetched: ${HttpError.codeOf(error) ?? HttpError.reasonOf(error)}`)
     ),
-    (fetched) => Fibers.timeoutOption(fetched, timeout),
+    (fetched) => Effect.timeoutOption(fetched, timeout),
     Effect.flatMap(
       Option.match({
         onNone: () => Effect.fail(fail(`no reply within ${Duration.format(Duration.fromInputUnsafe(timeout))}`)),
@@ -223,7 +223,10 @@ export const watchUrl = Effect.fnUntraced(function* (
   const source = yield* fromEither(parseUrl(url))
   const client = HttpClient.withScope(
     // Tracing is off, since the spans would contain the whole URL with its secrets.
-    HttpClient.transformResponse(yield* HttpClient.HttpClient, Effect.provideService(HttpClient.TracerDisabledWhen, () => true))
+    HttpClient.transformResponse(
+      yield* HttpClient.HttpClient,
+      Effect.provideService(HttpClient.TracerDisabledWhen, () => true)
+    )
   )
   const timeout = durationMillis("timeout", options?.timeout ?? "10 seconds")
   const fetch = (cached?: Cached) => fetchUrl(client, source, timeout, cached)

@@ -3,21 +3,21 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Equivalence from "effect/Equivalence"
+import * as Function from "effect/Function"
+import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
-import * as Latch from "effect/Latch"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import * as Function from "effect/Function"
-import { fromEither } from "../../core/model/fromEither.js"
-import type { NodesFileError } from "../../core/model/GhostDBError.js"
-import * as NodeList from "../../core/model/NodeList.js"
-import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
-import { summaries } from "./Lines.js"
-import * as NodeRemovals from "./NodeRemovals.js"
-import { nodesFileError, type Parsed, parse, type Warning } from "./Parse.js"
+import { fromEither } from "../../core/model/fromEither.ts"
+import type { NodesFileError } from "../../core/model/GhostDBError.ts"
+import * as NodeList from "../../core/model/NodeList.ts"
+import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import { summaries } from "./Lines.ts"
+import * as NodeRemovals from "./NodeRemovals.ts"
+import { nodesFileError, type Parsed, parse, type Warning } from "./Parse.ts"
 
 /**
  * The current nodes of a source, and their changes.
@@ -70,7 +70,10 @@ export const load = (file: string, content: string): Effect.Effect<Parsed, Nodes
 /** One reading of a source: its content, or why there is none. */
 export type Reading = Result.Result<string, NodesFileError>
 
-const sameReading = Result.makeEquivalence(Equivalence.String, Equivalence.mapInput(Equivalence.String, (error: NodesFileError) => error.message))
+const sameReading = Result.makeEquivalence(
+  Equivalence.String,
+  Equivalence.mapInput(Equivalence.String, (error: NodesFileError) => error.message)
+)
 
 const endsOpen = (reading: Reading): boolean => Result.isSuccess(reading) && !/[\r\n]$/.test(reading.success)
 
@@ -172,8 +175,9 @@ export const watched = Effect.fnUntraced(function* (
           const nodes = NodeRemovals.nodes(state.removals)
           const isChanged = !NodeList.equals(nodes, NodeRemovals.nodes(last.removals))
           return [state, isChanged ? Option.some(nodes) : Option.none()] as const
-        })),
-      Stream.filterMap((input) => Result.fromOption((Function.identity)(input), () => undefined))
+        })
+      ),
+      Stream.filterMap((input) => Result.fromOption(Function.identity(input), () => undefined))
     )
   })
   return { nodes, changes: Stream.unwrap(changes) }

@@ -1,12 +1,11 @@
 /** Waits for a source of nodes that is not there yet: what writes or serves it may start after the program. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
-import type { NodesFileError } from "../../core/model/GhostDBError.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { tooLarge } from "./SizeLimit.js"
-import { monotonicMillis, type Watched } from "./Watched.js"
+import type { NodesFileError } from "../../core/model/GhostDBError.ts"
+import { tooLarge } from "./SizeLimit.ts"
+import { monotonicMillis, type Watched } from "./Watched.ts"
 
 /** How the first reading of a source is repeated. Times are in milliseconds. */
 export interface Patience {
@@ -58,7 +57,7 @@ export const awaited = Effect.fnUntraced(function* (
   }
 
   const without = "until the nodes are there, commands answer as in an outage"
-  const first = yield* Fibers.timeoutOption(Effect.result(source), withoutNodes.startAfter)
+  const first = yield* Effect.timeoutOption(Effect.result(source), withoutNodes.startAfter)
   if (Option.isSome(first)) {
     if (Result.isSuccess(first.value)) return first.value.success
     if (!isAbsent(first.value.failure)) return yield* Effect.fail(first.value.failure)

@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type { Files, Paths } from "./Files.js"
+import type { Files, Paths } from "./Files.ts"
 
 /** As many links as Linux follows in a path. */
 const mostLinks = 40

@@ -1,10 +1,10 @@
 /**
  * The pool of HTTP connections to one node.
  */
-import { Connection, type HttpEndpoint, type Owner } from "./Connection.js"
-import type { Failure } from "./Failure.js"
-import { RequestLimit } from "./RequestLimit.js"
-import { type PendingRequest, RequestQueue, type Tick } from "./RequestQueue.js"
+import { Connection, type HttpEndpoint, type Owner } from "./Connection.ts"
+import type { Failure } from "./Failure.ts"
+import { RequestLimit } from "./RequestLimit.ts"
+import { type PendingRequest, RequestQueue, type Tick } from "./RequestQueue.ts"
 
 /**
  * The connections to one node, and the requests that wait for them. The body of a request is made only when it is
@@ -12,6 +12,9 @@ import { type PendingRequest, RequestQueue, type Tick } from "./RequestQueue.js"
  * its socket takes bytes.
  */
 export class ConnectionPool implements Owner {
+  private readonly endpoint: HttpEndpoint
+  private readonly size: number
+  private readonly headOf: (command: string) => string
   readonly queue: RequestQueue
   readonly limit = new RequestLimit()
   replyCount = 0
@@ -29,11 +32,10 @@ export class ConnectionPool implements Owner {
   private readonly urgent = new WeakSet<PendingRequest>()
   private closed = false
 
-  constructor(
-    private readonly endpoint: HttpEndpoint,
-    private readonly size: number,
-    private readonly headOf: (command: string) => string
-  ) {
+  constructor(endpoint: HttpEndpoint, size: number, headOf: (command: string) => string) {
+    this.endpoint = endpoint
+    this.size = size
+    this.headOf = headOf
     this.queue = new RequestQueue(endpoint.maxSharedBytes)
   }
 

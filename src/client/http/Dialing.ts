@@ -2,7 +2,7 @@
  * Opens a socket to a host that may have several addresses.
  */
 import type * as Net from "node:net"
-import { failureOfSystemError } from "./SystemError.js"
+import { failureOfSystemError } from "./SystemError.ts"
 
 /** The connection that has asked for the addresses of a host. */
 export interface AddressUser {
@@ -41,6 +41,11 @@ const headStart = 250
  * ready wins. Node.js would drop each address but the last after 250 ms.
  */
 export class Dialing {
+  private readonly dialer: Dialer
+  private readonly onread: Net.OnReadOpts
+  private readonly onReady: (socket: Net.Socket) => void
+  /** Called once no address is left. The error is undefined if the node closed the connection. */
+  private readonly onError: (error: Error | undefined) => void
   /** Whether the host's addresses are still unknown. */
   isResolving = true
   private readonly sockets = new Set<Net.Socket>()
@@ -53,12 +58,15 @@ export class Dialing {
   private ended = false
 
   constructor(
-    private readonly dialer: Dialer,
-    private readonly onread: Net.OnReadOpts,
-    private readonly onReady: (socket: Net.Socket) => void,
-    /** Called once no address is left. The error is undefined if the node closed the connection. */
-    private readonly onError: (error: Error | undefined) => void
+    dialer: Dialer,
+    onread: Net.OnReadOpts,
+    onReady: (socket: Net.Socket) => void,
+    onError: (error: Error | undefined) => void
   ) {
+    this.dialer = dialer
+    this.onread = onread
+    this.onReady = onReady
+    this.onError = onError
     const onAnswer = (error: Error | null, addresses: ReadonlyArray<string>) => {
       if (this.ended) return
       this.isResolving = false

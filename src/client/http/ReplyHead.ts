@@ -40,10 +40,13 @@ const versions = ["HTTP/1.1 ", "HTTP/1.0 "]
 
 /** A violation of HTTP, or of a limit, in a few words. */
 export class ReplyError {
-  constructor(
-    readonly detail: string,
-    readonly reason: "BadReply" | "ReplyTooLarge" = "BadReply"
-  ) {}
+  readonly detail: string
+  readonly reason: "BadReply" | "ReplyTooLarge"
+
+  constructor(detail: string, reason: "BadReply" | "ReplyTooLarge" = "BadReply") {
+    this.detail = detail
+    this.reason = reason
+  }
 }
 
 /** Refuses anything but an HTTP/1.x reply, as early as possible. */

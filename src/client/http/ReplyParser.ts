@@ -7,7 +7,7 @@
  */
 
 import { Buffer, constants, isAscii } from "node:buffer"
-import { checkVersion, type Head, maxDigits, maxHeadBytes, parseField, parseHead, ReplyError } from "./ReplyHead.js"
+import { checkVersion, type Head, maxDigits, maxHeadBytes, parseField, parseHead, ReplyError } from "./ReplyHead.ts"
 
 /** The callbacks of a parser. */
 export interface ReplyHandler {
@@ -63,6 +63,7 @@ const lengthIn = (head: Head, text: string, from: number): number => {
 
 /** The parser of one connection's replies. Bodies are UTF-8. */
 export class ReplyParser {
+  private readonly handler: ReplyHandler
   /** Requests sent that have no reply yet; the connection increases it, and each reply decreases it. */
   outstanding = 0
 
@@ -86,10 +87,8 @@ export class ReplyParser {
    * `maxBodyBytes` bounds each body. A larger body is discarded. If its length is not announced, or is too large even
    * to skip, `push` returns an error instead.
    */
-  constructor(
-    private readonly handler: ReplyHandler,
-    maxBodyBytes: number
-  ) {
+  constructor(handler: ReplyHandler, maxBodyBytes: number) {
+    this.handler = handler
     this.maxBodyBytes = Math.min(maxBodyBytes, constants.MAX_STRING_LENGTH)
   }
 

@@ -15,6 +15,7 @@ const margin = 1.5
  * the pauses of this process.
  */
 export class ReplyRate {
+  private readonly attemptTimeout: number
   /** The average time between replies; 0 if it is not known. */
   private interval = 0
   /** When the measurement of the next replies began. */
@@ -25,7 +26,9 @@ export class ReplyRate {
    */
   private isBound = true
 
-  constructor(private readonly attemptTimeout: number) {}
+  constructor(attemptTimeout: number) {
+    this.attemptTimeout = attemptTimeout
+  }
 
   /**
    * The maximum number of requests in flight: as many as the node answers in half of `attemptTimeout`. With more in

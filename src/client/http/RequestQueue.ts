@@ -1,8 +1,8 @@
 /** The requests to one node that wait to be written, in the order in which they were made. */
 
 import { Buffer } from "node:buffer"
-import { Deque } from "./Deque.js"
-import type { Failure } from "./Failure.js"
+import { Deque } from "./Deque.ts"
+import type { Failure } from "./Failure.ts"
 
 /** A whole reply. */
 export interface HttpReply {
@@ -39,18 +39,22 @@ export interface Requester {
 
 /** A request, from its creation to its only outcome. */
 export class PendingRequest {
+  /** The request's HTTP head, up to the digits of its Content-Length. */
+  readonly head: string
+  private requester: Requester | undefined
+  private readonly index: number
+  readonly deadline: number
   /** When the request was last written, not counting the time in which this process was paused. */
   writtenAt = 0
   /** Set once the request's body has turned out to be so large that it needs its connection to itself. */
   isAlone = false
 
-  constructor(
-    /** The request's HTTP head, up to the digits of its Content-Length. */
-    readonly head: string,
-    private requester: Requester | undefined,
-    private readonly index: number,
-    readonly deadline: number
-  ) {}
+  constructor(head: string, requester: Requester | undefined, index: number, deadline: number) {
+    this.head = head
+    this.requester = requester
+    this.index = index
+    this.deadline = deadline
+  }
 
   /**
    * Whether the request has had its outcome or was dropped. If it is in flight, it keeps its place in the pipeline, so
@@ -106,16 +110,12 @@ const none: ReadonlyArray<string> = []
  * list of requests in flight holds this object once for each request of the group.
  */
 export class LaterRequest extends PendingRequest {
+  private unanswered: ReadonlyArray<string>
   private sentInPart: RequestQueue | undefined
 
-  constructor(
-    head: string,
-    requester: Requester,
-    index: number,
-    deadline: number,
-    private unanswered: ReadonlyArray<string>
-  ) {
+  constructor(head: string, requester: Requester, index: number, deadline: number, unanswered: ReadonlyArray<string>) {
     super(head, requester, index, deadline)
+    this.unanswered = unanswered
   }
 
   override get earlier(): ReadonlyArray<string> {
@@ -169,13 +169,16 @@ const replyTooLate: Failure = {
 }
 
 export class RequestQueue {
+  private readonly maxSharedBytes
   private requests = new Deque<PendingRequest>()
   private compactedLength = minCompactedLength
   /** No request in the queue has an earlier deadline. */
   nextDeadline = Infinity
 
   /** A request with a body of more than `maxSharedBytes` is the only one in flight on its connection. */
-  constructor(private readonly maxSharedBytes = Infinity) {}
+  constructor(maxSharedBytes = Infinity) {
+    this.maxSharedBytes = maxSharedBytes
+  }
 
   get length(): number {
     return this.requests.length

@@ -1,7 +1,7 @@
 /**
  * Classifies the errors of the operating system as failures of a connection.
  */
-import type { Failure } from "./Failure.js"
+import type { Failure } from "./Failure.ts"
 
 const reasons: { readonly [code: string]: Failure["reason"] } = {
   ECONNREFUSED: "Refused",

@@ -1,10 +1,10 @@
 /** Asks a node of this package, or a gateway, how long it keeps an entry and which server holds it. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { request } from "../cluster/request.js"
-import { fromJson, ok } from "../protocol/Decode.js"
-import { greet } from "../protocol/Dialects.js"
-import type { Connections } from "../transport/Transport.js"
+import { request } from "../cluster/request.ts"
+import { fromJson, ok } from "../protocol/Decode.ts"
+import { greet } from "../protocol/Dialects.ts"
+import type { Connections } from "../transport/Transport.ts"
 
 /** Where an entry is, and for how long. A member is undefined if the server does not tell it. */
 export interface Located {

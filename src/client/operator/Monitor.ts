@@ -14,22 +14,22 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as FiberMap from "effect/FiberMap"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Latest from "../../core/runtime/Latest.js"
-import type { Transport } from "../transport/Transport.js"
-import * as MonitorState from "./MonitorState.js"
-import * as Probe from "./Probe.js"
+import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Latest from "../../core/runtime/Latest.ts"
+import type { Transport } from "../transport/Transport.ts"
+import * as MonitorState from "./MonitorState.ts"
+import * as Probe from "./Probe.ts"
 
-export type { MonitorEvent, MonitorState, NodeView, RoundTrip, Totals } from "./MonitorState.js"
-export { placement, quantile, roundTripSummary, totals } from "./MonitorState.js"
-export * as Rates from "./Rates.js"
+export type { MonitorEvent, MonitorState, NodeView, RoundTrip, Totals } from "./MonitorState.ts"
+export { placement, quantile, roundTripSummary, totals } from "./MonitorState.ts"
+export * as Rates from "./Rates.ts"
 
 /**
  * The nodes that a {@link Monitor} watches, and its other options.

@@ -1,10 +1,10 @@
 /** The state of a monitor, and its transitions. Pure. */
 import * as Option from "effect/Option"
-import type { Dialect } from "../../core/model/Dialect.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.js"
-import type { Placement } from "../../core/model/Topology.js"
-import * as Rates from "./Rates.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
+import type { Placement } from "../../core/model/Topology.ts"
+import * as Rates from "./Rates.ts"
 
 /**
  * One ping.

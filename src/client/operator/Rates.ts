@@ -1,5 +1,5 @@
 /** Calculates rates, shares and ages from the rows of metrics that servers write at the end of each interval. Pure. */
-import type { WatchdogMetrics } from "../../core/model/Metrics.js"
+import type { WatchdogMetrics } from "../../core/model/Metrics.ts"
 
 /**
  * The time of a row of metrics.

@@ -3,7 +3,7 @@
  * take over when a node dies, and how even the shares are. Pure. Shares are fractions of the hash space. With many
  * keys, the fractions of the keys are close to them.
  */
-import * as Ring from "../../core/ring/Ring.js"
+import * as Ring from "../../core/ring/Ring.ts"
 
 /**
  * A share of the key space, from 0 to 1, whose keys move to another node.

@@ -2,10 +2,10 @@
  * Checks whether a node's host name leads to more than one node.
  */
 import * as Effect from "effect/Effect"
-import { survey } from "../cluster/SharedHostName.js"
-import type { Connections } from "../transport/Transport.js"
+import { survey } from "../cluster/SharedHostName.ts"
+import type { Connections } from "../transport/Transport.ts"
 
-export { advice } from "../cluster/SharedHostName.js"
+export { advice } from "../cluster/SharedHostName.ts"
 
 /**
  * Describes the problem if a node's host name leads to more than one node; otherwise undefined. Only a running client

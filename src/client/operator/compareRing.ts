@@ -2,12 +2,12 @@
  * Checks whether the clients of some nodes use the same ring as the caller.
  */
 import * as Effect from "effect/Effect"
-import type { Role } from "../../core/model/RingId.js"
-import type { Ring } from "../../core/ring/Ring.js"
-import { idOf } from "../cluster/RingCheck.js"
-import { request } from "../cluster/request.js"
-import { greetWith } from "../protocol/Dialects.js"
-import type { Connections } from "../transport/Transport.js"
+import type { Role } from "../../core/model/RingId.ts"
+import type { Ring } from "../../core/ring/Ring.ts"
+import { idOf } from "../cluster/RingCheck.ts"
+import { request } from "../cluster/request.ts"
+import { greetWith } from "../protocol/Dialects.ts"
+import type { Connections } from "../transport/Transport.ts"
 
 /**
  * Asks each node in `asked` which ring its clients use, and calls `onDifference` if that differs from `ring`. A node

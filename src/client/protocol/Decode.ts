@@ -1,15 +1,15 @@
 /** The part of reading replies that all dialects share. */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import * as Answer from "../../core/model/Answer.js"
-import type { Dialect } from "../../core/model/Dialect.js"
-import { decodeRedirect, type Redirect } from "../../core/model/Fallback.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { FlushResult } from "../../core/model/GhostDBService.js"
-import { isRecord, parse } from "../../core/model/JsonCodec.js"
-import { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.js"
-import type { Reply } from "../../core/model/Wire.js"
-import { isRedirect } from "./Extensions.js"
+import * as Answer from "../../core/model/Answer.ts"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import { decodeRedirect, type Redirect } from "../../core/model/Fallback.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { FlushResult } from "../../core/model/GhostDBService.ts"
+import { isRecord, parse } from "../../core/model/JsonCodec.ts"
+import { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
+import type { Reply } from "../../core/model/Wire.ts"
+import { isRedirect } from "./Extensions.ts"
 
 /** A node has not carried a command out, and asks for a step of the handoff first. Users never see this. */
 export interface Redirected {
@@ -19,8 +19,7 @@ export interface Redirected {
 
 /** The meaning of a reply: the answer to the command, or why there is none. */
 export type Decoded<A> =
-  | { readonly ok: true; readonly answer: A }
-  | { readonly ok: false; readonly fault: Fault | Redirected }
+  { readonly ok: true; readonly answer: A } | { readonly ok: false; readonly fault: Fault | Redirected }
 
 /** Reads a reply. */
 export type ReplyReader<A> = (reply: Reply) => Decoded<A>
@@ -85,7 +84,10 @@ export const flushOutcome = (message: string): Decoded<FlushResult> =>
 
 /** Whether a document answers some command on a key, in any dialect. */
 export const answersKey: (document: unknown) => boolean = Schema.is(
-  Schema.Union([Schema.Struct({ Message: Schema.Literals(["OK", "CACHE_MISS", "STORED", "NOT_STORED", "REMOVED", "NOT_FOUND"]) }), Schema.Struct({ Key: Schema.String, Value: Schema.String })])
+  Schema.Union([
+    Schema.Struct({ Message: Schema.Literals(["OK", "CACHE_MISS", "STORED", "NOT_STORED", "REMOVED", "NOT_FOUND"]) }),
+    Schema.Struct({ Key: Schema.String, Value: Schema.String })
+  ])
 )
 
 /** The most rows of metrics in a reply. A server keeps some thousand. */

@@ -1,13 +1,13 @@
 /** The dialects by name, and the ping that tells them apart. */
 import * as Schema from "effect/Schema"
-import type { Dialect } from "../../core/model/Dialect.js"
-import { parse } from "../../core/model/JsonCodec.js"
-import type { Claim } from "../../core/model/RingId.js"
-import { bad, notOk, ok } from "./Decode.js"
-import { hasFence, hasNamesake, hasRing, replacesEntries } from "./Extensions.js"
-import { envelopes, gobj } from "./Gobj.js"
-import type { Protocol, Request } from "./Protocol.js"
-import { fencedV1, v1 } from "./V1.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import { parse } from "../../core/model/JsonCodec.ts"
+import type { Claim } from "../../core/model/RingId.ts"
+import { bad, notOk, ok } from "./Decode.ts"
+import { hasFence, hasNamesake, hasRing, replacesEntries } from "./Extensions.ts"
+import { envelopes, gobj } from "./Gobj.ts"
+import type { Protocol, Request } from "./Protocol.ts"
+import { fencedV1, v1 } from "./V1.ts"
 
 /** The protocol of each dialect. */
 export const protocols: { readonly [D in Dialect]: Protocol } = {

@@ -3,7 +3,7 @@
  * another type counts as absent, and a reply is checked only for the members that its request has asked for.
  */
 import * as Schema from "effect/Schema"
-import { isIdOrEmpty } from "../../core/model/RingId.js"
+import { isIdOrEmpty } from "../../core/model/RingId.ts"
 
 /** A miss or the answer to a ping has a fence. */
 export const hasFence = Schema.is(Schema.Struct({ Fence: Schema.String }))

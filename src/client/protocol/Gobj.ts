@@ -3,8 +3,8 @@
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { Hit, Miss, type Read } from "../../core/model/Answer.js"
-import { wrapped } from "../../core/model/JsonCodec.js"
+import { Hit, Miss, type Read } from "../../core/model/Answer.ts"
+import { wrapped } from "../../core/model/JsonCodec.ts"
 import {
   bad,
   type DocumentReader,
@@ -19,9 +19,9 @@ import {
   storeOutcome,
   unexpected,
   watchdogRows
-} from "./Decode.js"
-import { hasFence } from "./Extensions.js"
-import { type Decoded, memberOf, membersOf, onKeys, type Protocol, unkeyed } from "./Protocol.js"
+} from "./Decode.ts"
+import { hasFence } from "./Extensions.ts"
+import { type Decoded, memberOf, membersOf, onKeys, type Protocol, unkeyed } from "./Protocol.ts"
 
 /** The envelope of v2 and raft replies, which write a TTL as a number or as a decimal string. */
 const envelopeOf = <T extends number | string>(TTL: Schema.Codec<T>) =>

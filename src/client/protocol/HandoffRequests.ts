@@ -1,10 +1,10 @@
 /** The requests of the hinted handoff, and what it adds to commands on keys. `server/handoff/README.md` explains it. */
 
-import * as HandoffMessages from "../../core/model/HandoffMessages.js"
-import { wrapped } from "../../core/model/JsonCodec.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import { bad, fromJson, ok } from "./Decode.js"
-import type { Protocol, Request } from "./Protocol.js"
+import * as HandoffMessages from "../../core/model/HandoffMessages.ts"
+import { wrapped } from "../../core/model/JsonCodec.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { bad, fromJson, ok } from "./Decode.ts"
+import type { Protocol, Request } from "./Protocol.ts"
 
 const withAbsent = (json: JsonText, absent: string, seen: string): JsonText => {
   const member = `${json.length > 2 ? "," : ""}"Absent":${JSON.stringify(absent)},"Seen":"${seen}"}`

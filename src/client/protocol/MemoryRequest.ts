@@ -4,9 +4,9 @@
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import type { NodeMemory } from "../../core/model/NodeMemory.js"
-import { fromJson, ok } from "./Decode.js"
-import type { Request } from "./Protocol.js"
+import type { NodeMemory } from "../../core/model/NodeMemory.ts"
+import { fromJson, ok } from "./Decode.ts"
+import type { Request } from "./Protocol.ts"
 
 const decode = Schema.decodeUnknownOption(
   Schema.Struct({

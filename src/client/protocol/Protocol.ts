@@ -6,16 +6,16 @@
  */
 
 import * as Option from "effect/Option"
-import { Hit, miss, type Read, type Written } from "../../core/model/Answer.js"
-import type { Dialect } from "../../core/model/Dialect.js"
-import { type Fence, isBroken } from "../../core/model/Fence.js"
-import type { DeleteResult, FlushResult, StoreResult } from "../../core/model/GhostDBService.js"
-import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import { type DocumentReader, fromJson, ok, type ReplyReader } from "./Decode.js"
-import { hasTimeLeft, refusesFence } from "./Extensions.js"
+import { Hit, miss, type Read, type Written } from "../../core/model/Answer.ts"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import { type Fence, isBroken } from "../../core/model/Fence.ts"
+import type { DeleteResult, FlushResult, StoreResult } from "../../core/model/GhostDBService.ts"
+import type { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { type DocumentReader, fromJson, ok, type ReplyReader } from "./Decode.ts"
+import { hasTimeLeft, refusesFence } from "./Extensions.ts"
 
-export type { Decoded, Redirected } from "./Decode.js"
+export type { Decoded, Redirected } from "./Decode.ts"
 
 /** One command in one dialect. */
 export interface Request<A> {
@@ -82,27 +82,33 @@ export interface KeyDialect {
  * long-lived: it then allocates them in the old space, where they keep all that they refer to from being collected.
  */
 class KeyRequest<A> implements Request<A> {
+  readonly command: string
+  readonly encode: () => JsonText
+  readonly whenTooLarge: A
   readonly decode: ReplyReader<A>
 
-  constructor(
-    readonly command: string,
-    readonly encode: () => JsonText,
-    readonly whenTooLarge: A,
-    read: DocumentReader<A>
-  ) {
+  constructor(command: string, encode: () => JsonText, whenTooLarge: A, read: DocumentReader<A>) {
+    this.command = command
+    this.encode = encode
+    this.whenTooLarge = whenTooLarge
     this.decode = fromJson(read)
   }
 }
 
 /** A `put` that is preceded by a `delete` of its key. */
 class PutRequest extends KeyRequest<Written> {
+  private readonly key: string
+  private readonly remove: (key: string) => Request<DeleteResult>
+
   constructor(
-    private readonly key: string,
+    key: string,
     encode: () => JsonText,
     read: DocumentReader<Written>,
-    private readonly remove: (key: string) => Request<DeleteResult>
+    remove: (key: string) => Request<DeleteResult>
   ) {
     super("put", encode, "TOO_LARGE", read)
+    this.key = key
+    this.remove = remove
   }
 
   get earlier(): ReadonlyArray<Request<DeleteResult>> {

@@ -1,10 +1,10 @@
 /** The command `count` of this package's nodes. It is written like an `add`, and answered like a `get`. */
 import * as Schema from "effect/Schema"
-import { parse } from "../../core/model/JsonCodec.js"
-import type { CountReply, CountRequest } from "../../core/model/RateLimitProtocol.js"
-import type { Reply } from "../../core/model/Wire.js"
-import { bad, ok } from "./Decode.js"
-import type { Protocol, Request } from "./Protocol.js"
+import { parse } from "../../core/model/JsonCodec.ts"
+import type { CountReply, CountRequest } from "../../core/model/RateLimitProtocol.ts"
+import type { Reply } from "../../core/model/Wire.ts"
+import { bad, ok } from "./Decode.ts"
+import type { Protocol, Request } from "./Protocol.ts"
 
 /** `UNKNOWN`: the node has no such command. `NOT_STORED`: the request or the count is too large. */
 export type CountResult = CountReply | "UNKNOWN" | "NOT_STORED"

@@ -1,8 +1,8 @@
 /** The command `ring`, by which a client reminds a node of its ring. */
-import type { Claim } from "../../core/model/RingId.js"
-import { bad, fromJson, ok } from "./Decode.js"
-import { hasRing } from "./Extensions.js"
-import type { OwnRequest } from "./HandoffRequests.js"
+import type { Claim } from "../../core/model/RingId.ts"
+import { bad, fromJson, ok } from "./Decode.ts"
+import { hasRing } from "./Extensions.ts"
+import type { OwnRequest } from "./HandoffRequests.ts"
 
 /** The request that tells a node the client's ring. The answer is the id of the ring that the node's clients use. */
 export const reminder = (claim: Claim): OwnRequest<string> => ({

@@ -3,8 +3,8 @@
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { Hit, Miss, type Read } from "../../core/model/Answer.js"
-import { jsonText, parse, stringOf, wrapped } from "../../core/model/JsonCodec.js"
+import { Hit, Miss, type Read } from "../../core/model/Answer.ts"
+import { jsonText, parse, stringOf, wrapped } from "../../core/model/JsonCodec.ts"
 import {
   bad,
   type DocumentReader,
@@ -19,7 +19,7 @@ import {
   snitchRows,
   storeOutcome,
   watchdogRows
-} from "./Decode.js"
+} from "./Decode.ts"
 import {
   type Decoded,
   type KeyDialect,
@@ -29,7 +29,7 @@ import {
   type Protocol,
   type Request,
   unkeyed
-} from "./Protocol.js"
+} from "./Protocol.ts"
 
 /**
  * A v1 server's reply about a key: to `get` and, as an echo, to `put`. Only a miss on a node of this package has a

@@ -3,9 +3,9 @@
 import { X509Certificate } from "node:crypto"
 import * as Tls from "node:tls"
 import * as Redacted from "effect/Redacted"
-import type { TlsOptions } from "../../core/model/GhostDBConfig.js"
-import * as Pem from "../../core/model/Pem.js"
-import { illegal } from "../../core/model/shown.js"
+import type { TlsOptions } from "../../core/model/GhostDBConfig.ts"
+import * as Pem from "../../core/model/Pem.ts"
+import { illegal } from "../../core/model/shown.ts"
 
 /**
  * Normalizes the text of a TLS option to the lines of a PEM file. Throws, without showing the text, unless it is valid

@@ -1,5 +1,5 @@
 /** Faults of the transports that do not use http/, which has its own. */
-import type { Fault } from "../../core/model/GhostDBError.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
 
 /** The deadline passed before the request was sent. */
 export const queueTimeout: Fault = {

@@ -9,11 +9,11 @@ import * as Layer from "effect/Layer"
 import * as Predicate from "effect/Predicate"
 import * as Record from "effect/Record"
 import * as Redacted from "effect/Redacted"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import { illegal, shown } from "../../core/model/shown.js"
-import { failureOfSystemError } from "../http/SystemError.js"
-import * as Requests from "./Requests.js"
-import { type Connections, Transport, type TransportSettings } from "./Transport.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { illegal, shown } from "../../core/model/shown.ts"
+import { failureOfSystemError } from "../http/SystemError.ts"
+import * as Requests from "./Requests.ts"
+import { type Connections, Transport, type TransportSettings } from "./Transport.ts"
 
 /**
  * The options of {@link layerWith}, all optional.

@@ -1,10 +1,11 @@
 /**
  * A transport over Effect's `HttpClient`. Its implementation, `overHttpClient.ts`, is loaded on demand.
  */
-import type * as HttpClient from "effect/http/HttpClient"
+
 import * as Effect from "effect/Effect"
+import type * as HttpClient from "effect/http/HttpClient"
 import * as Layer from "effect/Layer"
-import type { Transport } from "./Transport.js"
+import type { Transport } from "./Transport.ts"
 
 /**
  * The options of {@link layerWith}, all optional.
@@ -40,7 +41,7 @@ export const layerWith = ({
   // Loaded when it is needed: HttpClient takes long to load, and most programs use another transport.
   Layer.unwrap(
     Effect.map(
-      Effect.promise(() => import("./overHttpClient.js")),
+      Effect.promise(() => import("./overHttpClient.ts")),
       ({ layer }) => layer(concurrency)
     )
   )

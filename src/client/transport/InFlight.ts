@@ -5,12 +5,11 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { Reply } from "../../core/model/Wire.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { foundDead } from "./Faults.js"
-import type { Connections } from "./Transport.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { Reply } from "../../core/model/Wire.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import { foundDead } from "./Faults.ts"
+import type { Connections } from "./Transport.ts"
 
 /** The requests in flight to each node. */
 export interface InFlight extends Pick<Connections, "interrupt"> {
@@ -29,7 +28,7 @@ export const make: Effect.Effect<InFlight, never, Scope.Scope> = Effect.map(Effe
     Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(Effect.forkIn(Effect.interruptible(request), scope), (fiber) =>
         restore(
-          Fibers.async<Reply, Fault>((resume) => {
+          Effect.callback<Reply, Fault>((resume) => {
             const requests = byNode.get(node) ?? new Set()
             byNode.set(node, requests)
             const end = (exit: Exit.Exit<Reply, Fault>) => {

@@ -8,10 +8,10 @@
  * may belong to another server by then, which would confirm a delete that the named server never gets.
  */
 import dns, { type LookupAddress } from "node:dns"
-import { perProcess } from "../../core/model/perProcess.js"
-import * as AsyncContext from "../../core/runtime/AsyncContext.js"
-import type { AddressUser } from "../http/Dialing.js"
-import * as NameServers from "./NameServers.js"
+import { perProcess } from "../../core/model/perProcess.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import type { AddressUser } from "../http/Dialing.ts"
+import * as NameServers from "./NameServers.ts"
 
 export type OnAnswer = (error: NodeJS.ErrnoException | null, addresses: ReadonlyArray<LookupAddress>) => void
 
@@ -70,6 +70,8 @@ interface Waiter extends AddressUser {
 }
 
 class Name {
+  readonly host: string
+  readonly options: Options
   /**
    * The addresses from the last successful lookup. They are forgotten when the name servers say that the name does not
    * exist.
@@ -95,10 +97,10 @@ class Name {
    */
   hasMisled = false
 
-  constructor(
-    readonly host: string,
-    readonly options: Options
-  ) {}
+  constructor(host: string, options: Options) {
+    this.host = host
+    this.options = options
+  }
 
   standIn(waiter: Waiter): void {
     const { onAnswer } = waiter

@@ -1,13 +1,14 @@
 /** What the client adds to transports that can only `post`: requests in order, exchanges, and many posts at once. */
+
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { JsonText, Reply } from "../../core/model/Wire.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { queueTimeout } from "./Faults.js"
-import { type Connections, type EarlierRequest, withheld } from "./Transport.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { JsonText, Reply } from "../../core/model/Wire.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import { queueTimeout } from "./Faults.ts"
+import { type Connections, type EarlierRequest, withheld } from "./Transport.ts"
 
 /**
  * Posts the earlier requests, each after the reply to the previous request, and then the request itself. If `body`

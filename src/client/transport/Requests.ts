@@ -4,21 +4,21 @@
  * at its attempt timeout or its deadline, without interrupting a fiber.
  */
 
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import { defaults, isTlsSet } from "../../core/model/GhostDBConfig.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import { format, parseAddress } from "../../core/model/NodeAddress.js"
-import { illegal, shown } from "../../core/model/shown.js"
-import { type Body, type JsonText, type Reply, textOf, withheld } from "../../core/model/Wire.js"
-import * as AsyncContext from "../../core/runtime/AsyncContext.js"
-import * as Deadlines from "../../core/runtime/Deadlines.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { closed, foundDead, queueTimeout } from "./Faults.js"
-import { makeTimers } from "./Timers.js"
-import type { Connections, TransportSettings } from "./Transport.js"
+import { defaults, isTlsSet } from "../../core/model/GhostDBConfig.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { format, parseAddress } from "../../core/model/NodeAddress.ts"
+import { illegal, shown } from "../../core/model/shown.ts"
+import { type Body, type JsonText, type Reply, textOf, withheld } from "../../core/model/Wire.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import * as Deadlines from "../../core/runtime/Deadlines.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import { closed, foundDead, queueTimeout } from "./Faults.ts"
+import { makeTimers } from "./Timers.ts"
+import type { Connections, TransportSettings } from "./Transport.ts"
 
 /**
  * Sends a request, and reads the reply. Never rejects; `signal` is aborted when nobody waits for it any more.

@@ -1,7 +1,7 @@
 /** Ends requests that take too long, with one timer for all of them. */
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type * as Deadlines from "../../core/runtime/Deadlines.js"
-import { lateForDeadline, queueTimeout } from "./Faults.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type * as Deadlines from "../../core/runtime/Deadlines.ts"
+import { lateForDeadline, queueTimeout } from "./Faults.ts"
 
 /** The timeout state of one request. Times are milliseconds of the monotonic clock. */
 export interface RequestTimer {

@@ -6,14 +6,14 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Settings } from "../../core/model/GhostDBConfig.js"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { RequestLimit } from "../../core/model/RequestLimit.js"
-import type { Body, JsonText, Reply } from "../../core/model/Wire.js"
-import type { Caller } from "../../core/runtime/Fibers.js"
+import type { Settings } from "../../core/model/GhostDBConfig.ts"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { RequestLimit } from "../../core/model/RequestLimit.ts"
+import type { Body, JsonText, Reply } from "../../core/model/Wire.ts"
+import type { Caller } from "../../core/runtime/Fibers.ts"
 
-export { type Body, type JsonText, type Reply, textOf, withheld } from "../../core/model/Wire.js"
-export type { Caller } from "../../core/runtime/Fibers.js"
+export { type Body, type JsonText, type Reply, textOf, withheld } from "../../core/model/Wire.ts"
+export type { Caller } from "../../core/runtime/Fibers.ts"
 
 /**
  * The settings that a transport follows.
@@ -212,7 +212,9 @@ export interface Connections {
  * @category service
  * @since 0.1.0
  */
-export class Transport extends Context.Service<Transport, {
+export class Transport extends Context.Service<
+  Transport,
+  {
     /**
      * The connections close with the scope. `onDisconnect` is called when a connection to a node is lost, refused or
      * reset, before its requests fail: the node may have been restarted. It is called with `isIdle` when this side
@@ -223,4 +225,5 @@ export class Transport extends Context.Service<Transport, {
       settings: TransportSettings,
       onDisconnect?: (node: string, isIdle?: boolean) => void
     ) => Effect.Effect<Connections, never, Scope.Scope>
-  }>()("effect-ghostdb/Transport") {}
+  }
+>()("effect-ghostdb/Transport") {}

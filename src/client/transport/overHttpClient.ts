@@ -1,6 +1,8 @@
 /**
  * The implementation of `HttpClientTransport`. It is a module of its own because `HttpClient` takes long to load.
  */
+
+import * as Effect from "effect/Effect"
 import * as FetchHttpClient from "effect/http/FetchHttpClient"
 import * as Headers from "effect/http/Headers"
 import * as HttpBody from "effect/http/HttpBody"
@@ -8,18 +10,17 @@ import * as HttpClient from "effect/http/HttpClient"
 import type * as HttpClientError from "effect/http/HttpClientError"
 import * as HttpClientRequest from "effect/http/HttpClientRequest"
 import type * as HttpClientResponse from "effect/http/HttpClientResponse"
-import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
 import * as Redacted from "effect/Redacted"
 import * as Stream from "effect/Stream"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import * as HttpError from "../../core/model/HttpError.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import { failureOfSystemError } from "../http/SystemError.js"
-import * as Requests from "./Requests.js"
-import { type Connections, Transport, type TransportSettings } from "./Transport.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import * as HttpError from "../../core/model/HttpError.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { failureOfSystemError } from "../http/SystemError.ts"
+import * as Requests from "./Requests.ts"
+import { type Connections, Transport, type TransportSettings } from "./Transport.ts"
 
 /** The transport, with `concurrency` requests in flight to one node. */
 export const layer = (concurrency: number): Layer.Layer<Transport, never, HttpClient.HttpClient> =>

@@ -6,18 +6,18 @@
  * versions. So members may only be added, as optional ones. Any other change takes the next {@link version}.
  */
 import type * as Effect from "effect/Effect"
-import type * as Result from "effect/Result"
 import type * as Fiber from "effect/Fiber"
+import type * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
-import type * as Answer from "../model/Answer.js"
-import type { Fence } from "../model/Fence.js"
-import type { Fault, KeyError, NoMoreServers } from "../model/GhostDBError.js"
-import type { DataCommands, DeleteResult, GhostDBService } from "../model/GhostDBService.js"
-import type { Json } from "../model/Json.js"
-import type { Counter } from "../model/RateLimitProtocol.js"
-import type { Ttl } from "../model/Ttl.js"
-import type { Reply } from "../model/Wire.js"
-import type { ClientContext } from "./ClientContext.js"
+import type * as Answer from "../model/Answer.ts"
+import type { Fence } from "../model/Fence.ts"
+import type { Fault, KeyError, NoMoreServers } from "../model/GhostDBError.ts"
+import type { DataCommands, DeleteResult, GhostDBService } from "../model/GhostDBService.ts"
+import type { Json } from "../model/Json.ts"
+import type { Counter } from "../model/RateLimitProtocol.ts"
+import type { Ttl } from "../model/Ttl.ts"
+import type { Reply } from "../model/Wire.ts"
+import type { ClientContext } from "./ClientContext.ts"
 
 export const version = "Backend/1"
 

@@ -1,10 +1,10 @@
 /** Helpers for the arguments and the results of commands on many keys. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import type * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
-import { fromEither } from "../model/fromEither.js"
-import { illegal, shown } from "../model/shown.js"
+import * as Result from "effect/Result"
+import { fromEither } from "../model/fromEither.ts"
+import { illegal, shown } from "../model/shown.ts"
 
 /** Returns the iterable. It throws on anything else from untyped code, and on a string, which would be split up. */
 export const iterable = <A>(what: string, items: Iterable<A>): Iterable<A> => {

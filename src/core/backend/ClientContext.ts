@@ -3,17 +3,17 @@ import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
-import type { RequestLimit } from "../model/RequestLimit.js"
-import * as BackgroundWrites from "../runtime/BackgroundWrites.js"
-import * as Fibers from "../runtime/Fibers.js"
-import * as InternalsCheck from "../runtime/InternalsCheck.js"
-import * as Registry from "../runtime/Registry.js"
-import { Tasks } from "../runtime/Tasks.js"
-import type { CacheEvent } from "../telemetry/CacheEvents.js"
-import { droppedRemovals, outages } from "../telemetry/ClientMetrics.js"
-import type { Invalidations } from "./Channel.js"
-import type { RingChanges } from "./RingChanges.js"
-import type { SnapshotRestarts } from "./SnapshotRestarts.js"
+import type { RequestLimit } from "../model/RequestLimit.ts"
+import * as BackgroundWrites from "../runtime/BackgroundWrites.ts"
+import * as Fibers from "../runtime/Fibers.ts"
+import * as InternalsCheck from "../runtime/InternalsCheck.ts"
+import * as Registry from "../runtime/Registry.ts"
+import { Tasks } from "../runtime/Tasks.ts"
+import type { CacheEvent } from "../telemetry/CacheEvents.ts"
+import { droppedRemovals, outages } from "../telemetry/ClientMetrics.ts"
+import type { Invalidations } from "./Channel.ts"
+import type { RingChanges } from "./RingChanges.ts"
+import type { SnapshotRestarts } from "./SnapshotRestarts.ts"
 
 export interface ClientContext {
   /** Background work runs in this scope. A service that a user has written has none. */
@@ -156,7 +156,7 @@ export const fork = <A, E, R>(
   onEnd: (exit: Exit.Exit<A, E>) => void = () => {}
 ): Effect.Effect<Fiber.Fiber<A, E>, never, R> => {
   const { scope } = context
-  const own = Effect.interruptible(Fibers.interruptible(effect))
+  const own = Effect.interruptible(effect)
   return Effect.tap(scope === undefined ? Effect.forkDetach(own) : Effect.forkIn(own, scope), (fiber) =>
     Effect.sync(() => {
       tasksOf(context).add(fiber)

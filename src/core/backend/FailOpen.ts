@@ -1,16 +1,15 @@
 /** Middleware for failing open: an outage of the cache counts as a miss, or as a write that was dropped. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
-import { Miss, type Written } from "../model/Answer.js"
-import type { NoMoreServers } from "../model/GhostDBError.js"
-import type { DeleteResult, FlushResult } from "../model/GhostDBService.js"
-import type { Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.js"
-import * as Fibers from "../runtime/Fibers.js"
-import type { Backend, KeyResult, Read, Results, WriteOptions } from "./Backend.js"
-import { aroundWrites, withMiddleware } from "./Middleware.js"
-import { originOf } from "./Origins.js"
-import * as Outage from "./Outage.js"
+import * as Result from "effect/Result"
+import { Miss, type Written } from "../model/Answer.ts"
+import type { NoMoreServers } from "../model/GhostDBError.ts"
+import type { DeleteResult, FlushResult } from "../model/GhostDBService.ts"
+import type { Metrics, SnitchMetrics, WatchdogMetrics } from "../model/Metrics.ts"
+import type { Backend, KeyResult, Read, Results, WriteOptions } from "./Backend.ts"
+import { aroundWrites, withMiddleware } from "./Middleware.ts"
+import { originOf } from "./Origins.ts"
+import * as Outage from "./Outage.ts"
 
 /** The miss that stands for an outage. */
 export const missed = (error: NoMoreServers): Read =>
@@ -23,8 +22,10 @@ export const orElse = <A>(
   results: ReadonlyArray<KeyResult<A>>
 ): Results<A> => {
   const outages = results.filter(Outage.isOutageResult)
-  if (outages[0] === undefined) return Fibers.succeed(results)
-  const answers = results.map((result) => (Outage.isOutageResult(result) ? Result.succeed(answer(result.failure)) : result))
+  if (outages[0] === undefined) return Effect.succeed(results)
+  const answers = results.map((result) =>
+    Outage.isOutageResult(result) ? Result.succeed(answer(result.failure)) : result
+  )
   return Effect.as(Outage.record(context, outages[0].failure, outages.length), answers)
 }
 

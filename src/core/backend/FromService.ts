@@ -8,15 +8,15 @@
  * no such place, its callers share no result.
  */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
-import { Hit, Miss } from "../model/Answer.js"
-import * as Fence from "../model/Fence.js"
-import type { GhostDBService } from "../model/GhostDBService.js"
-import type { Json, Storable } from "../model/Json.js"
-import { perOwner } from "../model/perProcess.js"
-import * as Ring from "../ring/Ring.js"
+import { Hit, Miss } from "../model/Answer.ts"
+import * as Fence from "../model/Fence.ts"
+import type { GhostDBService } from "../model/GhostDBService.ts"
+import type { Json, Storable } from "../model/Json.ts"
+import { perOwner } from "../model/perProcess.ts"
+import * as Ring from "../ring/Ring.ts"
 import type {
   Backend,
   CommandError,
@@ -29,14 +29,14 @@ import type {
   ReadOptions,
   Results,
   WriteOptions
-} from "./Backend.js"
-import * as ClientContext from "./ClientContext.js"
-import * as Interception from "./Interception.js"
-import { announce, announcingWrites } from "./Middleware.js"
-import { isElsewhere, originOf, withOrigin } from "./Origins.js"
-import { isOutage } from "./Outage.js"
-import * as ReadGroups from "./ReadGroups.js"
-import * as WarningLog from "./WarningLog.js"
+} from "./Backend.ts"
+import * as ClientContext from "./ClientContext.ts"
+import * as Interception from "./Interception.ts"
+import { announce, announcingWrites } from "./Middleware.ts"
+import { isElsewhere, originOf, withOrigin } from "./Origins.ts"
+import { isOutage } from "./Outage.ts"
+import * as ReadGroups from "./ReadGroups.ts"
+import * as WarningLog from "./WarningLog.ts"
 
 /** A place is a back end and a key in it, which a wrapper's read has reached. */
 type Place = Origin["places"][number]

@@ -3,9 +3,9 @@
  * read depend on another server, so the read does not wait long for the guesses alone.
  */
 import * as Result from "effect/Result"
-import { Miss } from "../model/Answer.js"
-import type { Deadlines } from "../runtime/Deadlines.js"
-import type { KeyResult, Read, ReadManyOptions } from "./Backend.js"
+import { Miss } from "../model/Answer.ts"
+import type { Deadlines } from "../runtime/Deadlines.ts"
+import type { KeyResult, Read, ReadManyOptions } from "./Backend.ts"
 
 /** How many milliseconds a read waits for its guesses, once another server has answered. */
 const grace = 50
@@ -32,16 +32,27 @@ export const of = (options: ReadManyOptions | undefined): Guesses<Read> | undefi
  * still missing when it fires, the read ends without them.
  */
 export class Grace<A> {
+  private readonly deadlines: Deadlines
+  private readonly guesses: Guesses<A>
+  private readonly keys: ReadonlyArray<string>
+  private readonly results: ReadonlyArray<KeyResult<A> | undefined>
+  private readonly giveUp: (results: Array<KeyResult<A>>) => void
   #cancel: (() => void) | undefined = undefined
 
   /** `results` is the array that the command fills, and `giveUp` gets a copy in which each key has a result. */
   constructor(
-    private readonly deadlines: Deadlines,
-    private readonly guesses: Guesses<A>,
-    private readonly keys: ReadonlyArray<string>,
-    private readonly results: ReadonlyArray<KeyResult<A> | undefined>,
-    private readonly giveUp: (results: Array<KeyResult<A>>) => void
-  ) {}
+    deadlines: Deadlines,
+    guesses: Guesses<A>,
+    keys: ReadonlyArray<string>,
+    results: ReadonlyArray<KeyResult<A> | undefined>,
+    giveUp: (results: Array<KeyResult<A>>) => void
+  ) {
+    this.deadlines = deadlines
+    this.guesses = guesses
+    this.keys = keys
+    this.results = results
+    this.giveUp = giveUp
+  }
 
   /** Starts the grace period. A result has arrived at this time of the monotonic clock, and others have not. */
   start(now: number): void {

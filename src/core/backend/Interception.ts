@@ -6,10 +6,10 @@
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import type { Written } from "../model/Answer.js"
-import type { DeleteResult } from "../model/GhostDBService.js"
-import * as Fibers from "../runtime/Fibers.js"
-import { type Backend, type CommandError, type Entry, type Read, type Results, version } from "./Backend.js"
+import type { Written } from "../model/Answer.ts"
+import type { DeleteResult } from "../model/GhostDBService.ts"
+import * as Fibers from "../runtime/Fibers.ts"
+import { type Backend, type CommandError, type Entry, type Read, type Results, version } from "./Backend.ts"
 
 export interface Interceptor {
   get(backend: Backend, key: string): Effect.Effect<Read, CommandError>

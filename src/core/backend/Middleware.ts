@@ -3,11 +3,11 @@
  * `announcingWrites`, which every client has.
  */
 import * as Effect from "effect/Effect"
-import type { Ttl } from "../model/Ttl.js"
-import * as Fibers from "../runtime/Fibers.js"
-import type { Backend, Commands, EveryCommand, Results, WriteOptions } from "./Backend.js"
-import type { ClientContext, Spares } from "./ClientContext.js"
-import * as ReadGroups from "./ReadGroups.js"
+import type { Ttl } from "../model/Ttl.ts"
+import * as Fibers from "../runtime/Fibers.ts"
+import type { Backend, Commands, EveryCommand, Results, WriteOptions } from "./Backend.ts"
+import type { ClientContext, Spares } from "./ClientContext.ts"
+import * as ReadGroups from "./ReadGroups.ts"
 
 /**
  * The members of a back end that a middleware replaces. It must list every command, even one that it only passes on.
@@ -45,7 +45,7 @@ export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
     getMany: backend.getMany,
     ...aroundWrites(backend, (targets, options, write) => {
       if (options?.fill === "load") return write(options)
-      if (options?.fill === "replace") return Fibers.withCaller((fiber) => ReadGroups.writing(fiber, write(options)))
+      if (options?.fill === "replace") return Effect.withFiber((fiber) => ReadGroups.writing(fiber, write(options)))
       const keys = targets.map(({ key }) => key)
       return announce(backend.context, keys, options, write, spares)
     }),
@@ -55,7 +55,7 @@ export const announcingWrites = (backend: Backend, spares?: Spares): Backend =>
     count: backend.count,
     admin: {
       ...backend.admin,
-      flush: Fibers.withCaller((fiber) => {
+      flush: Effect.withFiber((fiber) => {
         for (const listener of backend.context.writeListeners) listener.beforeFlush()
         return ReadGroups.writing(fiber, backend.admin.flush)
       })
@@ -70,10 +70,10 @@ export const announce = <A, E, R>(
   write: (options: WriteOptions | undefined) => Effect.Effect<A, E, R>,
   spares?: Spares
 ): Effect.Effect<A, E, R> =>
-  Fibers.withCaller((fiber) => {
+  Effect.withFiber((fiber) => {
     const waits = writeListeners.flatMap((listener) => listener.beforeWrite(keys, spares) ?? [])
     if (waits.length === 0) return ReadGroups.writing(fiber, write(options))
     const startedAt = options?.startedAt ?? Fibers.now(Fibers.clockOf(fiber))
-    const waited = Fibers.timeoutOption(Effect.all(waits, { discard: true }), deadline)
+    const waited = Effect.timeoutOption(Effect.all(waits, { discard: true }), deadline)
     return Effect.flatMap(waited, () => ReadGroups.writing(fiber, write({ ...options, startedAt })))
   })

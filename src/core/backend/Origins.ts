@@ -2,8 +2,8 @@
  * Attaches to an error the `Origin` of its read: the clients and keys that the read has reached through a user's
  * wrapper. Callers need it to share one load even if the read has failed.
  */
-import type { NoMoreServers } from "../model/GhostDBError.js"
-import type { Origin } from "./Backend.js"
+import type { NoMoreServers } from "../model/GhostDBError.ts"
+import type { Origin } from "./Backend.ts"
 
 const id = Symbol.for("effect-ghostdb/Origin")
 

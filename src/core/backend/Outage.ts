@@ -1,14 +1,14 @@
 /** Commands that continued without the cache: each is counted, and a warning is logged at most once a minute for a node. */
 
 import * as Effect from "effect/Effect"
-import type * as Result from "effect/Result"
 import * as Metric from "effect/Metric"
-import type { NoMoreServers } from "../model/GhostDBError.js"
-import * as ClientMetrics from "../telemetry/ClientMetrics.js"
-import type { KeyResult } from "./Backend.js"
-import type * as ClientContext from "./ClientContext.js"
-import * as Congestion from "./Congestion.js"
-import { warn } from "./WarningLog.js"
+import type * as Result from "effect/Result"
+import type { NoMoreServers } from "../model/GhostDBError.ts"
+import * as ClientMetrics from "../telemetry/ClientMetrics.ts"
+import type { KeyResult } from "./Backend.ts"
+import type * as ClientContext from "./ClientContext.ts"
+import * as Congestion from "./Congestion.ts"
+import { warn } from "./WarningLog.ts"
 
 /** Whether an error is an outage. */
 export const isOutage = (error: unknown): error is NoMoreServers =>

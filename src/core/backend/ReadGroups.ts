@@ -8,10 +8,10 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import { perProcess } from "../model/perProcess.js"
-import * as EffectInternals from "../runtime/EffectInternals.js"
-import * as Fibers from "../runtime/Fibers.js"
-import * as HttpInternals from "../runtime/HttpInternals.js"
+import { perProcess } from "../model/perProcess.ts"
+import * as EffectInternals from "../runtime/EffectInternals.ts"
+import * as Fibers from "../runtime/Fibers.ts"
+import * as HttpInternals from "../runtime/HttpInternals.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
@@ -44,6 +44,7 @@ const thisTurn = (): object => {
 }
 
 class Group {
+  readonly outer: Group | undefined
   since = 0
   /** The turn in which the group began or last read, or in which its near cache has last answered it. */
   turn = thisTurn()
@@ -57,12 +58,10 @@ class Group {
   /** Middleware also surrounds a streamed response and a WebSocket, whose reads answer later events. */
   readonly hasResponded: (() => boolean) | undefined
 
-  constructor(
-    fiber: AnyFiber,
-    readonly outer: Group | undefined
-  ) {
+  constructor(fiber: AnyFiber, outer: Group | undefined) {
+    this.outer = outer
     this.clock = Fibers.clockOf(fiber)
-    this.hasResponded = HttpInternals.watchResponse(Fibers.contextOf(fiber))
+    this.hasResponded = HttpInternals.watchResponse(fiber.context)
     this.restart()
   }
 
@@ -85,7 +84,7 @@ const innermostOf = (fiber: AnyFiber) => entered.get(fiber) ?? inherited.of(fibe
 
 /** Runs an effect as a read group. */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Fibers.withCaller((fiber) => {
+  Effect.withFiber((fiber) => {
     const [before, group] = [entered.get(fiber), new Group(fiber, innermostOf(fiber))]
     const grouped = Effect.suspend(() => {
       entered.set(fiber, group)
@@ -130,7 +129,7 @@ export const reading = <A, E>(fiber: AnyFiber, read: Effect.Effect<A, E>): Effec
 
 /** Runs a read that the package spreads over forks. They confirm for themselves, and the caller's group goes on. */
 export const readingInForks = <A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-  Fibers.withCaller((fiber) => (sinceOf(fiber) === undefined ? read : reading(fiber, read)))
+  Effect.withFiber((fiber) => (sinceOf(fiber) === undefined ? read : reading(fiber, read)))
 
 /** Runs a fiber's write. Its groups then begin afresh, since the write may have gone around their near cache. */
 export const writing = <A, E, R>(fiber: AnyFiber, write: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => {

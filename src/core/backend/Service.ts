@@ -1,17 +1,16 @@
 /** Derives the public service from a back end, and finds the back end of any service. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import type * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
-import { toOption, toStoreResult } from "../model/Answer.js"
-import type { DeleteResult, GhostDBService, StoreResult } from "../model/GhostDBService.js"
-import type { Json } from "../model/Json.js"
-import { Losses } from "../model/JsonLosses.js"
-import { checkTtl, logWarnings } from "../model/misuse.js"
-import { perProcess } from "../model/perProcess.js"
-import { Ttl } from "../model/Ttl.js"
-import * as Callers from "../runtime/Callers.js"
-import * as Fibers from "../runtime/Fibers.js"
+import * as Result from "effect/Result"
+import { toOption, toStoreResult } from "../model/Answer.ts"
+import type { DeleteResult, GhostDBService, StoreResult } from "../model/GhostDBService.ts"
+import type { Json } from "../model/Json.ts"
+import { Losses } from "../model/JsonLosses.ts"
+import { checkTtl, logWarnings } from "../model/misuse.ts"
+import { perProcess } from "../model/perProcess.ts"
+import { Ttl } from "../model/Ttl.ts"
+import * as Callers from "../runtime/Callers.ts"
 import {
   type Backend,
   type Entry,
@@ -20,14 +19,14 @@ import {
   type Read,
   type Results,
   version
-} from "./Backend.js"
-import * as Batch from "./Batch.js"
-import * as ClientContext from "./ClientContext.js"
-import * as FailOpen from "./FailOpen.js"
-import * as FromService from "./FromService.js"
-import * as Interception from "./Interception.js"
-import { announcingWrites } from "./Middleware.js"
-import * as ReservedKeys from "./ReservedKeys.js"
+} from "./Backend.ts"
+import * as Batch from "./Batch.ts"
+import * as ClientContext from "./ClientContext.ts"
+import * as FailOpen from "./FailOpen.ts"
+import * as FromService from "./FromService.ts"
+import * as Interception from "./Interception.ts"
+import { announcingWrites } from "./Middleware.ts"
+import * as ReservedKeys from "./ReservedKeys.ts"
 
 const id = Symbol.for(`effect-ghostdb/${version}`)
 
@@ -58,7 +57,7 @@ export const make = (backend: Backend): GhostDBService => {
   }
   const members: GhostDBService = {
     ...backend.admin,
-    get: (key) => Fibers.withCaller((fiber) => read(backend, key, fiber)),
+    get: (key) => Effect.withFiber((fiber) => read(backend, key, fiber)),
     put: (key, value, ttl = Ttl.forever) => store("put", key, value, ttl),
     add: (key, value, ttl = Ttl.forever) => store("add", key, value, ttl),
     delete: (key) => Batch.only(intercepted((via) => via.delete(backend, key)))

@@ -2,18 +2,20 @@
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
-import * as EventLoop from "../runtime/EventLoop.js"
-import type { Invalidation, Invalidations, Receive, Timed } from "./Channel.js"
+import * as EventLoop from "../runtime/EventLoop.ts"
+import type { Invalidation, Invalidations, Receive, Timed } from "./Channel.ts"
 
 export class Subscribers {
+  private readonly first: () => Timed
+  private readonly onStream: (() => void) | undefined
   readonly #all = new Set<Receive>()
   #streams = 0
 
   /** `first` gives the message with which a subscription begins. `onStream` is called when a stream has subscribed. */
-  constructor(
-    private readonly first: () => Timed,
-    private readonly onStream?: () => void
-  ) {}
+  constructor(first: () => Timed, onStream?: () => void) {
+    this.first = first
+    this.onStream = onStream
+  }
 
   get isEmpty(): boolean {
     return this.#all.size === 0

@@ -1,11 +1,12 @@
 /** Logs a client's warnings so that they do not flood the log: at most once a minute, or only once. */
-import * as Effect from "effect/Effect"
+
 import * as Clock from "effect/Clock"
-import { escaped } from "../model/shown.js"
-import * as Fibers from "../runtime/Fibers.js"
-import { keptMessages, LogThrottle } from "../runtime/LogThrottle.js"
-import { Lru } from "../runtime/Lru.js"
-import * as ClientContext from "./ClientContext.js"
+import * as Effect from "effect/Effect"
+import { escaped } from "../model/shown.ts"
+import * as Fibers from "../runtime/Fibers.ts"
+import { keptMessages, LogThrottle } from "../runtime/LogThrottle.ts"
+import { Lru } from "../runtime/Lru.ts"
+import * as ClientContext from "./ClientContext.ts"
 
 const throttleOf = /* @__PURE__ */ ClientContext.slot(() => new LogThrottle())
 

@@ -1,6 +1,6 @@
 /** Middleware for the reads of a store with `readTimeout`: each command that they send carries that option. */
-import type { Backend, Options } from "./Backend.js"
-import { aroundWrites, withMiddleware } from "./Middleware.js"
+import type { Backend, Options } from "./Backend.ts"
+import { aroundWrites, withMiddleware } from "./Middleware.ts"
 
 const made = /* @__PURE__ */ new WeakMap<Backend, Map<number, Backend>>()
 

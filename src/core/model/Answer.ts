@@ -1,26 +1,31 @@
 /** A server's answers to the commands on keys. They say more than the public service passes on. */
 import * as Option from "effect/Option"
-import type { Fence } from "./Fence.js"
-import type { StoreResult } from "./GhostDBService.js"
-import type { Json } from "./Json.js"
+import type { Fence } from "./Fence.ts"
+import type { StoreResult } from "./GhostDBService.ts"
+import type { Json } from "./Json.ts"
 
 /** The server has an entry for the key. */
 export class Hit {
+  readonly value: Json
+  readonly timeLeft: (number | undefined) | undefined
   readonly _tag = "Hit"
 
   /** If the read asked for it and the server says it, the entry expires in `timeLeft` milliseconds. */
-  constructor(
-    readonly value: Json,
-    readonly timeLeft?: number | undefined
-  ) {}
+  constructor(value: Json, timeLeft?: number | undefined) {
+    this.value = value
+    this.timeLeft = timeLeft
+  }
 }
 
 /** The server has no entry for the key. */
 export class Miss {
+  readonly fence: (Fence | undefined) | undefined
   readonly _tag = "Miss"
 
   /** A node of this package sends a fence with each miss, so the load that follows need not request a fence. */
-  constructor(readonly fence?: Fence | undefined) {}
+  constructor(fence?: Fence | undefined) {
+    this.fence = fence
+  }
 }
 
 export type Read = Hit | Miss

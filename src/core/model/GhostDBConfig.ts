@@ -1,18 +1,18 @@
 /** The options of the client and their defaults. */
 
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
+import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
-import { Dialect } from "./Dialect.js"
-import { fromEither } from "./fromEither.js"
-import type { NodeFailure } from "./GhostDBError.js"
-import { maxReplicas } from "./NodeList.js"
-import * as RequestHeaders from "./RequestHeaders.js"
-import { escaped, illegal, kindOf, shown } from "./shown.js"
-import { type DurationLike, parseDuration, type ShortText } from "./Ttl.js"
+import { Dialect } from "./Dialect.ts"
+import { fromEither } from "./fromEither.ts"
+import type { NodeFailure } from "./GhostDBError.ts"
+import { maxReplicas } from "./NodeList.ts"
+import * as RequestHeaders from "./RequestHeaders.ts"
+import { escaped, illegal, kindOf, shown } from "./shown.ts"
+import { type DurationLike, parseDuration, type ShortText } from "./Ttl.ts"
 
 /**
  * The TLS settings of the socket transport, used if `protocol` is `"https"`. Other transports leave TLS to the

@@ -3,8 +3,8 @@
  * file with {@link NodesFileError}.
  */
 import * as Schema from "effect/Schema"
-import { cutOff } from "./RequestLimit.js"
-import { escaped, quoted, shown } from "./shown.js"
+import { cutOff } from "./RequestLimit.ts"
+import { escaped, quoted, shown } from "./shown.ts"
 
 /**
  * Why a node did not serve a command.
@@ -27,7 +27,20 @@ import { escaped, quoted, shown } from "./shown.js"
  * @category errors
  * @since 0.1.0
  */
-export const FailureReason = Schema.Literals(["Refused", "Unreachable", "UnknownHost", "ConnectTimeout", "Reset", "AttemptTimeout", "BadReply", "NotLeader", "Deadline", "ReplyTooLarge", "QueueTimeout", "Overloaded"])
+export const FailureReason = Schema.Literals([
+  "Refused",
+  "Unreachable",
+  "UnknownHost",
+  "ConnectTimeout",
+  "Reset",
+  "AttemptTimeout",
+  "BadReply",
+  "NotLeader",
+  "Deadline",
+  "ReplyTooLarge",
+  "QueueTimeout",
+  "Overloaded"
+])
 
 /**
  * Why a node did not serve a command.
@@ -188,19 +201,16 @@ export class KeyError extends Schema.TaggedError<KeyError>()("KeyError", {
  * @category errors
  * @since 0.1.0
  */
-export class NodesFileError extends Schema.TaggedError<NodesFileError>()(
-  "NodesFileError",
-  {
-    /** The path or URL, as given. */
-    file: Schema.String,
-    /** The line's number, from 1; absent when the error is not about one line. */
-    line: Schema.optionalKey(Schema.Number),
-    /** The text of the line, without the line break. */
-    text: Schema.optionalKey(Schema.String),
-    /** A short description of the problem. */
-    reason: Schema.String
-  }
-) {
+export class NodesFileError extends Schema.TaggedError<NodesFileError>()("NodesFileError", {
+  /** The path or URL, as given. */
+  file: Schema.String,
+  /** The line's number, from 1; absent when the error is not about one line. */
+  line: Schema.optionalKey(Schema.Number),
+  /** The text of the line, without the line break. */
+  text: Schema.optionalKey(Schema.String),
+  /** A short description of the problem. */
+  reason: Schema.String
+}) {
   override get message(): string {
     const place = this.line === undefined ? this.file : `${this.file}:${this.line}`
     return `${escaped(`${place}: ${this.reason}`)}${this.text === undefined ? "" : `: ${quoted(this.text)}`}`

@@ -4,12 +4,12 @@
 import type * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
 import type * as Stream from "effect/Stream"
-import type { Ring } from "../ring/Ring.js"
-import type { KeyError, NoMoreServers } from "./GhostDBError.js"
-import type { Json, Storable } from "./Json.js"
-import type { Metrics, SnitchMetrics, WatchdogMetrics } from "./Metrics.js"
-import type { Topology } from "./Topology.js"
-import type { Ttl } from "./Ttl.js"
+import type { Ring } from "../ring/Ring.ts"
+import type { KeyError, NoMoreServers } from "./GhostDBError.ts"
+import type { Json, Storable } from "./Json.ts"
+import type { Metrics, SnitchMetrics, WatchdogMetrics } from "./Metrics.ts"
+import type { Topology } from "./Topology.ts"
+import type { Ttl } from "./Ttl.ts"
 
 /**
  * The answer to a `put` or an `add`.

@@ -5,7 +5,7 @@
  * milliseconds, so that no two clocks are compared. `server/handoff/README.md` explains the handoff.
  */
 import * as Schema from "effect/Schema"
-import { isRecord } from "./JsonCodec.js"
+import { isRecord } from "./JsonCodec.ts"
 
 /** What a client has learned from a peer, which is any node other than the returning owner. */
 export interface Peer {
@@ -214,7 +214,9 @@ export interface Hints {
 /** The other reply to `Collect`: another client is passing the hints on. */
 export const busy = "busy"
 
-const HintsDocument = Schema.Union([Schema.Struct({ Busy: Schema.Literal(true) }), Schema.Struct({
+const HintsDocument = Schema.Union([
+  Schema.Struct({ Busy: Schema.Literal(true) }),
+  Schema.Struct({
     Term: Schema.optional(Schema.Finite),
     Id: Schema.Finite,
     Known: Schema.Finite,
@@ -222,7 +224,8 @@ const HintsDocument = Schema.Union([Schema.Struct({ Busy: Schema.Literal(true) }
     Listed: Schema.optional(Schema.NullOr(Texts)),
     Filter: Schema.optional(Schema.String),
     Awaits: Schema.optional(Texts)
-  })])
+  })
+])
 const isHints = Schema.is(HintsDocument)
 
 export const encodeHints = (hints: Hints | typeof busy): typeof HintsDocument.Type => {

@@ -1,9 +1,9 @@
 /** Values as JSON text, and back. */
 
 import type * as Cause from "effect/Cause"
-import type { Json } from "./Json.js"
-import { illegal, shown } from "./shown.js"
-import type { JsonText } from "./Wire.js"
+import type { Json } from "./Json.ts"
+import { illegal, shown } from "./shown.ts"
+import type { JsonText } from "./Wire.ts"
 
 /** The value's JSON text. Throws if it has none (a defect inside an Effect): the compiler normally refuses that. */
 export const stringify = (key: string, value: unknown): JsonText => {

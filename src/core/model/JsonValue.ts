@@ -1,5 +1,5 @@
 /** Operations on JSON that has been parsed. */
-import type { Json } from "./Json.js"
+import type { Json } from "./Json.ts"
 
 /** Freezes JSON that several callers share. Not recursive, because the JSON may be deeply nested. */
 export const freeze = (json: Json): void => {

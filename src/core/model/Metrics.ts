@@ -1,13 +1,20 @@
 /**
  * The schemas of the system and application metrics that nodes report.
  */
-import * as Schema from "effect/Schema"
-import * as Option from "effect/Option"
-import * as SchemaGetter from "effect/SchemaGetter"
+
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import * as SchemaGetter from "effect/SchemaGetter"
 
 /** A count or a size in a metrics row; 0 if the server leaves it out. */
-const Count = Schema.optional(Schema.NullOr(Schema.Number)).pipe(Schema.decodeTo(Schema.Number, { decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 0)), encode: SchemaGetter.passthroughSubtype() }), Schema.withConstructorDefault(Effect.sync(() => 0)))
+const Count = Schema.optional(Schema.NullOr(Schema.Number)).pipe(
+  Schema.decodeTo(Schema.Number, {
+    decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? 0)),
+    encode: SchemaGetter.passthroughSubtype()
+  }),
+  Schema.withConstructorDefault(Effect.sync(() => 0))
+)
 
 /**
  * System metrics of a node at the end of an interval: the Go runtime's `MemStats`, sizes in bytes. A field that the
@@ -18,7 +25,13 @@ const Count = Schema.optional(Schema.NullOr(Schema.Number)).pipe(Schema.decodeTo
  */
 export class SnitchMetrics extends Schema.Class<SnitchMetrics>("effect-ghostdb/SnitchMetrics")({
   /** When the row was recorded, as the server writes it: RFC 3339 from v2 servers. */
-  Timestamp: Schema.optional(Schema.NullOr(Schema.String)).pipe(Schema.decodeTo(Schema.String, { decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? "")), encode: SchemaGetter.passthroughSubtype() }), Schema.withConstructorDefault(Effect.sync(() => ""))),
+  Timestamp: Schema.optional(Schema.NullOr(Schema.String)).pipe(
+    Schema.decodeTo(Schema.String, {
+      decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? "")),
+      encode: SchemaGetter.passthroughSubtype()
+    }),
+    Schema.withConstructorDefault(Effect.sync(() => ""))
+  ),
   /** Bytes of live heap objects. */
   Alloc: Count,
   /** Bytes allocated for heap objects since the start. */
@@ -69,7 +82,13 @@ export class SnitchMetrics extends Schema.Class<SnitchMetrics>("effect-ghostdb/S
  */
 export class WatchdogMetrics extends Schema.Class<WatchdogMetrics>("effect-ghostdb/WatchdogMetrics")({
   /** When the row was recorded, as the server writes it: RFC 3339 from v2 servers. */
-  Timestamp: Schema.optional(Schema.NullOr(Schema.String)).pipe(Schema.decodeTo(Schema.String, { decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? "")), encode: SchemaGetter.passthroughSubtype() }), Schema.withConstructorDefault(Effect.sync(() => ""))),
+  Timestamp: Schema.optional(Schema.NullOr(Schema.String)).pipe(
+    Schema.decodeTo(Schema.String, {
+      decode: SchemaGetter.transformOptional((value) => Option.some(Option.getOrUndefined(value) ?? "")),
+      encode: SchemaGetter.passthroughSubtype()
+    }),
+    Schema.withConstructorDefault(Effect.sync(() => ""))
+  ),
   /** Requests of any kind. Published servers leave it at 0. */
   TotalRequests: Count,
   GetRequests: Count,

@@ -5,7 +5,7 @@
  */
 
 import * as Redacted from "effect/Redacted"
-import { kindOf } from "./shown.js"
+import { kindOf } from "./shown.ts"
 
 export type Kind = "certificate" | "private key"
 

@@ -3,7 +3,7 @@
  * `redis/commands/RateLimitScript.ts` repeats it in Lua. All times are milliseconds, and points in time count from the
  * epoch.
  */
-import { isRecord } from "./JsonCodec.js"
+import { isRecord } from "./JsonCodec.ts"
 
 /** The tokens taken in a window, or those left in a bucket, at the time `at`. It may be forgotten after `until`. */
 export interface Count {

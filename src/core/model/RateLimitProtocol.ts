@@ -13,9 +13,9 @@
  * {@link elsewhere} then says until when there may be such entries.
  */
 import type * as Effect from "effect/Effect"
-import type { KeyError, NoMoreServers } from "./GhostDBError.js"
-import { isRecord } from "./JsonCodec.js"
-import { type Found, isTake, isVersion, type Take, type Version } from "./RateCount.js"
+import type { KeyError, NoMoreServers } from "./GhostDBError.ts"
+import { isRecord } from "./JsonCodec.ts"
+import { type Found, isTake, isVersion, type Take, type Version } from "./RateCount.ts"
 
 /** Calls on one key, which the server counts in their order. */
 export interface CountRequest {

@@ -1,8 +1,9 @@
 /** The client's option `headers`: what is sent with every request. */
-import * as Result from "effect/Result"
+
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
-import { kindOf, shown } from "./shown.js"
+import * as Result from "effect/Result"
+import { kindOf, shown } from "./shown.ts"
 
 /** Headers by name. Their values may be secrets. */
 export type RequestHeaders = Readonly<Record<string, Redacted.Redacted<string>>>

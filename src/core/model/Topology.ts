@@ -3,8 +3,8 @@
  */
 import type * as DateTime from "effect/DateTime"
 import type * as Option from "effect/Option"
-import type { Dialect } from "./Dialect.js"
-import type { NodeFailure } from "./GhostDBError.js"
+import type { Dialect } from "./Dialect.ts"
+import type { NodeFailure } from "./GhostDBError.ts"
 
 /**
  * A node that serves keys.

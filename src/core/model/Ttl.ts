@@ -2,8 +2,8 @@
 
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
-import { isOtherForm, type OtherForm } from "./DurationForms.js"
-import { illegal, shown } from "./shown.js"
+import { isOtherForm, type OtherForm } from "./DurationForms.ts"
+import { illegal, shown } from "./shown.ts"
 
 /** The short units, in milliseconds, as on the command line. */
 const units = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const

@@ -1,4 +1,4 @@
-import { KeyError } from "./GhostDBError.js"
+import { KeyError } from "./GhostDBError.ts"
 
 /** Returns the error for a key that no server can take, because it is not a well-formed string; otherwise undefined. */
 export const keyError = (key: string): KeyError | undefined => {

@@ -3,8 +3,8 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
-import { illegal, kindOf, shown } from "./shown.js"
-import { type ShortText, Ttl } from "./Ttl.js"
+import { illegal, kindOf, shown } from "./shown.ts"
+import { type ShortText, Ttl } from "./Ttl.ts"
 
 /** The current stack trace, with up to 50 frames. The default of ten might show only this package's own frames. */
 const stack = (): string => {

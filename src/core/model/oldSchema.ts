@@ -1,6 +1,6 @@
 /** Recognizes a schema of the package `@effect/schema`, which has become the module `effect/Schema`. */
 import * as Predicate from "effect/Predicate"
-import { illegal } from "./shown.js"
+import { illegal } from "./shown.ts"
 
 /** `@effect/schema` exports this symbol as `TypeId`. */
 const typeId = Symbol.for("@effect/schema/Schema")

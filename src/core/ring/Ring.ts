@@ -8,10 +8,10 @@
  * hash, the node that was added first keeps it.
  */
 
+import * as Function from "effect/Function"
 import * as Option from "effect/Option"
 import * as Pipeable from "effect/Pipeable"
-import * as Function from "effect/Function"
-import { allocating } from "./RingTooLarge.js"
+import { allocating } from "./RingTooLarge.ts"
 
 /**
  * Marks a {@link Ring}.
@@ -48,14 +48,17 @@ export interface Ring extends Pipeable.Pipeable {
 }
 
 class RingImpl extends Pipeable.Class implements Ring {
+  readonly replicas: number
+  readonly addresses: ReadonlyArray<string>
+  readonly points: Float64Array
+  readonly owners: Uint32Array
   readonly [TypeId]: TypeId = TypeId
-  constructor(
-    readonly replicas: number,
-    readonly addresses: ReadonlyArray<string>,
-    readonly points: Float64Array,
-    readonly owners: Uint32Array
-  ) {
+  constructor(replicas: number, addresses: ReadonlyArray<string>, points: Float64Array, owners: Uint32Array) {
     super()
+    this.replicas = replicas
+    this.addresses = addresses
+    this.points = points
+    this.owners = owners
   }
 }
 
@@ -298,7 +301,10 @@ export const find = <A>(self: Ring, key: string, pick: (position: number) => A |
 export const lookup: {
   (key: string): (self: Ring) => Option.Option<string>
   (self: Ring, key: string): Option.Option<string>
-} = /* @__PURE__ */ Function.dual(2, (self: Ring, key: string): Option.Option<string> => Option.fromNullishOr(owner(self, key)))
+} = /* @__PURE__ */ Function.dual(
+  2,
+  (self: Ring, key: string): Option.Option<string> => Option.fromNullishOr(owner(self, key))
+)
 
 /**
  * All nodes in the order in which they would hold the key if those before them were removed; {@link owner} is the

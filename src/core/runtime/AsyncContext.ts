@@ -5,7 +5,7 @@
  *
  * This module does not import `node:async_hooks`, because it also runs where that is missing. It then does nothing.
  */
-import { asyncHooks, emptyResource, type ResourceClass } from "./NodeInternals.js"
+import { asyncHooks, emptyResource, type ResourceClass } from "./NodeInternals.ts"
 
 /** The class `AsyncResource`; undefined where it cannot be looked up: see {@link provide}. */
 let Resource = asyncHooks()?.AsyncResource

@@ -4,7 +4,6 @@
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
-import * as Fibers from "./Fibers.js"
 
 /** Starts a write in the background. Its caller must be uninterruptible, as a finalizer is. */
 export type ForkWrite = (write: Effect.Effect<void>) => Effect.Effect<void>
@@ -19,7 +18,7 @@ export const make = (
   Effect.suspend(() => {
     let running = 0
     let onIdle = () => {}
-    const idle = Fibers.async<void>((resume) => {
+    const idle = Effect.callback<void>((resume) => {
       if (running === 0) return resume(Effect.void)
       // This timer is not the Clock's, because a test's clock stands still while its scope closes.
       const timer = setTimeout(() => onIdle(), closeTimeout)

@@ -7,7 +7,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Pull from "effect/Pull"
 import * as Schedule from "effect/Schedule"
-import * as Fibers from "./Fibers.js"
+import * as Fibers from "./Fibers.ts"
 
 /** The successive delays of a schedule. */
 export interface Backoff<In> {

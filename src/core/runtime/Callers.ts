@@ -5,7 +5,7 @@
  */
 import type * as Context from "effect/Context"
 import type * as Fiber from "effect/Fiber"
-import * as Fibers from "./Fibers.js"
+import * as Fibers from "./Fibers.ts"
 
 const numbers = /* @__PURE__ */ new WeakMap<object, number>()
 let count = 0
@@ -35,4 +35,4 @@ export const ofContext = (context: Context.Context<never>): string => {
 
 /** A text that is equal for fibers with the same services and references. */
 export const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): string =>
-  ofContext(Fibers.contextOf(fiber)) + nameOfAll(Fibers.callerReferences(fiber))
+  ofContext(fiber.context) + nameOfAll(Fibers.callerReferences(fiber))

@@ -2,14 +2,15 @@
  * Runs callbacks at deadlines, on shared timers. With tens of thousands of callers, a fiber and a timer for each would
  * take more memory than the callers.
  */
+
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
-import * as Lacking from "./Lacking.js"
-import * as AsyncContext from "./AsyncContext.js"
-import * as Fibers from "./Fibers.js"
+import * as AsyncContext from "./AsyncContext.ts"
+import * as Fibers from "./Fibers.ts"
+import * as Lacking from "./Lacking.ts"
 
 /** Callbacks at given times. */
 export interface Deadlines {

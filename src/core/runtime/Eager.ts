@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as Fibers from "./Fibers.js"
+import * as Fibers from "./Fibers.ts"
 
 /** The value of an effect that has already succeeded; otherwise undefined. */
 export const valueOf = <A, E, R>(effect: Effect.Effect<A, E, R>): A | undefined => {
@@ -18,13 +18,13 @@ export const flatMap = <A, E, R, B, F, S>(
 ): Effect.Effect<B, E | F, R | S> => {
   const result = Fibers.resultOf(effect)
   if (result === undefined) return Effect.flatMap(effect, f)
-  return Result.isSuccess(result) ? f(result.success) : Fibers.fail(result.failure)
+  return Result.isSuccess(result) ? f(result.success) : Effect.fail(result.failure)
 }
 
 export const map = <A, E, R, B>(effect: Effect.Effect<A, E, R>, f: (value: A) => B): Effect.Effect<B, E, R> => {
   const result = Fibers.resultOf(effect)
   if (result === undefined) return Effect.map(effect, f)
-  return Result.isSuccess(result) ? Fibers.succeed(f(result.success)) : Fibers.fail(result.failure)
+  return Result.isSuccess(result) ? Effect.succeed(f(result.success)) : Effect.fail(result.failure)
 }
 
 const concurrency = 128
@@ -34,7 +34,7 @@ export const results = <A, E, R>(
   effects: ReadonlyArray<Effect.Effect<A, E, R>>
 ): Effect.Effect<ReadonlyArray<Result.Result<A, E>>, never, R> => {
   const known = effects.map(Fibers.resultOf)
-  if (known.every((result) => result !== undefined)) return Fibers.succeed(known)
+  if (known.every((result) => result !== undefined)) return Effect.succeed(known)
   const open = effects.filter((_, at) => known[at] === undefined)
   return Effect.map(
     Effect.forEach(open, (effect) => Effect.result(effect), { concurrency }),
@@ -55,12 +55,12 @@ export type Maybe<A extends object, R = never> = A | Effect.Effect<A, never, R>
 export const isThere = <A extends object, R>(maybe: Maybe<A, R>): maybe is A => !Effect.isEffect(maybe)
 
 export const toEffect = <A extends object, R>(maybe: Maybe<A, R>): Effect.Effect<A, never, R> =>
-  isThere(maybe) ? Fibers.succeed(maybe) : maybe
+  isThere(maybe) ? Effect.succeed(maybe) : maybe
 
 /** Resolves each `Maybe` to its value, in order. Only those that are effects are run. */
 export const all = <A extends object, R>(
   maybes: ReadonlyArray<Maybe<A, R>>
 ): Effect.Effect<ReadonlyArray<A>, never, R> =>
   maybes.every(isThere)
-    ? Fibers.succeed(maybes)
+    ? Effect.succeed(maybes)
     : map(results(maybes.map(toEffect)), (all) => all.map(Result.getOrThrow))

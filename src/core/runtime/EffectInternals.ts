@@ -13,8 +13,8 @@ import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import * as Scheduler from "effect/Scheduler"
 import * as Scope from "effect/Scope"
-import * as Fibers from "./Fibers.js"
-import * as Probes from "./Probes.js"
+import * as Fibers from "./Fibers.ts"
+import * as Probes from "./Probes.ts"
 
 /** The oldest version of Effect that this edition supports. */
 export const oldest = "4.1"

@@ -22,7 +22,7 @@ import * as Scheduler from "effect/Scheduler"
 import * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
 import * as Tracer from "effect/Tracer"
-import * as AsyncContext from "./AsyncContext.js"
+import * as AsyncContext from "./AsyncContext.ts"
 
 // Services
 

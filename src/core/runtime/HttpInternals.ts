@@ -3,7 +3,6 @@
  * has to load that server's modules.
  */
 import * as Context from "effect/Context"
-import * as Fibers from "./Fibers.js"
 
 /** The members that are read. Only the server for Node.js has a `socket` and a `response`, which is private. */
 interface Request {
@@ -23,7 +22,7 @@ const tags = /* @__PURE__ */ ["effect/http/HttpServerRequest", "effect/http/Http
  * a WebSocket, it says yes.
  */
 export const watchResponse = (context: Context.Context<never>): (() => boolean) | undefined => {
-  const request = tags.map((tag) => Fibers.optional(context, tag)).find((found) => found !== undefined)
+  const request = tags.map((tag) => Context.getOrUndefined(context, tag)).find((found) => found !== undefined)
   if (request === undefined) return undefined
   const progress =
     request.headers?.upgrade === undefined

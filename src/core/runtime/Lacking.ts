@@ -9,7 +9,7 @@ import type * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import * as Scheduler from "effect/Scheduler"
 import * as Stream from "effect/Stream"
-import * as EffectInternals from "./EffectInternals.js"
+import * as EffectInternals from "./EffectInternals.ts"
 
 /**
  * Runs an effect in a fiber of its own, so that an interruption returns at once while that fiber ends in the

@@ -1,13 +1,11 @@
 /** Holds the latest state of something in a `Ref`, for readers that need no history. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Ref from "effect/Ref"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import * as Latch from "effect/Latch"
-import * as Lacking from "./Lacking.js"
-import * as EffectInternals from "./EffectInternals.js"
-import * as Fibers from "./Fibers.js"
+import * as Lacking from "./Lacking.ts"
 
 /**
  * Like a `SubscriptionRef`, but the state can be read without an Effect, an update needs no lock, a slow consumer
@@ -63,7 +61,7 @@ export const make = Effect.fnUntraced(function* <S extends object>(
   )
   const latest: Latest<S> = {
     get current() {
-      return EffectInternals.valueOfRef(ref)
+      return Ref.getUnsafe(ref)
     },
     get: Ref.get(ref),
     // This stream has no scope, since `Stream.unwrapScoped` brings 7 KB of Effect's queues and channels into every
@@ -73,7 +71,7 @@ export const make = Effect.fnUntraced(function* <S extends object>(
       const next = Effect.map(
         Effect.suspend(() => news),
         () => {
-          news = Fibers.stay(replaced.await)
+          news = replaced.await
           return closed ? undefined : latest.current
         }
       )
@@ -88,7 +86,7 @@ export const make = Effect.fnUntraced(function* <S extends object>(
       })
     },
     until: (holds) =>
-      Fibers.async<void>((resume) => {
+      Effect.callback<void>((resume) => {
         if (closed) return
         if (holds(latest.current)) return resume(Effect.void)
         const look = () => {

@@ -2,7 +2,7 @@
  * Lets each message through at most once a minute, so that a fault that repeats does not flood the log. A message about
  * a subject, such as a store or a node, has a minute for each subject, so that one does not hide another.
  */
-import { Lru } from "./Lru.js"
+import { Lru } from "./Lru.ts"
 
 const interval = 60_000
 

@@ -15,6 +15,15 @@ interface Link<K, V> {
  * first.
  */
 export class Lru<K, V> {
+  private readonly capacity: number
+  private readonly maxTotal
+  private readonly sizeOf: (key: K, value: V) => number
+  /** Called for each entry that is evicted to make room. */
+  private readonly onEvict: (key: K, value: V) => void
+  /**
+   * Whether the least recently used entry counts as used instead of being evicted. It must not say so twice in a row.
+   */
+  private readonly getsSecondChance: (value: V) => boolean
   // The order is a list of its own, because V8 finds a Map's first entry by stepping over all that were deleted before.
   readonly #entries = new Map<K, Link<K, V>>()
   #oldest: Link<K, V> | undefined
@@ -23,16 +32,18 @@ export class Lru<K, V> {
 
   /** `sizeOf` must always give the same size for an entry. */
   constructor(
-    private readonly capacity: number,
-    private readonly maxTotal = Infinity,
-    private readonly sizeOf: (key: K, value: V) => number = () => 0,
-    /** Called for each entry that is evicted to make room. */
-    private readonly onEvict: (key: K, value: V) => void = () => {},
-    /**
-     * Whether the least recently used entry counts as used instead of being evicted. It must not say so twice in a row.
-     */
-    private readonly getsSecondChance: (value: V) => boolean = () => false
-  ) {}
+    capacity: number,
+    maxTotal = Infinity,
+    sizeOf: (key: K, value: V) => number = () => 0,
+    onEvict: (key: K, value: V) => void = () => {},
+    getsSecondChance: (value: V) => boolean = () => false
+  ) {
+    this.capacity = capacity
+    this.maxTotal = maxTotal
+    this.sizeOf = sizeOf
+    this.onEvict = onEvict
+    this.getsSecondChance = getsSecondChance
+  }
 
   /** The number of entries. */
   get size(): number {

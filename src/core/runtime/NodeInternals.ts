@@ -1,6 +1,6 @@
 /** All that this package relies on in Node.js beyond its documentation. It imports nothing of Node.js. */
 import * as Predicate from "effect/Predicate"
-import * as Probes from "./Probes.js"
+import * as Probes from "./Probes.ts"
 
 /** The part of Node.js' `AsyncResource` that is used here. Other runtimes may lack the ids. */
 export interface Resource {

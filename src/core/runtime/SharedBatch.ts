@@ -3,8 +3,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import * as Lacking from "./Lacking.js"
-import * as Fibers from "./Fibers.js"
+import * as Lacking from "./Lacking.ts"
 
 interface SharedBatch<I, A, E, K> {
   readonly group: string
@@ -61,7 +60,7 @@ export const make = <I, A, E, R, K = string>(
       for (const { result } of batch.entries.values()) Lacking.doneLater(result, rest)
       batch.fiber = undefined
     })
-    return Effect.forkDetach(Effect.interruptible(Fibers.interruptible(Effect.andThen(gather, settled))))
+    return Effect.forkDetach(Effect.interruptible(Effect.andThen(gather, settled)))
   }
 
   return (use, group = "") =>
@@ -80,7 +79,7 @@ export const make = <I, A, E, R, K = string>(
           batch.firstKeys.set(identity, key)
           const entry = batch.entries.get(key) ?? { item, result: Deferred.makeUnsafe<A, E>() }
           batch.entries.set(key, entry)
-          return Fibers.stay(Deferred.await(entry.result))
+          return Deferred.await(entry.result)
         })
         if (batch.entries.size === 0) return yield* restore(used)
         batch.callers++

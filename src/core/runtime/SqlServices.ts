@@ -1,7 +1,7 @@
 /** Finds a transaction of Effect's SQL clients by the shape of its service, so that the service's key may change. */
 import type * as Context from "effect/Context"
 import * as Predicate from "effect/Predicate"
-import * as Fibers from "./Fibers.js"
+import * as Fibers from "./Fibers.ts"
 
 /** Recognizes the service of an SQL transaction by its shape: a pair of a connection and a nesting depth. */
 const isTransaction = (service: unknown): service is object =>

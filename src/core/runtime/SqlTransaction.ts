@@ -5,8 +5,8 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as EffectInternals from "./EffectInternals.js"
-import * as SqlServices from "./SqlServices.js"
+import * as EffectInternals from "./EffectInternals.ts"
+import * as SqlServices from "./SqlServices.ts"
 
 /**
  * Returns an object that identifies the innermost transaction, or undefined if the context has none. A callback that

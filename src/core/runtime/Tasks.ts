@@ -1,13 +1,16 @@
 /** Tracks a client's finite background work, such as a reload, so that a caller can wait for all of it. */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Fibers from "./Fibers.js"
 
 type Task = Fiber.Fiber<unknown, unknown>
 
 export class Tasks {
+  readonly isOfClient
+
   /** `isOfClient` is false for a service that a user has written, whose closing cannot be observed. */
-  constructor(readonly isOfClient = false) {}
+  constructor(isOfClient = false) {
+    this.isOfClient = isOfClient
+  }
 
   /** True once the client has closed. */
   isClosed = false
@@ -39,7 +42,7 @@ export class Tasks {
   awaitIdle(): Effect.Effect<void> {
     return Effect.suspend(() => {
       const [task] = [...this.all()].find(({ running }) => running.size > 0)?.running ?? []
-      return task === undefined ? Effect.void : Effect.andThen(Fibers.stay(Fiber.await(task)), this.awaitIdle())
+      return task === undefined ? Effect.void : Effect.andThen(Fiber.await(task), this.awaitIdle())
     })
   }
 

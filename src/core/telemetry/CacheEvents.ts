@@ -4,7 +4,6 @@
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
-import * as Fibers from "../runtime/Fibers.js"
 
 /**
  * The outcome of a `getOrElse` lookup, or of the work behind it.
@@ -61,6 +60,6 @@ export const stream = (listeners: Set<(event: CacheEvent) => void>): Stream.Stre
         Effect.sync(() => listeners.add(listener)),
         () => Effect.sync(() => listeners.delete(listener))
       )
-      return Fibers.stayStream(Stream.fromQueue(queue))
+      return Stream.fromQueue(queue)
     })
   )

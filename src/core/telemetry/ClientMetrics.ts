@@ -3,10 +3,10 @@
  * are functions of their labels.
  */
 import type * as Metric from "effect/Metric"
-import * as Instrument from "../runtime/Instrument.js"
-import * as Telemetry from "./Telemetry.js"
+import * as Instrument from "../runtime/Instrument.ts"
+import * as Telemetry from "./Telemetry.ts"
 
-export type { Operation } from "./Telemetry.js"
+export type { Operation } from "./Telemetry.ts"
 
 const counter = (name: string, description: string): Metric.Counter<number> =>
   Instrument.counter(`ghostdb.client.${name}`, description)
@@ -56,8 +56,7 @@ export const attempts: (node: string) => Metric.Counter<number> = Telemetry.atte
  * @category metrics
  * @since 0.1.0
  */
-export const attemptFailures: (node: string, reason: string) => Metric.Counter<number> =
-  Telemetry.attemptFailures
+export const attemptFailures: (node: string, reason: string) => Metric.Counter<number> = Telemetry.attemptFailures
 
 /**
  * `ghostdb.client.failovers`: commands that failed over to another node.

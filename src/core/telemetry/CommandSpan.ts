@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type * as Result from "effect/Result"
 import type * as Tracer from "effect/Tracer"
-import * as Redaction from "./Redaction.js"
+import * as Redaction from "./Redaction.ts"
 
 type Attributes = Readonly<Record<string, unknown>>
 

@@ -3,11 +3,11 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
+import type * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as Tracer from "effect/Tracer"
-import type * as Schema from "effect/Schema"
-import * as Fibers from "../runtime/Fibers.js"
-import * as SchemaMessages from "./SchemaMessages.js"
+import * as Fibers from "../runtime/Fibers.ts"
+import * as SchemaMessages from "./SchemaMessages.ts"
 
 /** Errors of the package whose messages hold a key. */
 const withKey = new Set<unknown>(["KeyError", "LoadTimeout"])

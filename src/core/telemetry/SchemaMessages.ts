@@ -1,9 +1,10 @@
 /** Messages about values that do not fit their schema. They are made of paths and expected types, and show no value. */
-import type * as SchemaAST from "effect/SchemaAST"
+
 import type * as Schema from "effect/Schema"
-import { showPath } from "../model/JsonLosses.js"
-import { escaped, shorten } from "../model/shown.js"
-import * as SchemaParts from "./SchemaParts.js"
+import type * as SchemaAST from "effect/SchemaAST"
+import { showPath } from "../model/JsonLosses.ts"
+import { escaped, shorten } from "../model/shown.ts"
+import * as SchemaParts from "./SchemaParts.ts"
 
 /** The most nodes of a schema that are visited, since a suspended schema may make new ones without end. */
 const mostNodes = 10_000

@@ -1,12 +1,13 @@
 /** Metrics of the client's commands, named after OpenTelemetry's conventions for database clients. */
-import type * as Result from "effect/Result"
+
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
-import { Hit, Miss } from "../model/Answer.js"
-import type { GhostDBService } from "../model/GhostDBService.js"
-import { perProcess } from "../model/perProcess.js"
-import { boundaries, counter, histogram, type Labels, upDownCounter } from "../runtime/Instrument.js"
-import type { Registry } from "../runtime/Registry.js"
+import type * as Result from "effect/Result"
+import { Hit, Miss } from "../model/Answer.ts"
+import type { GhostDBService } from "../model/GhostDBService.ts"
+import { perProcess } from "../model/perProcess.ts"
+import { boundaries, counter, histogram, type Labels, upDownCounter } from "../runtime/Instrument.ts"
+import type { Registry } from "../runtime/Registry.ts"
 
 /**
  * The commands, by their names in the service, and the `count` of a rate limiter.

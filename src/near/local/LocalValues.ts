@@ -4,23 +4,22 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Found } from "../../cache/entry/EntryFormat.js"
-import * as PendingRemovals from "../../cache/flight/PendingRemovals.js"
-import * as SingleFlight from "../../cache/flight/SingleFlight.js"
-import type { LocalPath, Use } from "../../cache/load/LocalPath.js"
-import { noStates } from "../../cache/tags/Prefetched.js"
-import * as TagState from "../../cache/tags/TagState.js"
-import type { Memory } from "../../core/backend/Backend.js"
-import type { ClientContext } from "../../core/backend/ClientContext.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import { Hit, miss } from "../../core/model/Answer.js"
-import * as JsonValue from "../../core/model/JsonValue.js"
-import { Ttl } from "../../core/model/Ttl.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { NearEntries } from "../NearEntries.js"
-import { Marker } from "./Marker.js"
-import { type IndexedTags, TagIndex } from "./TagIndex.js"
-import { TagWatches } from "./TagWatches.js"
+import type { Found } from "../../cache/entry/EntryFormat.ts"
+import * as PendingRemovals from "../../cache/flight/PendingRemovals.ts"
+import * as SingleFlight from "../../cache/flight/SingleFlight.ts"
+import type { LocalPath, Use } from "../../cache/load/LocalPath.ts"
+import { noStates } from "../../cache/tags/Prefetched.ts"
+import * as TagState from "../../cache/tags/TagState.ts"
+import type { Memory } from "../../core/backend/Backend.ts"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import { Hit, miss } from "../../core/model/Answer.ts"
+import * as JsonValue from "../../core/model/JsonValue.ts"
+import { Ttl } from "../../core/model/Ttl.ts"
+import type { NearEntries } from "../NearEntries.ts"
+import { Marker } from "./Marker.ts"
+import { type IndexedTags, TagIndex } from "./TagIndex.ts"
+import { TagWatches } from "./TagWatches.ts"
 
 /** What local values need of their near cache. */
 export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
@@ -42,10 +41,13 @@ export interface LocalValues {
 }
 
 class Local {
-  constructor(
-    readonly found: Found,
-    readonly tags: IndexedTags
-  ) {}
+  readonly found: Found
+  readonly tags: IndexedTags
+
+  constructor(found: Found, tags: IndexedTags) {
+    this.found = found
+    this.tags = tags
+  }
 }
 
 /** The bytes of the objects around a value, without its key, its JSON and its tags. */
@@ -84,19 +86,19 @@ export const make = (host: Host): LocalValues => {
   const confirmOn = (memory: Memory, readTimeout: number) => {
     const before = resets
     return Effect.flatMap(memory.confirm(readTimeout), (isConfirmed) =>
-      !isConfirmed && resets > before && host.hearsAll() ? memory.confirm(readTimeout) : Fibers.succeed(isConfirmed)
+      !isConfirmed && resets > before && host.hearsAll() ? memory.confirm(readTimeout) : Effect.succeed(isConfirmed)
     )
   }
 
   const pathOn = (memory: Memory): LocalPath => ({
     enter: ({ backend, entries }, fiber) => {
       const access = memory.accessOf(fiber)
-      if (access === "closed" || !host.hearsAll()) return Fibers.succeed(false)
+      if (access === "closed" || !host.hearsAll()) return Effect.succeed(false)
       const confirm = () => confirmOn(memory, entries.settings.readTimeout)
-      const marked = () => marker?.ensure(backend, confirm) ?? Fibers.succeed(true)
+      const marked = () => marker?.ensure(backend, confirm) ?? Effect.succeed(true)
       if (access === "open") return marked()
       // A miss waits too, since the late report of an earlier write would end the value that it is about to load.
-      return Effect.flatMap(confirm(), (isConfirmed) => (isConfirmed ? marked() : Fibers.succeed(false)))
+      return Effect.flatMap(confirm(), (isConfirmed) => (isConfirmed ? marked() : Effect.succeed(false)))
     },
 
     find: (use, key) => {

@@ -2,7 +2,7 @@
  * The tags of the local values. All values with a tag point at one record, which a report marks and takes out of the
  * index. So a report costs the same however many values it ends.
  */
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 
 interface Tag {
   readonly key: string

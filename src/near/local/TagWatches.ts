@@ -2,7 +2,7 @@
  * Tells running loads whether their tags were written. A load may learn a tag only after its query, so all reported
  * tags are listed while any load runs.
  */
-import type { TagWatch } from "../../cache/load/LocalPath.js"
+import type { TagWatch } from "../../cache/load/LocalPath.ts"
 
 /** The list is emptied when it has this many tags, since a load may hang for ever. */
 const maxReports = 10_000
@@ -19,13 +19,16 @@ interface Watching {
 const none: ReadonlySet<string> = /* @__PURE__ */ new Set()
 
 export class TagWatches {
+  private readonly isHidden: (tagKeys: ReadonlyArray<string>) => boolean
   readonly #running = new Set<Watching>()
   /** The number of each tag's last report. */
   readonly #reports = new Map<string, number>()
   #count = 0
 
   /** `isHidden` says whether one of some tags is in doubt, although no write of it may have been reported. */
-  constructor(private readonly isHidden: (tagKeys: ReadonlyArray<string>) => boolean) {}
+  constructor(isHidden: (tagKeys: ReadonlyArray<string>) => boolean) {
+    this.isHidden = isHidden
+  }
 
   /** Starts a watch. Unless `hearsAll`, a write may go unreported, so it vouches for no tag. */
   start(known: ReadonlySet<string>, hearsAll: boolean, onOwnWrite: () => void): TagWatch {

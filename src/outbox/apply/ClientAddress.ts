@@ -1,7 +1,7 @@
 /** Tells from their configurations whether two SQL clients connect to one database, without a query on either. */
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
-import { addressOf, type ConnectionTarget } from "../../tables/driver/Hooked.js"
+import { addressOf, type ConnectionTarget } from "../../tables/driver/Hooked.ts"
 
 type Config = Readonly<Partial<Record<"url" | "host" | "port" | "path" | "database" | "username" | "stream", unknown>>>
 

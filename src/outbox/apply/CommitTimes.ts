@@ -3,7 +3,7 @@
  * commit, and nobody could apply the note in between. PostgreSQL keeps no commit times by default, but recent snapshots
  * bound them.
  */
-import type { Snapshot } from "./Cursor.js"
+import type { Snapshot } from "./Cursor.ts"
 
 /** Snapshots are kept about this many milliseconds apart. */
 const spacing = 500

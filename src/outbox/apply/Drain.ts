@@ -4,18 +4,18 @@
  * own, so that one rule's hanging cache does not hold up the others.
  */
 import type * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type * as Scope from "effect/Scope"
-import * as Clock from "effect/Clock"
 import * as Latch from "effect/Latch"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../../tables/connection/RealTime.js"
-import { timeLimits } from "../../tables/connection/TimeLimits.js"
-import type { Health } from "../check/Health.js"
-import type { Batches } from "./Batches.js"
-import * as Cursor from "./Cursor.js"
-import type { Lane, Lanes, PendingLane, PollResult } from "./Lanes.js"
+import type * as Scope from "effect/Scope"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import { timeLimits } from "../../tables/connection/TimeLimits.ts"
+import type { Health } from "../check/Health.ts"
+import type { Batches } from "./Batches.ts"
+import * as Cursor from "./Cursor.ts"
+import type { Lane, Lanes, PendingLane, PollResult } from "./Lanes.ts"
 
 /**
  * The pause after a failure or a batch without progress, in milliseconds. It is also the longest pause while notes

@@ -2,11 +2,11 @@
  * The texts of the queries that each poll and each waiting writer sends: the peeks, and the delete. `QueryFunction.ts`
  * installs the same texts in the database. All parameters are texts.
  */
-import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../../tables/connection/Session.js"
-import { literal } from "../../tables/declare/Quote.js"
-import * as Names from "../declare/Names.js"
-import { batchSize, leased } from "./Leases.js"
-import * as Peek from "./Peek.js"
+import { isNotSerializable, isNotSerializableWithSettings, levelColumn } from "../../tables/connection/Session.ts"
+import { literal } from "../../tables/declare/Quote.ts"
+import * as Names from "../declare/Names.ts"
+import { batchSize, leased } from "./Leases.ts"
+import * as Peek from "./Peek.ts"
 
 /** What a query's text depends on. */
 export interface QueryVariant extends Peek.Extent {

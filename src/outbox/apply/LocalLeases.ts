@@ -4,10 +4,9 @@
  * since its holder may be waiting for a server of the cache that the note does not need.
  */
 import * as Effect from "effect/Effect"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../../tables/connection/RealTime.js"
-import { timeLimits } from "../../tables/connection/TimeLimits.js"
-import * as Notes from "./Notes.js"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import { timeLimits } from "../../tables/connection/TimeLimits.ts"
+import * as Notes from "./Notes.ts"
 
 /** A lease is the set of those who wait for its end. */
 type Lease = Set<() => void>
@@ -39,7 +38,7 @@ export class LocalLeases {
   }
 
   #endOf(name: string, deadline: number): Effect.Effect<void> {
-    return Fibers.async<void>((resume) => {
+    return Effect.callback<void>((resume) => {
       const lease = this.#leases.get(name)
       if (lease === undefined) return resume(Effect.void)
       const wake = () => {

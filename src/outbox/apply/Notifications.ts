@@ -5,16 +5,17 @@
  * COMPAT(0.2.0, programs): That release's layer listened by default, so a program may have a long `pollInterval` and no
  * `listen`. Such a layer listens if its triggers notify, which costs the writers nothing more.
  */
-import type * as SqlClient from "effect/sql/SqlClient"
+
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Pool from "../../tables/connection/Pool.js"
-import * as Session from "../../tables/connection/Session.js"
-import { describe, named, type Rule } from "../../tables/declare/Rule.js"
-import * as Listen from "../connection/Listen.js"
-import * as Names from "../declare/Names.js"
+import type * as SqlClient from "effect/sql/SqlClient"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Pool from "../../tables/connection/Pool.ts"
+import * as Session from "../../tables/connection/Session.ts"
+import { describe, named, type Rule } from "../../tables/declare/Rule.ts"
+import * as Listen from "../connection/Listen.ts"
+import * as Names from "../declare/Names.ts"
 
 /** The default of `pollInterval`, in milliseconds. */
 export const defaultPollInterval = 200

@@ -3,8 +3,8 @@
  * transaction's id, so the transactions that a cursor covers are a few ranges of ids, whatever the number of rules.
  */
 
-import * as Names from "../declare/Names.js"
-import type * as Cursor from "./Cursor.js"
+import * as Names from "../declare/Names.ts"
+import type * as Cursor from "./Cursor.ts"
 
 /**
  * The most notes that a usual peek reports. If it finds more, the caller discards the list and searches queue by queue.

@@ -3,15 +3,15 @@
  * keeps the plans of a function, also behind a pooler that loses prepared statements. The layer works without it too.
  */
 import * as Effect from "effect/Effect"
-import * as Sha256 from "../../cache/keys/Sha256.js"
-import { isRefusal } from "../../tables/connection/Pool.js"
-import { levelColumn, type Query, type Session } from "../../tables/connection/Session.js"
-import { dollarQuoted, literal, qualified } from "../../tables/declare/Quote.js"
-import * as CatalogVersions from "../check/CatalogVersions.js"
-import type { Installation } from "../check/Installation.js"
-import * as Names from "../declare/Names.js"
-import * as FrequentQueries from "./FrequentQueries.js"
-import * as Peek from "./Peek.js"
+import * as Sha256 from "../../cache/keys/Sha256.ts"
+import { isRefusal } from "../../tables/connection/Pool.ts"
+import { levelColumn, type Query, type Session } from "../../tables/connection/Session.ts"
+import { dollarQuoted, literal, qualified } from "../../tables/declare/Quote.ts"
+import * as CatalogVersions from "../check/CatalogVersions.ts"
+import type { Installation } from "../check/Installation.ts"
+import * as Names from "../declare/Names.ts"
+import * as FrequentQueries from "./FrequentQueries.ts"
+import * as Peek from "./Peek.ts"
 
 /** The function takes the parameters of a query, and then its name. */
 const signature = "(text, text, text, text, text)"

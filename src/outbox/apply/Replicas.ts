@@ -6,11 +6,11 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../../tables/connection/RealTime.js"
-import { timeLimits } from "../../tables/connection/TimeLimits.js"
-import type { Health } from "../check/Health.js"
-import { type Notes, nameOf, type PrimaryKey } from "./Notes.js"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import { timeLimits } from "../../tables/connection/TimeLimits.ts"
+import type { Health } from "../check/Health.ts"
+import { type Notes, nameOf, type PrimaryKey } from "./Notes.ts"
 
 /**
  * Asks the replicas which of these notes they have. The resulting function gives a note one digit for each replica: 1

@@ -5,15 +5,15 @@
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type * as Scope from "effect/Scope"
 import * as Latch from "effect/Latch"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import type { Wait } from "../../cache/transactions/Outboxes.js"
-import * as AsyncContext from "../../core/runtime/AsyncContext.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../../tables/connection/RealTime.js"
-import { timeLimits } from "../../tables/connection/TimeLimits.js"
-import type { Run } from "./CatchUp.js"
+import type * as Scope from "effect/Scope"
+import type { Wait } from "../../cache/transactions/Outboxes.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import { timeLimits } from "../../tables/connection/TimeLimits.ts"
+import type { Run } from "./CatchUp.ts"
 
 /**
  * After how many milliseconds a run may be overtaken. It may have a large change to apply, or wait for a server of the
@@ -111,7 +111,7 @@ export const make = ({ concurrency, execute, mayOvertake }: Settings): Effect.Ef
     )
 
     return (since, onJoined) =>
-      Fibers.async<string | undefined>((resume) => {
+      Effect.callback<string | undefined>((resume) => {
         const run = next
         run.since = Math.min(run.since, since)
         onJoined(run)

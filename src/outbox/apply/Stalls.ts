@@ -6,12 +6,12 @@
  * which the answers that have arrived meanwhile are read.
  */
 import * as Effect from "effect/Effect"
-import type * as Scope from "effect/Scope"
 import * as Latch from "effect/Latch"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../../tables/connection/RealTime.js"
-import type { Session } from "../../tables/connection/Session.js"
-import { timeLimits } from "../../tables/connection/TimeLimits.js"
+import type * as Scope from "effect/Scope"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import type { Session } from "../../tables/connection/Session.ts"
+import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 
 /** The number of ticks after which the queries count as stalled. */
 const ticks = 10

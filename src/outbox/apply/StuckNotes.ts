@@ -7,20 +7,20 @@
  * transactions, so that neither an earlier backlog nor later writes keep the misses going.
  */
 import * as Effect from "effect/Effect"
-import type * as Scope from "effect/Scope"
 import * as Latch from "effect/Latch"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import * as PendingRemovals from "../../cache/flight/PendingRemovals.js"
-import type { ClientContext } from "../../core/backend/ClientContext.js"
-import * as ReadGroups from "../../core/backend/ReadGroups.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../../tables/connection/RealTime.js"
-import type { Query } from "../../tables/connection/Session.js"
-import { describe, named, type Rule } from "../../tables/declare/Rule.js"
-import * as TableTags from "../../tables/declare/TableTags.js"
-import type { Health } from "../check/Health.js"
-import * as Cursor from "./Cursor.js"
-import type { Unapplied, XidRange } from "./Notes.js"
+import type * as Scope from "effect/Scope"
+import * as PendingRemovals from "../../cache/flight/PendingRemovals.ts"
+import type { ClientContext } from "../../core/backend/ClientContext.ts"
+import * as ReadGroups from "../../core/backend/ReadGroups.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import type { Query } from "../../tables/connection/Session.ts"
+import { describe, named, type Rule } from "../../tables/declare/Rule.ts"
+import * as TableTags from "../../tables/declare/TableTags.ts"
+import type { Health } from "../check/Health.ts"
+import * as Cursor from "./Cursor.ts"
+import type { Unapplied, XidRange } from "./Notes.ts"
 
 /** The pause between two queries while notes are stuck, in milliseconds. */
 const pause = 200

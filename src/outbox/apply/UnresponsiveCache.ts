@@ -9,18 +9,18 @@
  * answers only reads.
  */
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
-import * as Latch from "effect/Latch"
-import type { GivingWay, Wait } from "../../cache/transactions/Outboxes.js"
-import type { Backend } from "../../core/backend/Backend.js"
-import * as Outage from "../../core/backend/Outage.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as RealTime from "../../tables/connection/RealTime.js"
-import { timeLimits } from "../../tables/connection/TimeLimits.js"
-import type { Health } from "../check/Health.js"
-import type { Stalls } from "./Stalls.js"
+import type { GivingWay, Wait } from "../../cache/transactions/Outboxes.ts"
+import type { Backend } from "../../core/backend/Backend.ts"
+import * as Outage from "../../core/backend/Outage.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import { timeLimits } from "../../tables/connection/TimeLimits.ts"
+import type { Health } from "../check/Health.ts"
+import type { Stalls } from "./Stalls.ts"
 
 /** The milliseconds that a writer waits before probes begin, and the pause between two probes. */
 const pause = 50

@@ -1,14 +1,14 @@
 /** The effects by which writers wait for their notes. Each joins a run of `CatchUp.ts`. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type * as Outboxes from "../../cache/transactions/Outboxes.js"
-import * as ReadGroups from "../../core/backend/ReadGroups.js"
-import type { Session } from "../../tables/connection/Session.js"
-import * as WriteDetection from "../../tables/connection/WriteDetection.js"
-import type { Health } from "../check/Health.js"
-import * as CatchUp from "./CatchUp.js"
-import * as Runs from "./Runs.js"
-import type { StuckNotes } from "./StuckNotes.js"
+import type * as Outboxes from "../../cache/transactions/Outboxes.ts"
+import * as ReadGroups from "../../core/backend/ReadGroups.ts"
+import type { Session } from "../../tables/connection/Session.ts"
+import * as WriteDetection from "../../tables/connection/WriteDetection.ts"
+import type { Health } from "../check/Health.ts"
+import * as CatchUp from "./CatchUp.ts"
+import * as Runs from "./Runs.ts"
+import type { StuckNotes } from "./StuckNotes.ts"
 
 /** How many writers each get a run at once. Two can use the layer's connections while the third waits for the cache. */
 const concurrency = 3

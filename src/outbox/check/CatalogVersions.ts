@@ -3,9 +3,9 @@
  * need no rights.
  */
 
-import { array, identifier, literal } from "../../tables/declare/Quote.js"
-import * as Names from "../declare/Names.js"
-import { startTime } from "./LostCommits.js"
+import { array, identifier, literal } from "../../tables/declare/Quote.ts"
+import * as Names from "../declare/Names.ts"
+import { startTime } from "./LostCommits.ts"
 
 /**
  * An expression whose text changes when the table of notes, the claims, or the function of one of these rules, is made,

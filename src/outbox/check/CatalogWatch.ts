@@ -4,15 +4,15 @@
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import type { Query, Session } from "../../tables/connection/Session.js"
-import type { Rule } from "../../tables/declare/Rule.js"
-import * as Names from "../declare/Names.js"
-import * as CatalogVersions from "./CatalogVersions.js"
-import type { Negotiator } from "./claims/Negotiator.js"
-import { checkInterval, type Health } from "./Health.js"
-import type * as Installation from "./Installation.js"
-import { startTime } from "./LostCommits.js"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import type { Query, Session } from "../../tables/connection/Session.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import * as Names from "../declare/Names.ts"
+import * as CatalogVersions from "./CatalogVersions.ts"
+import type { Negotiator } from "./claims/Negotiator.ts"
+import { checkInterval, type Health } from "./Health.ts"
+import type * as Installation from "./Installation.ts"
+import { startTime } from "./LostCommits.ts"
 
 export interface Settings {
   readonly query: Session
@@ -111,9 +111,7 @@ export const make = ({
       current = { ...current, coarseVersion: row.rough }
     })
     const run = Effect.all([Effect.sleep(checkInterval), isUsed.await, isUsed.close, check]).pipe(
-      Effect.catchCause((cause) =>
-        Effect.andThen(health.failed("its triggers cannot be checked", cause), isUsed.open)
-      ),
+      Effect.catchCause((cause) => Effect.andThen(health.failed("its triggers cannot be checked", cause), isUsed.open)),
       Effect.forever
     )
     return {

@@ -1,8 +1,8 @@
 /** Tells cheaply whether the catalog has changed since `Inspection.ts` has read it. */
 
-import { literal } from "../../tables/declare/Quote.js"
-import * as PartitionMoves from "../../tables/triggers/PartitionMoves.js"
-import * as Names from "../declare/Names.js"
+import { literal } from "../../tables/declare/Quote.ts"
+import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
+import * as Names from "../declare/Names.ts"
 
 /**
  * The condition that an oid belongs to a user's object. Triggers with one of PostgreSQL's own functions, as for foreign

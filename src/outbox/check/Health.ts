@@ -3,16 +3,16 @@
  * waits for nothing but the clock. So they go bad by themselves when a loop hangs.
  */
 import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
-import * as Clock from "effect/Clock"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Instrument from "../../core/runtime/Instrument.js"
-import { LogThrottle } from "../../core/runtime/LogThrottle.js"
-import { timeLimits } from "../../tables/connection/TimeLimits.js"
-import { describe, named, type Rule } from "../../tables/declare/Rule.js"
-import * as Names from "../declare/Names.js"
-import type { Installation } from "./Installation.js"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Instrument from "../../core/runtime/Instrument.ts"
+import { LogThrottle } from "../../core/runtime/LogThrottle.ts"
+import { timeLimits } from "../../tables/connection/TimeLimits.ts"
+import { describe, named, type Rule } from "../../tables/declare/Rule.ts"
+import * as Names from "../declare/Names.ts"
+import type { Installation } from "./Installation.ts"
 
 /** The shortest pause between two checks of the installation, in milliseconds. */
 export const checkInterval = 5000
@@ -150,10 +150,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
         }),
       // PostgreSQL's reason is the cause of an `SqlError`, whose own message is always the same.
       failed: (message, cause, subject) =>
-        Effect.andThen(
-          Metric.update(errors, 1),
-          warn(message, Cause.pretty(cause), subject)
-        ),
+        Effect.andThen(Metric.update(errors, 1), warn(message, Cause.pretty(cause), subject)),
       watch: Effect.forever(
         Effect.andThen(
           Effect.sleep(500),

@@ -7,7 +7,7 @@
  * before.
  */
 import * as Effect from "effect/Effect"
-import { isRefusal } from "../../tables/connection/Pool.js"
+import { isRefusal } from "../../tables/connection/Pool.ts"
 
 /** An SQL expression for the server's start time, in microseconds. */
 export const startTime = "(extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint"

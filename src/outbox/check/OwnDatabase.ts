@@ -6,13 +6,13 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Databases from "../../cache/entry/Databases.js"
-import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.js"
-import type { Backend } from "../../core/backend/Backend.js"
-import type { Rule } from "../../tables/declare/Rule.js"
-import * as TableTags from "../../tables/declare/TableTags.js"
-import type { Health } from "./Health.js"
-import type { ServerInfo } from "./LostCommits.js"
+import * as Databases from "../../cache/entry/Databases.ts"
+import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
+import type { Backend } from "../../core/backend/Backend.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import * as TableTags from "../../tables/declare/TableTags.ts"
+import type { Health } from "./Health.ts"
+import type { ServerInfo } from "./LostCommits.ts"
 
 export interface Settings {
   /** The declared tables. */

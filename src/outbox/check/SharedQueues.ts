@@ -3,11 +3,11 @@
  * different schemas, because a queue's name does not say which one the `search_path` has found. Each note is applied
  * only once, so a program with the other table and another cache would discard this program's notes.
  */
-import { quoted } from "../../core/model/shown.js"
-import { array, identifier, literal } from "../../tables/declare/Quote.js"
-import { describe, type Rule } from "../../tables/declare/Rule.js"
-import * as TableTags from "../../tables/declare/TableTags.js"
-import * as Names from "../declare/Names.js"
+import { quoted } from "../../core/model/shown.ts"
+import { array, identifier, literal } from "../../tables/declare/Quote.ts"
+import { describe, type Rule } from "../../tables/declare/Rule.ts"
+import * as TableTags from "../../tables/declare/TableTags.ts"
+import * as Names from "../declare/Names.ts"
 
 /** A rule that is installed on a table. The table's partitions and children do not count. */
 export interface Installed {

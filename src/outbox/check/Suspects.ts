@@ -8,7 +8,7 @@
  * stands for them, and their count falls whenever one ends. A long transaction only keeps the count above 0.
  */
 import * as Effect from "effect/Effect"
-import type { Query } from "./LostCommits.js"
+import type { Query } from "./LostCommits.ts"
 
 export interface Suspects {
   /** The first transaction id that was not assigned when the loss was found. */

@@ -5,15 +5,15 @@
  * alone.
  */
 import * as Effect from "effect/Effect"
-import type * as Scope from "effect/Scope"
 import * as Latch from "effect/Latch"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import type { Writer } from "../../cache/transactions/Outboxes.js"
-import * as Writers from "../../cache/transactions/Writers.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { hasCode } from "../../tables/connection/Pool.js"
-import type { Session } from "../../tables/connection/Session.js"
-import { checkInterval, type Health } from "./Health.js"
+import type * as Scope from "effect/Scope"
+import type { Writer } from "../../cache/transactions/Outboxes.ts"
+import * as Writers from "../../cache/transactions/Writers.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import { hasCode } from "../../tables/connection/Pool.ts"
+import type { Session } from "../../tables/connection/Session.ts"
+import { checkInterval, type Health } from "./Health.ts"
 
 export interface Settings {
   readonly query: Session

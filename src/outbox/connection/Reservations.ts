@@ -9,12 +9,12 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import type * as Scope from "effect/Scope"
 import * as Latch from "effect/Latch"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { InFlight } from "../../tables/connection/InFlight.js"
-import type { Connection, Failure, Pool } from "../../tables/connection/Pool.js"
-import * as RealTime from "../../tables/connection/RealTime.js"
+import type * as Scope from "effect/Scope"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import { InFlight } from "../../tables/connection/InFlight.ts"
+import type { Connection, Failure, Pool } from "../../tables/connection/Pool.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
 
 /** A pool that lets a query wait for so many milliseconds is congested. */
 const longWait = 200

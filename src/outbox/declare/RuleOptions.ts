@@ -1,15 +1,16 @@
 /** The rules of `Outbox.rule`, which derive keys and tags from a row. This module checks them, and reads their notes. */
-import * as Result from "effect/Result"
+
 import * as Predicate from "effect/Predicate"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as Types from "effect/Types"
-import * as Owners from "../../cache/context/Owners.js"
-import * as Internals from "../../cache/store/Internals.js"
-import { unknownOptions } from "../../core/model/GhostDBConfig.js"
-import { refuseOldSchema } from "../../core/model/oldSchema.js"
-import { illegal, shown } from "../../core/model/shown.js"
-import * as Redaction from "../../core/telemetry/Redaction.js"
-import { checkName, checkRuleName, type Entries, type Rule } from "../../tables/declare/Rule.js"
+import * as Owners from "../../cache/context/Owners.ts"
+import * as Internals from "../../cache/store/Internals.ts"
+import { unknownOptions } from "../../core/model/GhostDBConfig.ts"
+import { refuseOldSchema } from "../../core/model/oldSchema.ts"
+import { illegal, shown } from "../../core/model/shown.ts"
+import * as Redaction from "../../core/telemetry/Redaction.ts"
+import { checkName, checkRuleName, type Entries, type Rule } from "../../tables/declare/Rule.ts"
 
 /**
  * The columns that a rule needs, each with a schema that decodes its text: `Schema.String`, `Schema.NumberFromString`,

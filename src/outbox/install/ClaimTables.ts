@@ -14,8 +14,8 @@
  * | `layers.until` | when the layer counts as ended, unless it reports again                                 |
  */
 
-import { dollarQuoted, literal, qualified } from "../../tables/declare/Quote.js"
-import * as Names from "../declare/Names.js"
+import { dollarQuoted, literal, qualified } from "../../tables/declare/Quote.ts"
+import * as Names from "../declare/Names.ts"
 
 const tablesIn = (schema: string) => Names.claimTables.map((name) => qualified(schema, name))
 

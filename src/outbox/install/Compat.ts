@@ -3,11 +3,11 @@
  * transaction ids, and each rule has two triggers. A layer works on it until the migration has run.
  */
 
-import { literal, qualified } from "../../tables/declare/Quote.js"
-import * as PartitionMoves from "../../tables/triggers/PartitionMoves.js"
-import * as Names from "../declare/Names.js"
-import type { Layout } from "./NoteColumns.js"
-import * as TriggerFunction from "./TriggerFunction.js"
+import { literal, qualified } from "../../tables/declare/Quote.ts"
+import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
+import * as Names from "../declare/Names.ts"
+import type { Layout } from "./NoteColumns.ts"
+import * as TriggerFunction from "./TriggerFunction.ts"
 
 /** The table of 0.2.0, which is read as one queue. It has no transaction ids, so each poll reads it from the start. */
 export const layout: Layout = {

@@ -1,17 +1,17 @@
 /** The statements that install the outbox and remove a rule. Each is one statement, which any driver can run. */
 
-import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.js"
-import type { Rule } from "../../tables/declare/Rule.js"
-import * as TableTags from "../../tables/declare/TableTags.js"
-import { dataOf } from "../../tables/triggers/ChangedRows.js"
-import * as LockRetries from "../../tables/triggers/LockRetries.js"
-import * as Names from "../declare/Names.js"
-import * as ClaimTables from "./ClaimTables.js"
-import * as Compat from "./Compat.js"
-import * as NotesTable from "./NotesTable.js"
-import * as RuleTriggers from "./RuleTriggers.js"
-import * as TriggerFunction from "./TriggerFunction.js"
-import * as WrongNames from "./WrongNames.js"
+import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import * as TableTags from "../../tables/declare/TableTags.ts"
+import { dataOf } from "../../tables/triggers/ChangedRows.ts"
+import * as LockRetries from "../../tables/triggers/LockRetries.ts"
+import * as Names from "../declare/Names.ts"
+import * as ClaimTables from "./ClaimTables.ts"
+import * as Compat from "./Compat.ts"
+import * as NotesTable from "./NotesTable.ts"
+import * as RuleTriggers from "./RuleTriggers.ts"
+import * as TriggerFunction from "./TriggerFunction.ts"
+import * as WrongNames from "./WrongNames.ts"
 
 const block = (code: string) =>
   `do ${dollarQuoted(`declare

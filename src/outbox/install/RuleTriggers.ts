@@ -1,13 +1,13 @@
 /** The SQL that puts a rule's triggers on its table, and replaces those that write to another outbox. */
-import { quoted } from "../../core/model/shown.js"
-import { array, literal } from "../../tables/declare/Quote.js"
-import { describe, type Rule } from "../../tables/declare/Rule.js"
-import * as Mistakes from "../../tables/triggers/Mistakes.js"
-import * as PartitionMoves from "../../tables/triggers/PartitionMoves.js"
-import * as Triggers from "../../tables/triggers/Triggers.js"
-import { canUseStatementTriggers, membersOf } from "../../tables/triggers/Triggers.js"
-import * as Names from "../declare/Names.js"
-import * as Compat from "./Compat.js"
+import { quoted } from "../../core/model/shown.ts"
+import { array, literal } from "../../tables/declare/Quote.ts"
+import { describe, type Rule } from "../../tables/declare/Rule.ts"
+import * as Mistakes from "../../tables/triggers/Mistakes.ts"
+import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
+import * as Triggers from "../../tables/triggers/Triggers.ts"
+import { canUseStatementTriggers, membersOf } from "../../tables/triggers/Triggers.ts"
+import * as Names from "../declare/Names.ts"
+import * as Compat from "./Compat.ts"
 
 const subjectOf = (schema: string, rule: Rule): Triggers.Subject => ({
   name: (event) => literal(Names.trigger(event, rule.name)),

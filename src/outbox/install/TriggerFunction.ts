@@ -3,11 +3,11 @@
  * errors, waits only briefly for a lock, reads no shared table, and leaves `lastval()` alone.
  */
 
-import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.js"
-import type { Rule } from "../../tables/declare/Rule.js"
-import { maxRowsPerNote, objectOf, readChanges, summary, textOf } from "../../tables/triggers/ChangedRows.js"
-import * as IgnoredColumns from "../../tables/triggers/IgnoredColumns.js"
-import * as Names from "../declare/Names.js"
+import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import { maxRowsPerNote, objectOf, readChanges, summary, textOf } from "../../tables/triggers/ChangedRows.ts"
+import * as IgnoredColumns from "../../tables/triggers/IgnoredColumns.ts"
+import * as Names from "../declare/Names.ts"
 
 /**
  * The most bytes in the setting that lists a transaction's notes. A longer list is replaced by `tooMany`, because

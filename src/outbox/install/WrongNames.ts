@@ -3,10 +3,10 @@
  * same codes as PostgreSQL's own errors, by which drivers classify them.
  */
 
-import { array, identifier, literal } from "../../tables/declare/Quote.js"
-import type { Rule } from "../../tables/declare/Rule.js"
-import * as Mistakes from "../../tables/triggers/Mistakes.js"
-import * as Names from "../declare/Names.js"
+import { array, identifier, literal } from "../../tables/declare/Quote.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import * as Mistakes from "../../tables/triggers/Mistakes.ts"
+import * as Names from "../declare/Names.ts"
 
 const remedyForTable = ({ schema, table }: Rule) => {
   const [, before, after] = /^([^.]+)\.([^.]+)$/.exec(table) ?? []

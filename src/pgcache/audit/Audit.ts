@@ -1,19 +1,18 @@
 /** The option `audit`. A finding is a defect of its read, and again of the layer's end, since a server may have caught it. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as SharedValues from "../../cache/audit/SharedValues.js"
-import * as DriverTransactions from "../../cache/context/DriverTransactions.js"
-import * as Transaction from "../../cache/transactions/Transaction.js"
-import * as Eager from "../../core/runtime/Eager.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { Lru } from "../../core/runtime/Lru.js"
-import type { Rule } from "../../tables/declare/Rule.js"
-import type * as Drivers from "../../tables/driver/Driver.js"
-import type { Content } from "../memory/Memory.js"
-import type { Auditor, Call } from "../read/Call.js"
-import * as Hits from "./Hits.js"
-import * as Loads from "./Loads.js"
-import * as Reports from "./Reports.js"
+import * as SharedValues from "../../cache/audit/SharedValues.ts"
+import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
+import * as Transaction from "../../cache/transactions/Transaction.ts"
+import * as Eager from "../../core/runtime/Eager.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import type * as Drivers from "../../tables/driver/Driver.ts"
+import type { Content } from "../memory/Memory.ts"
+import type { Auditor, Call } from "../read/Call.ts"
+import * as Hits from "./Hits.ts"
+import * as Loads from "./Loads.ts"
+import * as Reports from "./Reports.ts"
 
 /** What the audit knows of a stored result. */
 interface Stored {
@@ -64,7 +63,7 @@ export const make = Effect.fnUntraced(function* (
     mayDeadlock: () => sharesConnections() && DriverTransactions.around() !== undefined,
     aroundLoad: (call, load, effect) => {
       // The checks would not see the rows of the caller's transaction, and on PGlite they would wait for its connection.
-      if (!isChecked(call) || Transaction.of(Fibers.contextOf(call.fiber)) !== undefined) return effect
+      if (!isChecked(call) || Transaction.of(call.fiber.context) !== undefined) return effect
       const checked = Effect.flatMap(checkLoad(call, load, effect), ({ exit, report }) =>
         Effect.andThen(raise(report), exit)
       )

@@ -1,13 +1,14 @@
 /** What the last inspection has found of the layer's tables. It holds for as long as the stamps stay the same. */
-import * as Sha256 from "../../cache/keys/Sha256.js"
-import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.js"
-import * as ColumnKinds from "../../tables/declare/ColumnKinds.js"
-import type { Rule } from "../../tables/declare/Rule.js"
-import * as RuleNames from "../../tables/declare/RuleNames.js"
-import * as TableTags from "../../tables/declare/TableTags.js"
-import type { Answer } from "./Queries.js"
+import * as Sha256 from "../../cache/keys/Sha256.ts"
+import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
+import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import * as RuleNames from "../../tables/declare/RuleNames.ts"
+import * as TableTags from "../../tables/declare/TableTags.ts"
+import type { Answer } from "./Queries.ts"
 
 export class Catalog {
+  private readonly inspected: Pick<Answer, "epoch" | "stamps" | "working">
   /** The declarations for which a write may leave no note. */
   readonly broken: ReadonlyArray<Rule>
   /** The declared columns whose types are not of their kinds, so that a `where` on them stands for all rows. */
@@ -17,10 +18,8 @@ export class Catalog {
   /** For each such table, by its name in tags: a hash of the epoch, its declarations and their stamps. */
   readonly #epochs = new Map<string | undefined, string>()
 
-  constructor(
-    rules: ReadonlyArray<Rule>,
-    private readonly inspected: Pick<Answer, "epoch" | "stamps" | "working">
-  ) {
+  constructor(rules: ReadonlyArray<Rule>, inspected: Pick<Answer, "epoch" | "stamps" | "working">) {
+    this.inspected = inspected
     const { epoch, stamps, working = {} } = inspected
     const tagOf = ({ schema, table }: Rule) => TableTags.ofTable(schema, table)
     this.broken = rules.filter(({ name }) => !Object.hasOwn(working, name))

@@ -1,16 +1,20 @@
 /** Follows the log: each confirmation brings memory up to its snapshot, by rules 3 and 4. */
 import * as Effect from "effect/Effect"
-import * as RealTime from "../../tables/connection/RealTime.js"
-import type * as Session from "../../tables/connection/Session.js"
-import type { Rule } from "../../tables/declare/Rule.js"
-import * as TableTags from "../../tables/declare/TableTags.js"
-import type { Position } from "../memory/History.js"
-import type { Memory } from "../memory/Memory.js"
-import * as Snapshot from "../memory/Snapshot.js"
-import { Catalog } from "./Catalog.js"
-import type { Answer, Note, Queries } from "./Queries.js"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import type * as Session from "../../tables/connection/Session.ts"
+import type { Rule } from "../../tables/declare/Rule.ts"
+import * as TableTags from "../../tables/declare/TableTags.ts"
+import type { Position } from "../memory/History.ts"
+import type { Memory } from "../memory/Memory.ts"
+import * as Snapshot from "../memory/Snapshot.ts"
+import { Catalog } from "./Catalog.ts"
+import type { Answer, Note, Queries } from "./Queries.ts"
 
 export class Follower {
+  private readonly queries: Queries
+  private readonly rules: ReadonlyArray<Rule>
+  private readonly memory: Memory
+  private readonly stampInterval: number
   /** The last confirmation that was applied. Memory is right as of its snapshot. */
   position: Position | undefined
   catalog: Catalog | undefined
@@ -22,12 +26,11 @@ export class Follower {
   readonly #tables: ReadonlyMap<string, string>
 
   /** `stampInterval` is for how many milliseconds the catalog's stamps are trusted. */
-  constructor(
-    private readonly queries: Queries,
-    private readonly rules: ReadonlyArray<Rule>,
-    private readonly memory: Memory,
-    private readonly stampInterval: number
-  ) {
+  constructor(queries: Queries, rules: ReadonlyArray<Rule>, memory: Memory, stampInterval: number) {
+    this.queries = queries
+    this.rules = rules
+    this.memory = memory
+    this.stampInterval = stampInterval
     this.#tables = new Map(rules.map(({ name, schema, table }) => [name, TableTags.ofTable(schema, table)]))
   }
 

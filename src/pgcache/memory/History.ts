@@ -2,8 +2,8 @@
  * What a process remembers of the log: the last change of each tag, as far back as its room allows. That judges values
  * which were not in memory when a note arrived, which are those of running loads and those of other processes.
  */
-import { Lru } from "../../core/runtime/Lru.js"
-import * as Snapshot from "./Snapshot.js"
+import { Lru } from "../../core/runtime/Lru.ts"
+import * as Snapshot from "./Snapshot.ts"
 
 /** One confirmation. Its `ticket` is the tick of `ReadGroups` at which it was sent. */
 export interface Position {

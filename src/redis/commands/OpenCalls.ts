@@ -1,5 +1,5 @@
 /** Ends commands that take too long, by one timer for all of them. */
-import type * as Deadlines from "../../core/runtime/Deadlines.js"
+import type * as Deadlines from "../../core/runtime/Deadlines.ts"
 
 /**
  * A command that has not ended. Such commands form a circular list, because a `Set` with so much turnover delays
@@ -25,11 +25,14 @@ class ListHead extends OpenCall {
 const precision = 10
 
 export class OpenCalls {
+  private readonly deadlines: Deadlines.Deadlines
   private readonly start = new ListHead()
   private wakesAt = Infinity
   private cancel = () => {}
 
-  constructor(private readonly deadlines: Deadlines.Deadlines) {}
+  constructor(deadlines: Deadlines.Deadlines) {
+    this.deadlines = deadlines
+  }
 
   add(call: OpenCall): void {
     const last = this.start.previous

@@ -1,7 +1,7 @@
 /** Counts rate limits on Redis, by a script. `core/model/RateLimitProtocol.ts` explains the requests and the entry. */
 import * as Effect from "effect/Effect"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import { logWarnings } from "../../core/model/misuse.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { logWarnings } from "../../core/model/misuse.ts"
 import {
   type Counter,
   type CountReply,
@@ -10,12 +10,12 @@ import {
   maxLead,
   maxReceipts,
   onServer
-} from "../../core/model/RateLimitProtocol.js"
-import { ttlForServer } from "../../core/model/Ttl.js"
-import * as Telemetry from "../../core/telemetry/Telemetry.js"
-import { Script } from "../connection/ClaimScripts.js"
-import { type CallEnvironment, now, type RedisRequest } from "./Call.js"
-import { one } from "./Keys.js"
+} from "../../core/model/RateLimitProtocol.ts"
+import { ttlForServer } from "../../core/model/Ttl.ts"
+import * as Telemetry from "../../core/telemetry/Telemetry.ts"
+import { Script } from "../connection/ClaimScripts.ts"
+import { type CallEnvironment, now, type RedisRequest } from "./Call.ts"
+import { one } from "./Keys.ts"
 
 /**
  * The function `take` of `core/model/RateCount.ts` in Lua. It gives no answers: the client works them out from the

@@ -7,13 +7,13 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as ClientContext from "../../core/backend/ClientContext.js"
-import { markerFor } from "../consistency/LocalMarker.js"
-import { maxAttempts, type Warn } from "../consistency/Repairs.js"
-import type { Server } from "../servers/Server.js"
-import { type CallEnvironment, now } from "./Call.js"
-import { entryScans } from "./Flush.js"
-import { ask } from "./ServerCall.js"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import { markerFor } from "../consistency/LocalMarker.ts"
+import { maxAttempts, type Warn } from "../consistency/Repairs.ts"
+import type { Server } from "../servers/Server.ts"
+import { type CallEnvironment, now } from "./Call.ts"
+import { entryScans } from "./Flush.ts"
+import { ask } from "./ServerCall.ts"
 
 /**
  * How often a flush is repeated at most. A server may lose the repetition too. But a server that restarts again and

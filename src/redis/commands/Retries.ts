@@ -1,10 +1,10 @@
 /** When a command that has failed is sent again, and when it gives up. */
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type * as Deadlines from "../../core/runtime/Deadlines.js"
-import { isTransient, writesPaused } from "../connection/Faults.js"
-import { blockedFor } from "../connection/Timers.js"
-import type { Server } from "../servers/Server.js"
-import type { Servers } from "../servers/Servers.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type * as Deadlines from "../../core/runtime/Deadlines.ts"
+import { isTransient, writesPaused } from "../connection/Faults.ts"
+import { blockedFor } from "../connection/Timers.ts"
+import type { Server } from "../servers/Server.ts"
+import type { Servers } from "../servers/Servers.ts"
 
 /** The shortest and the longest time between two attempts, in milliseconds. */
 const [minPause, maxPause] = [10, 100]
@@ -17,16 +17,19 @@ export interface RetryEnvironment {
 
 /** The retries of one command. They last for `attemptTimeout`, without the time in which this process is blocked. */
 export class Retries {
+  private readonly env: RetryEnvironment
+  private readonly now: () => number
+  /** The time spent is counted up to this moment: the start of the command, and later its last failure. */
+  private countedUntil: number
   /** The pause before the latest attempt. */
   private pause = 0
   private spent = 0
 
-  constructor(
-    private readonly env: RetryEnvironment,
-    private readonly now: () => number,
-    /** The time spent is counted up to this moment: the start of the command, and later its last failure. */
-    private countedUntil: number
-  ) {}
+  constructor(env: RetryEnvironment, now: () => number, countedUntil: number) {
+    this.env = env
+    this.now = now
+    this.countedUntil = countedUntil
+  }
 
   /**
    * Calls `go` when the command may be sent again: after a pause, or as soon as a server has changed. Calls `fail` if

@@ -1,13 +1,13 @@
 /** How the commands on servers run: like commands on keys, they wait for a connection, and are retried. */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
-import { noMoreServers } from "../../client/commands/Command.js"
-import type { Fault, NoMoreServers } from "../../core/model/GhostDBError.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import type { OnReply } from "../connection/Connection.js"
-import type { Route, Server } from "../servers/Server.js"
-import { type CallEnvironment, deadlineExceeded, now, retriesOf } from "./Call.js"
+import * as Result from "effect/Result"
+import { noMoreServers } from "../../client/commands/Command.ts"
+import type { Fault, NoMoreServers } from "../../core/model/GhostDBError.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import type { OnReply } from "../connection/Connection.ts"
+import type { Route, Server } from "../servers/Server.ts"
+import { type CallEnvironment, deadlineExceeded, now, retriesOf } from "./Call.ts"
 
 /** A command and its arguments. */
 type RawCommand = readonly [name: string, ...args: ReadonlyArray<string>]

@@ -3,10 +3,10 @@
  * tags. The process cannot learn of a write within a turn, so a shared read is new enough for each of its callers.
  */
 import type * as Result from "effect/Result"
-import type { Read } from "../../core/backend/Backend.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import type { NoMoreServers } from "../../core/model/GhostDBError.js"
-import { type CallEnvironment, type Start, start as startAlone } from "./Call.js"
+import type { Read } from "../../core/backend/Backend.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
+import { type CallEnvironment, type Start, start as startAlone } from "./Call.ts"
 
 type Reader = (result: Result.Result<Read, NoMoreServers>) => void
 

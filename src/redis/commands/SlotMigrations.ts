@@ -1,9 +1,9 @@
 /** Finds the nodes of a Cluster that slots are moving to. `CLUSTER SLOTS` omits a node that has no slot yet. */
 import * as Effect from "effect/Effect"
-import type { NoMoreServers } from "../../core/model/GhostDBError.js"
-import type { Server } from "../servers/Server.js"
-import type { CallEnvironment } from "./Call.js"
-import { ask } from "./ServerCall.js"
+import type { NoMoreServers } from "../../core/model/GhostDBError.ts"
+import type { Server } from "../servers/Server.ts"
+import type { CallEnvironment } from "./Call.ts"
+import { ask } from "./ServerCall.ts"
 
 /** Matches the start of a line of `CLUSTER NODES`. Only the line of the answering node lists moving slots. */
 const nodeLine = /^(?<id>\w+) (?<ip>\S*?):(?<port>\d+)@\d+(?:,(?<hostname>[^, ]*))?/gm

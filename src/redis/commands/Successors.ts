@@ -3,13 +3,13 @@
  * script reads the old one on the server. `successor` in `cache/tags/TagVersions.ts` has the same rules for a client
  * that reads first.
  */
-import type { Entry, WriteOptions } from "../../core/backend/Backend.js"
-import type { Written } from "../../core/model/Answer.js"
-import { Ttl } from "../../core/model/Ttl.js"
-import { Script } from "../connection/ClaimScripts.js"
-import { isTransient } from "../connection/Faults.js"
-import { checksumOf } from "../servers/LastWrites.js"
-import type { RedisRequest } from "./Call.js"
+import type { Entry, WriteOptions } from "../../core/backend/Backend.ts"
+import type { Written } from "../../core/model/Answer.ts"
+import { Ttl } from "../../core/model/Ttl.ts"
+import { Script } from "../connection/ClaimScripts.ts"
+import { isTransient } from "../connection/Faults.ts"
+import { checksumOf } from "../servers/LastWrites.ts"
+import type { RedisRequest } from "./Call.ts"
 
 /**
  * Takes a version's JSON, its TTL in seconds, and the latest `until` that it may inherit, and replies with the text
@@ -37,9 +37,12 @@ const pause = 30_000
 
 /** The requests by which one client replaces versions. `now` is the monotonic clock. */
 export class Successors {
+  private readonly now: () => number
   private pausedUntil = -Infinity
 
-  constructor(private readonly now: () => number) {}
+  constructor(now: () => number) {
+    this.now = now
+  }
 
   /** Whether the script is currently the quicker way to replace so many versions. */
   suits(count: number): boolean {

@@ -11,7 +11,7 @@
  * both releases.
  */
 import { createHash } from "node:crypto"
-import type { OnReply, ServerConnection } from "./Connection.js"
+import type { OnReply, ServerConnection } from "./Connection.ts"
 
 /** What the id of a claim begins with. */
 export const claimPrefix = "ghostdb-claim:"
@@ -25,9 +25,11 @@ const maxHolders = 256
 
 /** A Lua script on one key. It is sent by its hash, and in full only if the server does not know the hash. */
 export class Script {
+  private readonly text: string
   readonly hash: string
 
-  constructor(private readonly text: string) {
+  constructor(text: string) {
+    this.text = text
     this.hash = createHash("sha1").update(text).digest("hex")
   }
 

@@ -1,9 +1,9 @@
 /**
  * Reads entries by `MGET`. Unlike `GET`, it reports a miss for a key that holds only a load's claim, which is a list.
  */
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { OnReply, ServerConnection } from "./Connection.js"
-import { isTransient, lacksCommand, refusalOf } from "./Faults.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { OnReply, ServerConnection } from "./Connection.ts"
+import { isTransient, lacksCommand, refusalOf } from "./Faults.ts"
 
 type Sender = Pick<ServerConnection, "send">
 

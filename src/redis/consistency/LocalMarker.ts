@@ -3,7 +3,7 @@
  * that invalidates a tag by the absence of its version, and not by writing one, must also remove the marker of local
  * values. That key exists while any near cache has such values, and its report ends them all (`near/local/Marker.ts`).
  */
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 
 /**
  * The marker that must go if the absence of `key` stands for an invalidation. It has the same prefix as that key. It is

@@ -1,8 +1,8 @@
 /** One server, a group under Sentinel, or a Cluster: how the servers are found, and how a connection to one is made. */
-import type { Settings } from "../../core/model/GhostDBConfig.js"
-import type { Dial } from "../connection/Connection.js"
-import type { Address, MakeSource } from "../discovery/MasterSource.js"
-import type { Login } from "./Login.js"
+import type { Settings } from "../../core/model/GhostDBConfig.ts"
+import type { Dial } from "../connection/Connection.ts"
+import type { Address, MakeSource } from "../discovery/MasterSource.ts"
+import type { Login } from "./Login.ts"
 
 export interface Deployment {
   /** The address of the server, the first of a Cluster's, or the name of a group under Sentinel. */

@@ -8,11 +8,11 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Redacted from "effect/Redacted"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { Credentials, Timeouts } from "../connection/Connection.js"
-import { faultOf, LoginError } from "../connection/Faults.js"
-import { later, stallTimer } from "../connection/Timers.js"
-import type { Renewed, Text } from "../RedisOptions.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { Credentials, Timeouts } from "../connection/Connection.ts"
+import { faultOf, LoginError } from "../connection/Faults.ts"
+import { later, stallTimer } from "../connection/Timers.ts"
+import type { Renewed, Text } from "../RedisOptions.ts"
 
 /** Runs an Effect, such as one that the user has given as `username` or `password`, and returns its promise. */
 export type Run = <A>(effect: Effect.Effect<A, unknown>, options?: { readonly signal: AbortSignal }) => Promise<A>
@@ -73,6 +73,9 @@ interface Call {
 }
 
 class RenewedLogin implements Login {
+  private readonly given: Effect.Effect<Credentials, unknown>
+  private readonly timeouts: Timeouts
+  private readonly run: Run
   /** The answer of the latest call that has returned, and when that call began. */
   private last: { readonly credentials: Credentials; readonly askedAt: number } | undefined
   private call: Call | undefined
@@ -87,11 +90,11 @@ class RenewedLogin implements Login {
   /** Resolves the call that is under way with credentials. */
   private answer: (credentials: Credentials) => void = () => {}
 
-  constructor(
-    private readonly given: Effect.Effect<Credentials, unknown>,
-    private readonly timeouts: Timeouts,
-    private readonly run: Run
-  ) {}
+  constructor(given: Effect.Effect<Credentials, unknown>, timeouts: Timeouts, run: Run) {
+    this.given = given
+    this.timeouts = timeouts
+    this.run = run
+  }
 
   readonly credentials = async (): Promise<Credentials> => {
     const { last } = this

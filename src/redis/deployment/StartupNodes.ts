@@ -4,9 +4,9 @@
 import dns, { type SrvRecord } from "node:dns"
 import { isIP } from "node:net"
 import { type RedisOptions as ClientOptions, type Cluster, type ClusterNode, type ClusterOptions, Redis } from "ioredis"
-import * as Lookups from "../../client/transport/Lookups.js"
-import { startupNodesOf } from "../connection/IoredisInternals.js"
-import { type Address, nameOf } from "../discovery/MasterSource.js"
+import * as Lookups from "../../client/transport/Lookups.ts"
+import { startupNodesOf } from "../connection/IoredisInternals.ts"
+import { type Address, nameOf } from "../discovery/MasterSource.ts"
 
 interface StartupNode {
   readonly address: Address
@@ -91,6 +91,8 @@ const lookUp = async (
 }
 
 export class StartupNodes {
+  private readonly client: Cluster
+  private readonly attemptTimeout: number
   /** Maps each resolved address to the name of the startup node that has resolved to it. */
   private readonly origins = new Map<string, string>()
   /** The lookups that are under way, by the startup node's name. */
@@ -98,10 +100,10 @@ export class StartupNodes {
   /** The names of the startup nodes for which a DNS lookup has ended, with or without success. */
   private readonly tried = new Set<string>()
 
-  constructor(
-    private readonly client: Cluster,
-    private readonly attemptTimeout: number
-  ) {}
+  constructor(client: Cluster, attemptTimeout: number) {
+    this.client = client
+    this.attemptTimeout = attemptTimeout
+  }
 
   get addresses(): ReadonlyArray<Address> {
     return this.all.map(({ address }) => address)

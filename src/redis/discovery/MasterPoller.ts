@@ -2,11 +2,11 @@
  * Asks a Cluster or Sentinels who the masters are: every few seconds, and whenever there is a reason. Each query has
  * a short connection of its own, so it reaches whoever is behind an address now.
  */
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { Timeouts } from "../connection/Connection.js"
-import { backoffDelay, jittered, later } from "../connection/Timers.js"
-import { runHedgedQuery } from "./HedgedQuery.js"
-import type { Address, MakeSource, Master, QueryContext, SeedWatch, Source, SourceEvents } from "./MasterSource.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { Timeouts } from "../connection/Connection.ts"
+import { backoffDelay, jittered, later } from "../connection/Timers.ts"
+import { runHedgedQuery } from "./HedgedQuery.ts"
+import type { Address, MakeSource, Master, QueryContext, SeedWatch, Source, SourceEvents } from "./MasterSource.ts"
 
 export interface MasterPollerEvents extends Pick<SourceEvents, "warn"> {
   readonly found: (masters: ReadonlyArray<Master>) => void
@@ -23,6 +23,8 @@ export interface MasterPollerEvents extends Pick<SourceEvents, "warn"> {
 const [usualInterval, shortInterval] = [5000, 1000]
 
 export class MasterPoller {
+  private readonly timeouts: Timeouts
+  private readonly events: MasterPollerEvents
   /** Why the last query for the masters has failed. */
   fault: Fault | undefined
   private readonly source: Source
@@ -42,11 +44,9 @@ export class MasterPoller {
   private isClosed = false
   private cancelTimer = () => {}
 
-  constructor(
-    makeSource: MakeSource,
-    private readonly timeouts: Timeouts,
-    private readonly events: MasterPollerEvents
-  ) {
+  constructor(makeSource: MakeSource, timeouts: Timeouts, events: MasterPollerEvents) {
+    this.timeouts = timeouts
+    this.events = events
     const moved = () => {
       this.stop()
       this.refreshNow()

@@ -1,11 +1,11 @@
 /** Routes a key's commands in a Cluster: to the master of its slot, and then wherever that master redirects them. */
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { OnReply } from "../connection/Connection.js"
-import { Redirection } from "../connection/Faults.js"
-import { mget } from "../connection/Gets.js"
-import { unknownHost } from "../discovery/Layout.js"
-import type { Address } from "../discovery/MasterSource.js"
-import type { Route, Server } from "./Server.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { OnReply } from "../connection/Connection.ts"
+import { Redirection } from "../connection/Faults.ts"
+import { mget } from "../connection/Gets.ts"
+import { unknownHost } from "../discovery/Layout.ts"
+import type { Address } from "../discovery/MasterSource.ts"
+import type { Route, Server } from "./Server.ts"
 
 export const slotCount = 16_384
 
@@ -68,12 +68,13 @@ export interface Redirections {
 }
 
 export class ClusterRoute implements Route {
+  private readonly servers: Redirections
+  private readonly master: Server
   server: Server
 
-  constructor(
-    private readonly servers: Redirections,
-    private readonly master: Server
-  ) {
+  constructor(servers: Redirections, master: Server) {
+    this.servers = servers
+    this.master = master
     this.server = master
   }
 

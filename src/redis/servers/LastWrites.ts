@@ -4,8 +4,8 @@
  * answers with the values that they replaced.
  */
 import { crc32 as crc32OfBytes } from "node:zlib"
-import type { JsonText } from "../../core/model/Wire.js"
-import { crc32 } from "../../core/ring/Ring.js"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { crc32 } from "../../core/ring/Ring.ts"
 
 /**
  * For how many milliseconds a confirmed write may still be lost. That is longer than a master that is cut off from its

@@ -4,9 +4,9 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
-import type { DeadNode, LiveNode, Topology } from "../../core/model/Topology.js"
-import * as Latest from "../../core/runtime/Latest.js"
-import type { Server } from "./Server.js"
+import type { DeadNode, LiveNode, Topology } from "../../core/model/Topology.ts"
+import * as Latest from "../../core/runtime/Latest.ts"
+import type { Server } from "./Server.ts"
 
 export interface Changes {
   /** The current state, then its changes, until the scope closes. */

@@ -3,11 +3,11 @@
  * A paused write would hold up all reads behind it, and a new connection says nothing about writes. So a probe on a
  * connection of its own finds out when writes work again.
  */
-import type { Fault } from "../../core/model/GhostDBError.js"
-import { claimPrefix } from "../connection/ClaimScripts.js"
-import type { Connection } from "../connection/Connection.js"
-import { isDemoted, replyTimedOut } from "../connection/Faults.js"
-import { later } from "../connection/Timers.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import { claimPrefix } from "../connection/ClaimScripts.ts"
+import type { Connection } from "../connection/Connection.ts"
+import { isDemoted, replyTimedOut } from "../connection/Faults.ts"
+import { later } from "../connection/Timers.ts"
 
 export interface GateEnvironment {
   /** Makes another connection to the server's address. */
@@ -34,6 +34,7 @@ const keyOfWrite = (name: string, args: ReadonlyArray<string | Buffer>): string 
 }
 
 export class WriteGate {
+  private readonly env: GateEnvironment
   /** Why writes are not sent; undefined while they are. */
   fault: Fault | undefined
   /** Whether writes have waited in vain, so that further ones fail at once. */
@@ -48,7 +49,9 @@ export class WriteGate {
   private cancelProbe = () => {}
   private cancelTimeout = () => {}
 
-  constructor(private readonly env: GateEnvironment) {}
+  constructor(env: GateEnvironment) {
+    this.env = env
+  }
 
   /** Gives the reason why a command must not be sent, if there is any. */
   refusalOf(name: string, args: ReadonlyArray<string | Buffer>): Fault | undefined {

@@ -1,8 +1,8 @@
 /** Asks a server, on its tracking connection, to confirm that it has reported every write that has returned. */
-import { faultOf, isTransient } from "../connection/Faults.js"
-import { fieldOf } from "../connection/Fields.js"
-import { type Reply, ReplyError } from "./Resp3.js"
-import type { Resp3Client } from "./Resp3Client.js"
+import { faultOf, isTransient } from "../connection/Faults.ts"
+import { fieldOf } from "../connection/Fields.ts"
+import { type Reply, ReplyError } from "./Resp3.ts"
+import type { Resp3Client } from "./Resp3Client.ts"
 
 /** Calls `confirmed` or `refused` at most once. It calls neither if the connection is lost. */
 export type ConfirmOne = (confirmed: () => void, refused: (permanentError?: string) => void) => void

@@ -5,8 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { Fault } from "../../core/model/GhostDBError.js"
-import type { Server } from "../servers/Server.js"
+import type { Fault } from "../../core/model/GhostDBError.ts"
+import type { Server } from "../servers/Server.ts"
 
 /** The server of a client's commands. Other copies of the package read these members by their names. */
 export type CommandServer = Pick<Server, "connection" | "name" | "process">
@@ -17,11 +17,14 @@ export const otherServer: Fault = {
 }
 
 export class Followed {
+  private readonly own: Server | undefined
   /** A server is listed once for each near cache of its client. */
   readonly #servers: Array<CommandServer> = []
 
   /** `own` is the channel's server; undefined under Sentinel and in a Cluster, where discovery finds the masters. */
-  constructor(private readonly own: Server | undefined) {}
+  constructor(own: Server | undefined) {
+    this.own = own
+  }
 
   /** Follows a client until the scope closes, unless it has another address: a channel may listen to a replica. */
   add(server: CommandServer | undefined): Effect.Effect<void, never, Scope.Scope> {

@@ -1,6 +1,6 @@
 /** Speaks RESP3 on the tracking connection: it sends commands, and tells their replies from the reports of writes. */
 import type { Socket } from "node:net"
-import { type Reply, reader } from "./Resp3.js"
+import { type Reply, reader } from "./Resp3.ts"
 
 export interface Resp3Client {
   /** Sends a command, and passes its reply on. */

@@ -3,15 +3,15 @@
  * It stores these entries under prefixed keys, apart from its own (`Terms`), and notes which keys are written, as hints
  * for their owners (`HintStore`).
  */
-import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/Fallback.js"
-import { busy, type Hints } from "../../core/model/HandoffMessages.js"
-import type { Fences } from "../node/Fences.js"
-import type { Keyspace } from "../node/Keyspace.js"
-import type { RecentWrites } from "../node/RecentWrites.js"
-import { isTagVersion } from "../node/TagVersions.js"
-import { HintStore } from "./HintStore.js"
-import type { Past } from "./StartState.js"
-import { fallbackPrefix, type Place, Terms } from "./Terms.js"
+import { decodeAbsent, decodeSeen, type Redirect } from "../../core/model/Fallback.ts"
+import { busy, type Hints } from "../../core/model/HandoffMessages.ts"
+import type { Fences } from "../node/Fences.ts"
+import type { Keyspace } from "../node/Keyspace.ts"
+import type { RecentWrites } from "../node/RecentWrites.ts"
+import { isTagVersion } from "../node/TagVersions.ts"
+import { HintStore } from "./HintStore.ts"
+import type { Past } from "./StartState.ts"
+import { fallbackPrefix, type Place, Terms } from "./Terms.ts"
 
 /**
  * The most nodes in the list that tells near caches which nodes have not yet learned of the writes made here in their
@@ -20,14 +20,16 @@ import { fallbackPrefix, type Place, Terms } from "./Terms.js"
 const maxAnnounced = 50
 
 export class Fallback {
+  private readonly node: { readonly entries: Keyspace; readonly fences: Fences; readonly writes: RecentWrites }
   readonly #terms = new Terms(() => this.#endedServing())
   readonly #hints = new HintStore()
   readonly #hintsSince: number
 
   constructor(
-    private readonly node: { readonly entries: Keyspace; readonly fences: Fences; readonly writes: RecentWrites },
+    node: { readonly entries: Keyspace; readonly fences: Fences; readonly writes: RecentWrites },
     { hints = [], hintsSince }: Past
   ) {
+    this.node = node
     this.#hintsSince = hintsSince
     this.#hints.restore(hints, hintsSince)
   }

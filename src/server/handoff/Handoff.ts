@@ -3,23 +3,23 @@
  * outage and must learn which of its keys were written elsewhere. It answers the messages of `/handover`, and carries
  * out what `HandoffState` decides. `Fallback` is the node's other role.
  */
-import type { Dialect } from "../../core/model/Dialect.js"
-import { maxAddressLength, type Redirect } from "../../core/model/Fallback.js"
-import * as Messages from "../../core/model/HandoffMessages.js"
-import { jsonText, stringOf } from "../../core/model/JsonCodec.js"
-import { serverSlack } from "../../core/model/Ttl.js"
-import type { OnDrop, Reason } from "../node/DroppedEntries.js"
-import type { Fences } from "../node/Fences.js"
-import type { Keyspace, Write } from "../node/Keyspace.js"
-import type { RecentWrites } from "../node/RecentWrites.js"
-import { isGeneration, isTagVersion, nextVersion } from "../node/TagVersions.js"
-import { Fallback } from "./Fallback.js"
-import * as HandoffState from "./HandoffState.js"
-import { KeyFilter } from "./KeyFilter.js"
-import { Quarantine } from "./Quarantine.js"
-import * as StartState from "./StartState.js"
-import { fallbackPrefix, type Place } from "./Terms.js"
-import { fitsFilter } from "./WrittenKeys.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import { maxAddressLength, type Redirect } from "../../core/model/Fallback.ts"
+import * as Messages from "../../core/model/HandoffMessages.ts"
+import { jsonText, stringOf } from "../../core/model/JsonCodec.ts"
+import { serverSlack } from "../../core/model/Ttl.ts"
+import type { OnDrop, Reason } from "../node/DroppedEntries.ts"
+import type { Fences } from "../node/Fences.ts"
+import type { Keyspace, Write } from "../node/Keyspace.ts"
+import type { RecentWrites } from "../node/RecentWrites.ts"
+import { isGeneration, isTagVersion, nextVersion } from "../node/TagVersions.ts"
+import { Fallback } from "./Fallback.ts"
+import * as HandoffState from "./HandoffState.ts"
+import { KeyFilter } from "./KeyFilter.ts"
+import { Quarantine } from "./Quarantine.ts"
+import * as StartState from "./StartState.ts"
+import { fallbackPrefix, type Place } from "./Terms.ts"
+import { fitsFilter } from "./WrittenKeys.ts"
 
 /** What the handoff needs of its node. */
 export interface HandoffNode {
@@ -55,6 +55,7 @@ const reportsOf = (peers: ReadonlyArray<Messages.Peer>, now: number): ReadonlyAr
     .map(({ age, isReached, node }) => ({ node: node.slice(0, maxAddressLength), isReached, at: now - age }))
 
 export class Handoff {
+  private readonly node: HandoffNode
   fallback: Fallback
   /** Tells which entries are hidden because they may be outdated. It is set while the node awaits a peer's hints. */
   quarantine: Quarantine | undefined
@@ -64,11 +65,8 @@ export class Handoff {
   #filters = 0
 
   /** `past` is the state saved by the node's last run. With it, the node begins as `Returning` and needs a handoff. */
-  constructor(
-    private readonly node: HandoffNode,
-    past: StartState.Past | undefined,
-    now: number
-  ) {
+  constructor(node: HandoffNode, past: StartState.Past | undefined, now: number) {
+    this.node = node
     this.#state = past === undefined ? HandoffState.initial : HandoffState.left(HandoffState.initial, past.leftAt)
     this.fallback = new Fallback(node, past ?? StartState.none(now))
   }

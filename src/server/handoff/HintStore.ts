@@ -3,10 +3,10 @@
  * passes them on, and confirms that. Only then does the node forget them.
  */
 import * as Iterable from "effect/Iterable"
-import { maxAddressLength } from "../../core/model/Fallback.js"
-import { Lru } from "../../core/runtime/Lru.js"
-import { maxOwners } from "./Terms.js"
-import { maxCharacters, sizeOf, WrittenKeys } from "./WrittenKeys.js"
+import { maxAddressLength } from "../../core/model/Fallback.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import { maxOwners } from "./Terms.ts"
+import { maxCharacters, sizeOf, WrittenKeys } from "./WrittenKeys.ts"
 
 /**
  * The most characters that the hints of all owners may take together. It is checked each time that `checkedAfter`

@@ -2,7 +2,7 @@
  * A Bloom filter of keys, which one node fills and another one reads. It never denies a key that was added. Its rate of
  * false positives is 0.03 % after 100,000 additions, 3 % after 500,000, and 14 % after a million.
  */
-import { KeyHash } from "../node/KeyHash.js"
+import { KeyHash } from "../node/KeyHash.ts"
 
 const indexBits = 22
 
@@ -32,7 +32,11 @@ const fromBase64 = (text: string): string | undefined => {
 }
 
 export class KeyFilter {
-  constructor(private readonly bytes: Uint8Array = new Uint8Array(filterBytes)) {}
+  private readonly bytes: Uint8Array
+
+  constructor(bytes: Uint8Array = new Uint8Array(filterBytes)) {
+    this.bytes = bytes
+  }
 
   /** The filter that {@link encode} has written; undefined for anything else. */
   static decode(text: unknown): KeyFilter | undefined {

@@ -3,7 +3,7 @@
  * (the peer's hints). Any of those entries may be outdated, or none. So the node keeps them, but answers with misses. A
  * key that is written meanwhile is called verified, and is served.
  */
-import { Lru } from "../../core/runtime/Lru.js"
+import { Lru } from "../../core/runtime/Lru.ts"
 
 /**
  * Limits on the keys that are remembered as written during the quarantine, and so are served. Beyond the limits, the
@@ -25,6 +25,7 @@ const longestShortage = 600_000
 const reminderInterval = { min: 250, max: 5000 }
 
 export class Quarantine {
+  readonly since: number
   /**
    * A random name for this quarantine. It is appended to the fence sent with the miss of a tag version, so that clients
    * do not take a hidden version for one that has been missing all along.
@@ -35,10 +36,8 @@ export class Quarantine {
   #remindAt = -Infinity
 
   /** `since` is when the quarantine began. `onHide` is called with each verified key that is hidden again. */
-  constructor(
-    readonly since: number,
-    onHide: (key: string) => void
-  ) {
+  constructor(since: number, onHide: (key: string) => void) {
+    this.since = since
     this.#verified = new Lru(
       maxKeys,
       maxCharacters,

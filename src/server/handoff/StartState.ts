@@ -1,5 +1,5 @@
 /** The handoff state that survives a restart of a node. */
-import type { SavedHints } from "./HintStore.js"
+import type { SavedHints } from "./HintStore.ts"
 
 /** What a node knows from its last run. All times are milliseconds since the epoch. */
 export interface Past {

@@ -17,8 +17,8 @@ import {
   maxAddressLength,
   type Redirect,
   type Sighting
-} from "../../core/model/Fallback.js"
-import { Lru } from "../../core/runtime/Lru.js"
+} from "../../core/model/Fallback.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
 
 /**
  * The prefix of the keys of all entries that are held for other owners. As a hint or a written key, the prefix alone
@@ -76,6 +76,7 @@ const mayHaveServed = ({ mayRun, since, usedAt }: Owner, seen: Sighting, now: nu
   since !== undefined && (now - seen.sinceHeard > since || (seen.isDown ? mayRun : now - seen.sinceLost > usedAt))
 
 export class Terms {
+  private readonly onGiveUp: () => void
   readonly #owners = new Lru<string, Owner>(maxOwners)
   /** The prefixes of the keys that are in use: `fallbackPrefix`, each owner with its namespace, and a bar. */
   readonly #prefixes = new Set<string>()
@@ -85,7 +86,9 @@ export class Terms {
   #lastTerm = 0
 
   /** `onGiveUp` is called when the entries held for an owner are discarded although no return has ended its term. */
-  constructor(private readonly onGiveUp: () => void) {}
+  constructor(onGiveUp: () => void) {
+    this.onGiveUp = onGiveUp
+  }
 
   /** Whether the node may hold entries for others. */
   get isInUse(): boolean {

@@ -6,8 +6,8 @@
  * COMPAT(0.2.0, requests): The clients of those releases read it from the fence of a miss. Later clients copy it into
  * the id of a tag's first version, but tell versions apart by their tokens.
  */
-import { Lru } from "../../core/runtime/Lru.js"
-import type { KeyHash } from "./KeyHash.js"
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { KeyHash } from "./KeyHash.ts"
 
 /** Losses are counted for this many groups of tags. */
 const groups = 65_536
@@ -18,6 +18,7 @@ const maxPinned = 100_000
 const randomName = (): string => crypto.randomUUID().slice(0, 8)
 
 export class Epochs {
+  private readonly hash: KeyHash
   /** What all epochs begin with. It changes when any tag version may have been lost, as in a flush or a crash. */
   #name: string
   /** For each group of tags, how many versions were lost since `#name` was chosen. */
@@ -28,10 +29,8 @@ export class Epochs {
    */
   readonly #pinned = new Lru<number, number>(maxPinned)
 
-  constructor(
-    private readonly hash: KeyHash,
-    name = randomName()
-  ) {
+  constructor(hash: KeyHash, name = randomName()) {
+    this.hash = hash
     this.#name = name
   }
 

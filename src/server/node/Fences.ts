@@ -3,9 +3,9 @@
  * with a miss, and that the client sends back with the value that it has loaded. If the key was written in between,
  * that value may be outdated, and the fence is said to be broken.
  */
-import { KeyHash, utf8Of } from "./KeyHash.js"
-import { TagLosses } from "./TagLosses.js"
-import { WriteHistory } from "./WriteHistory.js"
+import { KeyHash, utf8Of } from "./KeyHash.ts"
+import { TagLosses } from "./TagLosses.ts"
+import { WriteHistory } from "./WriteHistory.ts"
 
 const random = (): number => crypto.getRandomValues(new Int32Array(1))[0] ?? 0
 
@@ -28,6 +28,7 @@ export interface WriteLog {
 }
 
 export class Fences {
+  readonly log: (WriteLog | undefined) | undefined
   readonly tagLosses: TagLosses
   readonly #history = new WriteHistory()
   readonly #hash = new KeyHash(random(), random())
@@ -39,11 +40,8 @@ export class Fences {
    * `since` is the time since which the node has lost no tag version, and `epoch` is the prefix of the tag epochs that
    * its last run saved. Both are passed to `TagLosses`.
    */
-  constructor(
-    since: number,
-    readonly log?: WriteLog | undefined,
-    epoch?: string | undefined
-  ) {
+  constructor(since: number, log?: WriteLog | undefined, epoch?: string | undefined) {
+    this.log = log
     this.tagLosses = new TagLosses(this.#hash, { since, epoch }, () => log?.tagVersionChanged())
   }
 

@@ -1,8 +1,8 @@
 /** The error documents of the real servers: the errors of Go's `encoding/json` for a request that it cannot decode. */
 
-import type { Dialect } from "../../core/model/Dialect.js"
-import { goString } from "./GoJson.js"
-import { decimal } from "./ServerDialect.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import { goString } from "./GoJson.ts"
+import { decimal } from "./ServerDialect.ts"
 
 /**
  * A JSON value in a text. `end` gives the `Offset` in Go's type error: just after a literal, or just after the opening

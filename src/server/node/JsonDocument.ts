@@ -6,8 +6,8 @@
  * U+FFFD, and a number that is too large for a float becomes `null`.
  */
 
-import type { JsonText } from "../../core/model/Wire.js"
-import { afterPlain, givenUp, hexValues, isEscape, safeDigits } from "./PlainJson.js"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { afterPlain, givenUp, hexValues, isEscape, safeDigits } from "./PlainJson.ts"
 
 const space = 0x20
 const quote = 0x22

@@ -20,15 +20,17 @@ export const utf8Of = (key: string): { readonly bytes: Uint8Array; readonly leng
 
 /** Computes 32-bit hashes with a 64-bit secret, which is given as its `low` and `high` halves. */
 export class KeyHash {
+  private readonly low: number
+  private readonly high: number
   private v0 = 0
   private v1 = 0
   private v2 = 0
   private v3 = 0
 
-  constructor(
-    private readonly low: number,
-    private readonly high: number
-  ) {}
+  constructor(low: number, high: number) {
+    this.low = low
+    this.high = high
+  }
 
   /** The hash of the first `length` bytes. */
   of(bytes: Uint8Array, length: number): number {

@@ -3,9 +3,9 @@
  * bytes.
  */
 
-import type { NodeMemory } from "../../core/model/NodeMemory.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import { Lru } from "../../core/runtime/Lru.js"
+import type { NodeMemory } from "../../core/model/NodeMemory.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
 
 /** A value as a node stores it. */
 export interface NodeEntry {
@@ -85,11 +85,13 @@ export const bytesOf = (key: string, { value }: NodeEntry): number =>
 export const make = (limits: Limits): Keyspace => new HeapKeyspace(limits)
 
 class HeapKeyspace implements Keyspace {
+  private readonly limits: Limits
   onEvict: Keyspace["onEvict"]
   readonly #entries: Lru<string, NodeEntry>
   #evictions = 0
 
-  constructor(private readonly limits: Limits) {
+  constructor(limits: Limits) {
+    this.limits = limits
     this.#entries = new Lru(limits.keyspaceSize, limits.maxMemory, bytesOf, (key, { value }) => {
       this.#evictions++
       if (key.charCodeAt(0) === 1) this.onEvict?.(key, value)

@@ -3,7 +3,7 @@
  * interval.
  */
 
-import { type NodeCommand, nodeCommands } from "./ServerDialect.js"
+import { type NodeCommand, nodeCommands } from "./ServerDialect.ts"
 
 /**
  * How many requests of each command a node has had since it was made or last reset.

@@ -1,13 +1,13 @@
 /** The command `count`, by which a node counts a rate limit. `core/model/RateLimitProtocol.ts` explains it. */
 
-import type { Dialect } from "../../core/model/Dialect.js"
-import { parse, stringOf } from "../../core/model/JsonCodec.js"
-import * as RateCount from "../../core/model/RateCount.js"
-import { type CountRequest, elsewhere, isCountRequest, maxLead, onServer } from "../../core/model/RateLimitProtocol.js"
-import { serverSlack, Ttl, ttlForServer } from "../../core/model/Ttl.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import type { Write } from "./Keyspace.js"
-import { type NodeReply, ok } from "./ServerDialect.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import { parse, stringOf } from "../../core/model/JsonCodec.ts"
+import * as RateCount from "../../core/model/RateCount.ts"
+import { type CountRequest, elsewhere, isCountRequest, maxLead, onServer } from "../../core/model/RateLimitProtocol.ts"
+import { serverSlack, Ttl, ttlForServer } from "../../core/model/Ttl.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import type { Write } from "./Keyspace.ts"
+import { type NodeReply, ok } from "./ServerDialect.ts"
 
 /**
  * The stored reply to a sender's last request that changed the count. A repeated request gets this reply again, and

@@ -7,10 +7,10 @@
  * already been dropped from the list is told that all keys were written.
  */
 import * as Effect from "effect/Effect"
-import { stringOf } from "../../core/model/JsonCodec.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import { nameOf } from "./JsonDocument.js"
-import { type NodeReply, ok, problemOf, textOf } from "./ServerDialect.js"
+import { stringOf } from "../../core/model/JsonCodec.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { nameOf } from "./JsonDocument.ts"
+import { type NodeReply, ok, problemOf, textOf } from "./ServerDialect.ts"
 
 /**
  * How long a `writes` request waits for a write, in milliseconds. It then gets a reply without keys, which shows that

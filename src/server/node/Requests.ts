@@ -1,8 +1,8 @@
 /** Reads the requests of the routes that are alike in all dialects, and writes their replies. */
-import * as HandoffMessages from "../../core/model/HandoffMessages.js"
-import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import { document, type NodeReply, ok, problemOf } from "./ServerDialect.js"
+import * as HandoffMessages from "../../core/model/HandoffMessages.ts"
+import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { document, type NodeReply, ok, problemOf } from "./ServerDialect.ts"
 
 /** Parsed JSON takes up to fifty times the memory of its text, so a request with more values is not parsed. */
 const maxValues = 120_000

@@ -3,9 +3,9 @@
  * different ring can warn. The first ring stays while its clients use it, so that one misconfigured script causes no
  * warnings in other clients.
  */
-import { isIdOrEmpty } from "../../core/model/RingId.js"
-import { nameOf } from "./JsonDocument.js"
-import { textOf } from "./ServerDialect.js"
+import { isIdOrEmpty } from "../../core/model/RingId.ts"
+import { nameOf } from "./JsonDocument.ts"
+import { textOf } from "./ServerDialect.ts"
 
 /**
  * The ring in use is replaced when clients have claimed only other rings for this many milliseconds, as after a deploy.

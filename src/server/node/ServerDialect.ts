@@ -4,11 +4,11 @@
  * `ServerDialectV1` and `ServerDialectGobj` are the implementations.
  */
 
-import type { Dialect } from "../../core/model/Dialect.js"
-import { stringOf } from "../../core/model/JsonCodec.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import { goJson } from "./GoJson.js"
-import { JsonDocument, nameOf } from "./JsonDocument.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import { stringOf } from "../../core/model/JsonCodec.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { goJson } from "./GoJson.ts"
+import { JsonDocument, nameOf } from "./JsonDocument.ts"
 
 /**
  * A node's answer to one request. `contentType` is absent if the real servers send none, as in v1's answer to `ping`.
@@ -29,13 +29,17 @@ export interface NodeReply {
  * value's bytes straight to the socket.
  */
 export class FoundReply {
-  constructor(
-    readonly before: string,
-    /** Valid until the next write to the node. */
-    readonly value: JsonText,
-    /** ASCII only. */
-    readonly after: string
-  ) {}
+  readonly before: string
+  /** Valid until the next write to the node. */
+  readonly value: JsonText
+  /** ASCII only. */
+  readonly after: string
+
+  constructor(before: string, value: JsonText, after: string) {
+    this.before = before
+    this.value = value
+    this.after = after
+  }
 }
 
 /** A node's answer, from which {@link replyOf} makes a reply. */

@@ -1,8 +1,8 @@
 /** The dialects of the servers since 2.0: requests and replies carry a `Gobj` object. */
 
-import type { JsonText } from "../../core/model/Wire.js"
-import { goErrorDocument } from "./GoErrors.js"
-import { goString } from "./GoJson.js"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { goErrorDocument } from "./GoErrors.ts"
+import { goString } from "./GoJson.ts"
 import {
   commandsWith,
   document,
@@ -19,7 +19,7 @@ import {
   ttlOf,
   unreadable,
   valueAt
-} from "./ServerDialect.js"
+} from "./ServerDialect.ts"
 
 /** Matches the usual request without a value, so that it needs no parsing. Its key has nothing that JSON escapes. */
 const usual = /^\{"Gobj":\{"Key":"([^"\\\u0000-\u001f]*)"\}(,"Fence":"")?\}$/

@@ -1,9 +1,9 @@
 /** The dialect of server 1.0: plain pairs of a key and a string that contains the value's JSON document. */
 
-import { stringOf } from "../../core/model/JsonCodec.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import { goErrorDocument } from "./GoErrors.js"
-import { goString } from "./GoJson.js"
+import { stringOf } from "../../core/model/JsonCodec.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import { goErrorDocument } from "./GoErrors.ts"
+import { goString } from "./GoJson.ts"
 import {
   commandsWith,
   document,
@@ -21,7 +21,7 @@ import {
   ttlOf,
   unreadable,
   valueAt
-} from "./ServerDialect.js"
+} from "./ServerDialect.ts"
 
 /** The value of a request that has none: the empty JSON string. */
 const noValue = '""'

@@ -2,8 +2,8 @@
  * Remembers that a client has found another node behind this node's host name. After a host name has moved, only the
  * clients that are still connected to its old node can see that, so `ghostdb ping` learns of it from their reports.
  */
-import { nameOf } from "./JsonDocument.js"
-import { document } from "./ServerDialect.js"
+import { nameOf } from "./JsonDocument.ts"
+import { document } from "./ServerDialect.ts"
 
 /**
  * How long a client's report of another node behind this host name stays valid, in milliseconds. A client that is

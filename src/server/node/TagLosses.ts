@@ -4,15 +4,17 @@
  * of the last possible loss with the miss, so that the load can tell whether the tag may have been expired while it
  * ran.
  */
-import { Epochs } from "./EpochsCompat.js"
-import type { KeyHash } from "./KeyHash.js"
-import { isTagVersion } from "./TagVersions.js"
+import { Epochs } from "./EpochsCompat.ts"
+import type { KeyHash } from "./KeyHash.ts"
+import { isTagVersion } from "./TagVersions.ts"
 
 /** Tags are put into this many groups by their hashes, so that a loss leaves the loads of most other tags valid. */
 const groups = 65_536
 
 /** Times are in milliseconds since 1970. A `place` is the key that a tag's version has on this node. */
 export class TagLosses {
+  private readonly hash: KeyHash
+  private readonly onChange: () => void
   readonly epochs: Epochs
   /** The node has lost no tag version since this time, except for the individual losses recorded in `#lostInGroup`. */
   #since: number
@@ -25,10 +27,12 @@ export class TagLosses {
 
   /** `onChange` is called before a tag version is written or lost. */
   constructor(
-    private readonly hash: KeyHash,
+    hash: KeyHash,
     { epoch, since }: { readonly since: number; readonly epoch?: string | undefined },
-    private readonly onChange: () => void
+    onChange: () => void
   ) {
+    this.hash = hash
+    this.onChange = onChange
     this.#since = since
     this.epochs = new Epochs(hash, epoch)
   }

@@ -1,9 +1,9 @@
 /** Recognizes and reads the tag versions among a node's entries, and makes those that the node writes itself. */
-import type { Dialect } from "../../core/model/Dialect.js"
-import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.js"
-import { serverSlack } from "../../core/model/Ttl.js"
-import type { JsonText } from "../../core/model/Wire.js"
-import type { Keyspace, Write } from "./Keyspace.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import { isRecord, parse, stringOf } from "../../core/model/JsonCodec.ts"
+import { serverSlack } from "../../core/model/Ttl.ts"
+import type { JsonText } from "../../core/model/Wire.ts"
+import type { Keyspace, Write } from "./Keyspace.ts"
 
 /** Matches the keys of tag versions, which `core/backend/ReservedKeys.ts` makes. */
 const versionKey = /^\u0001(?:tag|prefix|\w+-generation):/

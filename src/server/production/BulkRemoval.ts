@@ -4,17 +4,17 @@
  * reader the entries are gone at once, and entries that are stored later stay.
  */
 export class Removal {
+  readonly matches: (key: string) => boolean
+  readonly onDone: (removed: number) => void
   /** How many entries have been removed so far. */
   removed = 0
   readonly #isClean: Uint8Array
   /** All groups before this one are clean. */
   #next = 0
 
-  constructor(
-    groups: number,
-    readonly matches: (key: string) => boolean,
-    readonly onDone: (removed: number) => void
-  ) {
+  constructor(groups: number, matches: (key: string) => boolean, onDone: (removed: number) => void) {
+    this.matches = matches
+    this.onDone = onDone
     this.#isClean = new Uint8Array(groups)
   }
 

@@ -2,12 +2,13 @@
  * Catches a defect (an unexpected exception) while a request is answered. Otherwise it would end the process, and all
  * entries would be lost.
  */
-import * as Effect from "effect/Effect"
+
 import * as Clock from "effect/Clock"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import { LogThrottle } from "../../core/runtime/LogThrottle.js"
-import { refusal } from "../node/Requests.js"
-import type { NodeReply } from "../node/ServerDialect.js"
+import * as Effect from "effect/Effect"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import { LogThrottle } from "../../core/runtime/LogThrottle.ts"
+import { refusal } from "../node/Requests.ts"
+import type { NodeReply } from "../node/ServerDialect.ts"
 
 /** Logs a defect, and returns the reply to its request. */
 export type OnDefect = (defect: unknown) => NodeReply

@@ -6,8 +6,8 @@ import { createSecureContext, type TlsOptions } from "node:tls"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as Pem from "../../core/model/Pem.js"
-import { kindOf } from "../../core/model/shown.js"
+import * as Pem from "../../core/model/Pem.ts"
+import { kindOf } from "../../core/model/shown.ts"
 
 /** A server's certificate chain, its private key, and the authority that signs its clients' certificates, in PEM. */
 export interface Certificates {

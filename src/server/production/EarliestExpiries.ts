@@ -3,10 +3,12 @@
  * none of them expires. The times are the leaves of a tree in which each node holds the earlier of its two children.
  */
 export class EarliestExpiries {
+  private readonly groups: number
   /** The root is at 1, and the children of `n` are at `2n` and `2n + 1`. */
   private readonly tree: Float64Array
 
-  constructor(private readonly groups: number) {
+  constructor(groups: number) {
+    this.groups = groups
     this.tree = new Float64Array(2 * groups).fill(Infinity)
   }
 

@@ -3,7 +3,7 @@
  * block, and 0 means no entry.
  */
 
-import type { BlockMemory } from "./BlockMemory.js"
+import type { BlockMemory } from "./BlockMemory.ts"
 
 // The indexes of the header's words. The first word belongs to `BlockMemory`.
 export const nextInBucket = 1

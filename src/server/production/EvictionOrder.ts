@@ -13,11 +13,11 @@
  * was too short. The keys of a scan do not come back, so a scan does not raise the share.
  */
 
-import type { Origin } from "../node/Keyspace.js"
-import type { BlockMemory } from "./BlockMemory.js"
-import { hasOwnKey, keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.js"
-import { deletedOrExpired, evictedFromMain, evictedFromProbation, Ghosts } from "./GhostQueue.js"
-import { SecondChances } from "./SecondChances.js"
+import type { Origin } from "../node/Keyspace.ts"
+import type { BlockMemory } from "./BlockMemory.ts"
+import { hasOwnKey, keyLengthAndFlags, newer, older, usedAtOf } from "./EntryHeader.ts"
+import { deletedOrExpired, evictedFromMain, evictedFromProbation, Ghosts } from "./GhostQueue.ts"
+import { SecondChances } from "./SecondChances.ts"
 
 // The flags of an entry.
 const onProbation = 1
@@ -64,6 +64,8 @@ const decay = 1 / 32
 const longestAge = 2 ** 21 - 1
 
 export class EvictionOrder {
+  private readonly memory: BlockMemory
+  private readonly mostEntries: number
   // Each of these arrays has two items: one for the main list, and one for probation.
   private readonly oldest = new Int32Array(2)
   private readonly newest = new Int32Array(2)
@@ -77,11 +79,9 @@ export class EvictionOrder {
    * `mostEntries` is the node's limit of entries. While the node is at that limit, shares are measured in entries and
    * not in memory. `mostGhosts` is the size of the table that remembers evicted keys.
    */
-  constructor(
-    private readonly memory: BlockMemory,
-    private readonly mostEntries: number,
-    mostGhosts: number
-  ) {
+  constructor(memory: BlockMemory, mostEntries: number, mostGhosts: number) {
+    this.memory = memory
+    this.mostEntries = mostEntries
     this.ghosts = new Ghosts(mostGhosts)
   }
 

@@ -3,16 +3,19 @@
  * two turns the node answers whatever short requests have arrived on other connections.
  */
 
-import type { PartialRequests } from "./PartialRequests.js"
+import type { PartialRequests } from "./PartialRequests.ts"
 
 /** A request is long from this many bytes on. Checking a shorter one takes less than half a millisecond. */
 const longRequest = 128 * 1024
 
 export class FairScheduler {
+  private readonly unfinished: PartialRequests
   /** The callbacks that resume the waiting connections, in the order of their arrival. */
   private readonly waiting: Array<() => void> = []
 
-  constructor(private readonly unfinished: PartialRequests) {}
+  constructor(unfinished: PartialRequests) {
+    this.unfinished = unfinished
+  }
 
   /**
    * Whether a request of that many bytes should wait for a turn of the event loop of its own. A waiting request stays

@@ -29,10 +29,13 @@ const classes = classOf(2 ** 24)
 const mostTries = 8
 
 export class FreeRuns {
+  private readonly memory: Words
   private readonly firsts = new Int32Array(classes)
   private readonly bitmap = new Int32Array(classes / 32)
 
-  constructor(private readonly memory: Words) {}
+  constructor(memory: Words) {
+    this.memory = memory
+  }
 
   /** About the shortest run that has that many blocks or more; 0 if none is found. */
   find(length: number): number {

@@ -4,24 +4,30 @@ import { Buffer } from "node:buffer"
 
 /** Counts the memory that the partly received requests of all connections take together. */
 export class PartialRequests {
+  readonly limit: number
   /** The memory that they take, in bytes. */
   bytes = 0
   /** How many requests were refused for lack of memory. */
   refused = 0
 
   /** `limit` is the most bytes that partly received requests may take together. */
-  constructor(readonly limit: number) {}
+  constructor(limit: number) {
+    this.limit = limit
+  }
 }
 
 const leastCapacity = 1024
 
 /** Collects the bytes of one connection's partly received request, in one buffer that grows as they arrive. */
 export class RequestBuffer {
+  readonly all: PartialRequests
   private memory = Buffer.alloc(0)
   /** How many bytes there are. */
   length = 0
 
-  constructor(readonly all: PartialRequests) {}
+  constructor(all: PartialRequests) {
+    this.all = all
+  }
 
   /** Appends a copy of `bytes`. `expected` is the total length once all bytes have arrived, as far as it is known. */
   add(bytes: Uint8Array, expected: number): void {

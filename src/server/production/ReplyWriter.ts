@@ -5,8 +5,8 @@
 
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
-import { type Answer, FoundReply } from "../node/ServerDialect.js"
-import type { Unread } from "./UnreadReplies.js"
+import { type Answer, FoundReply } from "../node/ServerDialect.ts"
+import type { Unread } from "./UnreadReplies.ts"
 
 /** The size in bytes of the buffer in which replies are batched. It is also the most that a socket gets at once. */
 export const pageSize = 64 * 1024
@@ -56,6 +56,9 @@ export const bodyOf = (answer: Answer): Buffer => {
 
 /** The replies to one read of a connection; `flush` must follow before control returns to the event loop. */
 export class ReplyWriter {
+  private readonly socket: Socket
+  private readonly unread: Unread
+  private readonly resume: () => void
   /** The pending output that follows the bytes in the shared buffer `page`. Each character stands for one byte. */
   private text = ""
   /** How much of the page is used. */
@@ -66,11 +69,11 @@ export class ReplyWriter {
   held = 0
 
   /** `resume` is called when there may be more of a long value to write. */
-  constructor(
-    private readonly socket: Socket,
-    private readonly unread: Unread,
-    private readonly resume: () => void
-  ) {}
+  constructor(socket: Socket, unread: Unread, resume: () => void) {
+    this.socket = socket
+    this.unread = unread
+    this.resume = resume
+  }
 
   /** Whether part of a large value is still waiting to be written. No reply may be added meanwhile. */
   get hasRest(): boolean {

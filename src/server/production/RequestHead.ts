@@ -4,7 +4,7 @@
  */
 
 import { Buffer } from "node:buffer"
-import type { Access } from "./TokenAuth.js"
+import type { Access } from "./TokenAuth.ts"
 
 /** What a node needs of a request's head. */
 export interface RequestHead {
@@ -78,13 +78,15 @@ const maxRemembered = 1024
 
 /** Finds heads by their text, so that each is parsed once and not once per request. */
 export class RequestHeads {
+  private readonly maxBodyBytes: number
+  private readonly access: Access
   readonly #heads = new Map<string, RequestHead>()
 
   /** Heads that `access` refuses are left to `node:http` as well, and not remembered. */
-  constructor(
-    private readonly maxBodyBytes: number,
-    private readonly access: Access
-  ) {}
+  constructor(maxBodyBytes: number, access: Access) {
+    this.maxBodyBytes = maxBodyBytes
+    this.access = access
+  }
 
   /** Forgets all heads, so that every client must pass the access check again. */
   forget(): void {

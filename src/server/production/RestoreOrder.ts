@@ -6,21 +6,23 @@
  * Sorting for each arrival would take too long, so arrivals wait unsorted behind the others, until they are an eighth of
  * the node. At worst, that share is kept in place of entries that were used later.
  */
-import type { BlockMemory } from "./BlockMemory.js"
-import { usedAtOf } from "./EntryHeader.js"
-import type { EvictionOrder } from "./EvictionOrder.js"
+import type { BlockMemory } from "./BlockMemory.ts"
+import { usedAtOf } from "./EntryHeader.ts"
+import type { EvictionOrder } from "./EvictionOrder.ts"
 
 const mostUnsorted = 1 / 8
 
 export class RestoreOrder {
+  private readonly order: EvictionOrder
+  private readonly memory: BlockMemory
   /** The entries that have arrived since the last sorting, and their blocks. */
   private entries = 0
   private blocks = 0
 
-  constructor(
-    private readonly order: EvictionOrder,
-    private readonly memory: BlockMemory
-  ) {}
+  constructor(order: EvictionOrder, memory: BlockMemory) {
+    this.order = order
+    this.memory = memory
+  }
 
   /** Notes that an entry of that many bytes has been restored. */
   added(bytes: number): void {

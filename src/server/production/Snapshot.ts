@@ -12,10 +12,10 @@ import { basename, dirname, join } from "node:path"
 import { crc32 } from "node:zlib"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type { Dialect } from "../../core/model/Dialect.js"
-import * as FolderSync from "./FolderSync.js"
-import type { OffHeapKeyspace, PackedEntry } from "./OffHeapKeyspace.js"
-import * as SnapshotOrigin from "./SnapshotOrigin.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import * as FolderSync from "./FolderSync.ts"
+import type { OffHeapKeyspace, PackedEntry } from "./OffHeapKeyspace.ts"
+import * as SnapshotOrigin from "./SnapshotOrigin.ts"
 
 const magic = Buffer.from("GDBSNAP")
 

@@ -6,7 +6,7 @@
 import { realpathSync, type Stats, statSync } from "node:fs"
 import { hostname } from "node:os"
 import { basename, dirname, join } from "node:path"
-import { isRecord } from "../../core/model/JsonCodec.js"
+import { isRecord } from "../../core/model/JsonCodec.ts"
 
 export interface Origin {
   /** The machine, the device and the path. */

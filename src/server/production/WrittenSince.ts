@@ -11,11 +11,11 @@ import { Buffer } from "node:buffer"
 import { randomBytes } from "node:crypto"
 import * as fs from "node:fs"
 import { basename, dirname, join } from "node:path"
-import type { WriteLog } from "../node/Fences.js"
-import { KeyHash } from "../node/KeyHash.js"
-import { isTagVersion } from "../node/TagVersions.js"
-import * as FolderSync from "./FolderSync.js"
-import * as Snapshot from "./Snapshot.js"
+import type { WriteLog } from "../node/Fences.ts"
+import { KeyHash } from "../node/KeyHash.ts"
+import { isTagVersion } from "../node/TagVersions.ts"
+import * as FolderSync from "./FolderSync.ts"
+import * as Snapshot from "./Snapshot.ts"
 
 const bits = 2 ** 23
 
@@ -110,6 +110,8 @@ const contentOf = (path: string): Buffer | undefined => {
 
 /** Records the keys that are written after a snapshot. Each write is in the file before its request is answered. */
 export class WrittenSince implements WriteLog {
+  private readonly snapshot: string
+  readonly id: string
   private readonly path: string
   private readonly bytes: Buffer
   private readonly hash: KeyHash
@@ -117,11 +119,9 @@ export class WrittenSince implements WriteLog {
   private marks: HandoffMarks
 
   /** Creates the record's file, or continues the file that a killed node has left. Throws if it cannot be written. */
-  constructor(
-    private readonly snapshot: string,
-    readonly id: string,
-    behindSince?: number
-  ) {
+  constructor(snapshot: string, id: string, behindSince?: number) {
+    this.snapshot = snapshot
+    this.id = id
     this.path = pathOf(snapshot, id)
     const found = contentOf(this.path)
     this.bytes = found ?? Buffer.alloc(size)

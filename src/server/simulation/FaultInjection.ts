@@ -1,7 +1,7 @@
 /** Faults that a test injects between a client and an in-memory node; decides which fault a request meets. */
 
-import { type DurationLike, durationMillis } from "../../core/model/Ttl.js"
-import type { NodeCommand } from "../node/ServerDialect.js"
+import { type DurationLike, durationMillis } from "../../core/model/Ttl.ts"
+import type { NodeCommand } from "../node/ServerDialect.ts"
 
 /**
  * What happens to a request on a node.

@@ -6,7 +6,7 @@
  * leader reaches, and the group immediately knows when its leader has lost the majority.
  */
 
-import { format } from "../../core/model/NodeAddress.js"
+import { format } from "../../core/model/NodeAddress.ts"
 
 /** How much of the log a member has: the term of the last leader that it followed, and the number of writes. */
 export interface Position {

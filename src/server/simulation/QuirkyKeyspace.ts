@@ -4,8 +4,8 @@
  * list, and removes whatever their keys hold by then, even a newer value. A full node evicts in the same way. This also
  * makes the count of entries wrong.
  */
-import type { Dialect } from "../../core/model/Dialect.js"
-import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.js"
+import type { Dialect } from "../../core/model/Dialect.ts"
+import type { Keyspace, Limits, NodeEntry, Write } from "../node/Keyspace.ts"
 
 /** The settings of the imitated server. */
 export interface PublishedLimits extends Pick<Limits, "keyspaceSize"> {
@@ -28,6 +28,7 @@ interface Item {
 
 /** Entries with the mistakes of published servers; `maxMemory` does not apply. */
 export class QuirkyKeyspace implements Keyspace {
+  private readonly limits: PublishedLimits
   /** The last one is the most recently used. */
   readonly #list = new Set<Item>()
   readonly #table = new Map<string, Item>()
@@ -41,7 +42,8 @@ export class QuirkyKeyspace implements Keyspace {
    */
   hasEnded = false
 
-  constructor(private readonly limits: PublishedLimits) {
+  constructor(limits: PublishedLimits) {
+    this.limits = limits
     this.#now = limits.now
     this.#crawlAt = limits.now + limits.crawlerInterval
   }

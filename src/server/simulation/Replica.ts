@@ -1,6 +1,6 @@
 /** The data of one raft group member: its entries, and the writes that it has received but not yet applied. */
 
-import type { Keyspace, NodeEntry, Write } from "../node/Keyspace.js"
+import type { Keyspace, NodeEntry, Write } from "../node/Keyspace.ts"
 
 /**
  * A write that was committed at `at`, and that this member applies at `dueAt`. Both are in milliseconds since the

@@ -4,14 +4,14 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type { Ask, Finding } from "../../cache/audit/ChildrenByOwnIds.js"
-import type { Database } from "../../cache/audit/UndeclaredTables.js"
-import type { Pool } from "../connection/Pool.js"
-import * as RealTime from "../connection/RealTime.js"
-import { timeLimits } from "../connection/TimeLimits.js"
-import type { Rule } from "../declare/Rule.js"
-import * as Secrets from "../declare/Secrets.js"
-import * as Replay from "./Replay.js"
+import type { Ask, Finding } from "../../cache/audit/ChildrenByOwnIds.ts"
+import type { Database } from "../../cache/audit/UndeclaredTables.ts"
+import type { Pool } from "../connection/Pool.ts"
+import * as RealTime from "../connection/RealTime.ts"
+import { timeLimits } from "../connection/TimeLimits.ts"
+import type { Rule } from "../declare/Rule.ts"
+import * as Secrets from "../declare/Secrets.ts"
+import * as Replay from "./Replay.ts"
 
 /** The keys of one of a load's tables. */
 interface Keys {

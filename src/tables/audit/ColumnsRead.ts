@@ -4,12 +4,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Ask } from "../../cache/audit/IgnoredColumns.js"
-import { driverErrorOf, type Failure, hasCode } from "../connection/Pool.js"
-import { identifier } from "../declare/Quote.js"
-import type { Rule } from "../declare/Rule.js"
-import * as Replay from "./Replay.js"
-import * as Shadows from "./Shadows.js"
+import type { Ask } from "../../cache/audit/IgnoredColumns.ts"
+import { driverErrorOf, type Failure, hasCode } from "../connection/Pool.ts"
+import { identifier } from "../declare/Quote.ts"
+import type { Rule } from "../declare/Rule.ts"
+import * as Replay from "./Replay.ts"
+import * as Shadows from "./Shadows.ts"
 
 const marker = "ghostdb.ignored_column"
 

@@ -4,8 +4,8 @@
  * lasts in whatever order the tables have their rows.
  */
 import * as Effect from "effect/Effect"
-import { literal } from "../declare/Quote.js"
-import * as Shadows from "./Shadows.js"
+import { literal } from "../declare/Quote.ts"
+import * as Shadows from "./Shadows.ts"
 
 /**
  * Gives the texts of some expressions with the query's parameters, perhaps in a time zone, or undefined if that fails.

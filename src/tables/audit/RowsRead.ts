@@ -1,13 +1,13 @@
 /** Asks PostgreSQL whether a load's `where` covers the rows that its statements read, for audits in tests. */
 import * as Effect from "effect/Effect"
-import type { Ask, Difference } from "../../cache/audit/UndeclaredRows.js"
-import { hasCode } from "../connection/Pool.js"
-import { qualified } from "../declare/Quote.js"
-import type { Rule } from "../declare/Rule.js"
-import * as Secrets from "../declare/Secrets.js"
-import * as Narrowing from "./Narrowing.js"
-import * as Replay from "./Replay.js"
-import type * as Shadows from "./Shadows.js"
+import type { Ask, Difference } from "../../cache/audit/UndeclaredRows.ts"
+import { hasCode } from "../connection/Pool.ts"
+import { qualified } from "../declare/Quote.ts"
+import type { Rule } from "../declare/Rule.ts"
+import * as Secrets from "../declare/Secrets.ts"
+import * as Narrowing from "./Narrowing.ts"
+import * as Replay from "./Replay.ts"
+import type * as Shadows from "./Shadows.ts"
 
 /**
  * An expression for `Difference.state`, without the declarations. Each version of a row has its own `xmin` and `ctid`.

@@ -2,10 +2,10 @@
  * Rewrites a query so that it sees only some rows or columns of its tables. A `WITH` of a table's name hides that
  * table, so the query needs no parsing. It does not hide the table from views, functions and policies.
  */
-import * as ColumnKinds from "../declare/ColumnKinds.js"
-import { identifier, literal, qualified } from "../declare/Quote.js"
-import * as Secrets from "../declare/Secrets.js"
-import * as TableTags from "../declare/TableTags.js"
+import * as ColumnKinds from "../declare/ColumnKinds.ts"
+import { identifier, literal, qualified } from "../declare/Quote.ts"
+import * as Secrets from "../declare/Secrets.ts"
+import * as TableTags from "../declare/TableTags.ts"
 
 /** A table as {@link catalog} describes it. */
 export interface Relation {

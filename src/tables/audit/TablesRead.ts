@@ -5,11 +5,11 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
-import type { Answer, Database, Statements } from "../../cache/audit/UndeclaredTables.js"
-import { type Connection, driverErrorOf, type Failure, type Pool } from "../connection/Pool.js"
-import * as RealTime from "../connection/RealTime.js"
-import { timeLimits } from "../connection/TimeLimits.js"
-import * as TablesReadCache from "./TablesReadCache.js"
+import type { Answer, Database, Statements } from "../../cache/audit/UndeclaredTables.ts"
+import { type Connection, driverErrorOf, type Failure, type Pool } from "../connection/Pool.ts"
+import * as RealTime from "../connection/RealTime.ts"
+import { timeLimits } from "../connection/TimeLimits.ts"
+import * as TablesReadCache from "./TablesReadCache.ts"
 
 const oidsOf = (names: string) =>
   `array(select to_regclass(name)::oid from json_array_elements_text(${names}::text::json) as name)::text`

@@ -4,9 +4,9 @@
  * that the schema, the roles and the `search_path` are unchanged.
  */
 import * as Effect from "effect/Effect"
-import type { Answer, Statements } from "../../cache/audit/UndeclaredTables.js"
-import { Lru } from "../../core/runtime/Lru.js"
-import type { Connection, Failure } from "../connection/Pool.js"
+import type { Answer, Statements } from "../../cache/audit/UndeclaredTables.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { Connection, Failure } from "../connection/Pool.ts"
 
 const maxEntries = 1000
 

@@ -1,13 +1,14 @@
 /** Where the outbox gets connections for its own queries: from an SQL client of Effect, or from a driver. */
 // biome-ignore-all lint/suspicious/noTsIgnore: the error occurs only in the declarations, beside no @effect/sql
 /** @ts-ignore: A program with a driver need not have this package. */
-import type * as SqlClient from "effect/sql/SqlClient"
-import type * as SqlError from "effect/sql/SqlError"
+
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
-import * as UnresponsiveConnection from "./UnresponsiveConnection.js"
+import type * as SqlClient from "effect/sql/SqlClient"
+import type * as SqlError from "effect/sql/SqlError"
+import * as UnresponsiveConnection from "./UnresponsiveConnection.ts"
 
 /**
  * A query of the outbox has failed on the layer's `driver`. The `cause` is the driver's own error.

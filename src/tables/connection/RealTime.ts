@@ -2,27 +2,29 @@
  * Waits for the database, in real time. A test clock stands still while its test waits for the outbox, and it may skip
  * an hour while a query runs.
  */
+
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
-import * as Clock from "effect/Clock"
-import * as Clocks from "../../core/runtime/Clocks.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
+import * as Clocks from "../../core/runtime/Clocks.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
 
 const clock = /* @__PURE__ */ Clocks.real()
 
 /** Milliseconds of the monotonic clock. */
 export const now = (): number => Fibers.now(clock)
 
-export const sleep = (millis: number): Effect.Effect<void> => Effect.provideService(Effect.sleep(millis), Clock.Clock, clock)
+export const sleep = (millis: number): Effect.Effect<void> =>
+  Effect.provideService(Effect.sleep(millis), Clock.Clock, clock)
 
 /**
  * Waits for a fiber's result for at most so many milliseconds, and leaves the fiber running. Each query of a writer
  * passes here, and Effect's own timeout would fork further fibers for it.
  */
 export const joinWithin = <A, E>(fiber: Fiber.Fiber<A, E>, millis: number): Effect.Effect<Option.Option<A>, E> =>
-  Fibers.async<Option.Option<A>, E>((resume) => {
+  Effect.callback<Option.Option<A>, E>((resume) => {
     const timer = setTimeout(() => resume(Effect.succeedNone), millis)
     fiber.addObserver((exit) => {
       clearTimeout(timer)

@@ -2,7 +2,7 @@
  * Tells statements that may write from statements that only read, by their words. An uncertain statement counts as a
  * write, which costs one query.
  */
-import { codeOf, commentEnd } from "./Tokens.js"
+import { codeOf, commentEnd } from "./Tokens.ts"
 
 /** Matches blanks and parentheses, and the word after them if there is one. */
 const nextWord = /[\s(]*([a-z]*)/iy

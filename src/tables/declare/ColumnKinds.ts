@@ -3,9 +3,9 @@
  * reader and the trigger make the same tag. That is not so for `numeric`, `citext` or `char(n)`.
  */
 import * as Redacted from "effect/Redacted"
-import { hashesOf } from "../../cache/tags/TableTagPrefix.js"
-import { literal } from "./Quote.js"
-import * as Secrets from "./Secrets.js"
+import { hashesOf } from "../../cache/tags/TableTagPrefix.ts"
+import { literal } from "./Quote.ts"
+import * as Secrets from "./Secrets.ts"
 
 /**
  * The values that `where` takes for each kind of column. `"integer"` is for `smallint`, `integer` and `bigint`, and

@@ -12,11 +12,11 @@
  * A secret column has the name and the values of `Secrets.ts`, as in `outbox-table:sessions/sha256(token)=9f86…`.
  */
 
-import { ofAllReaders, prefix } from "../../cache/tags/TableTagPrefix.js"
-import * as ReservedKeys from "../../core/backend/ReservedKeys.js"
-import type { Json } from "../../core/model/Json.js"
-import { isRecord } from "../../core/model/JsonCodec.js"
-import type { Rule } from "./Rule.js"
+import { ofAllReaders, prefix } from "../../cache/tags/TableTagPrefix.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
+import type { Json } from "../../core/model/Json.ts"
+import { isRecord } from "../../core/model/JsonCodec.ts"
+import type { Rule } from "./Rule.ts"
 
 /** If a change has more values in a column than this, it expires the column's tag instead of the values' tags. */
 export const maxValues = 200

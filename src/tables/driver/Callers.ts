@@ -3,10 +3,10 @@
  * it, and so do the promises that its callbacks make. Promises are followed only while an audited load runs.
  */
 import * as Effect from "effect/Effect"
-import * as UndeclaredTables from "../../cache/audit/UndeclaredTables.js"
-import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.js"
-import type { Step } from "./Steps.js"
-import * as Trackers from "./Trackers.js"
+import * as UndeclaredTables from "../../cache/audit/UndeclaredTables.ts"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import type { Step } from "./Steps.ts"
+import * as Trackers from "./Trackers.ts"
 
 export type Callback = (...parts: Array<unknown>) => void
 

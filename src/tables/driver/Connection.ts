@@ -3,14 +3,14 @@
  * the driver, it may borrow the connection meanwhile: see `Lender.ts`.
  */
 
-import type { Writer } from "../../cache/transactions/Outboxes.js"
-import * as AsyncContext from "../../core/runtime/AsyncContext.js"
-import type { InFlight } from "../connection/InFlight.js"
-import { markerComment } from "../connection/Pool.js"
-import * as Callers from "./Callers.js"
-import type { Lease, Lendable, Lender } from "./Lender.js"
-import { isCallerTracked, OpenTransaction } from "./OpenTransaction.js"
-import { Order } from "./Order.js"
+import type { Writer } from "../../cache/transactions/Outboxes.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
+import type { InFlight } from "../connection/InFlight.ts"
+import { markerComment } from "../connection/Pool.ts"
+import * as Callers from "./Callers.ts"
+import type { Lease, Lendable, Lender } from "./Lender.ts"
+import { isCallerTracked, OpenTransaction } from "./OpenTransaction.ts"
+import { Order } from "./Order.ts"
 import {
   type CompletionHook,
   directSender,
@@ -18,11 +18,11 @@ import {
   type Statement,
   whenFree,
   withCompletionHook
-} from "./Sender.js"
-import type { Standstill } from "./Standstill.js"
-import * as Steps from "./Steps.js"
-import { TransactionSteps } from "./TransactionSteps.js"
-import { type BlockedCallers, mayWrite, Writes } from "./Writes.js"
+} from "./Sender.ts"
+import type { Standstill } from "./Standstill.ts"
+import * as Steps from "./Steps.ts"
+import { TransactionSteps } from "./TransactionSteps.ts"
+import { type BlockedCallers, mayWrite, Writes } from "./Writes.ts"
 
 /** What the hook knows of a connection that a caller holds while it waits. */
 export interface CheckoutContext {

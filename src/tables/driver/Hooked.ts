@@ -1,6 +1,6 @@
 /** What the hook of each driver gives to `Driver.ts`. */
-import type { Writer } from "../../cache/transactions/Outboxes.js"
-import type { Lender } from "./Lender.js"
+import type { Writer } from "../../cache/transactions/Outboxes.ts"
+import type { Lender } from "./Lender.ts"
 
 /** A wrapped driver. The user gets the `proxy`, and a layer on this driver gets its connections from the `lender`. */
 export interface Hooked {

@@ -1,21 +1,22 @@
 /** One transaction of a wrapped driver, as far as it concerns the loads that may run inside it. */
+
 import * as Deferred from "effect/Deferred"
 import * as Exit from "effect/Exit"
-import * as Lacking from "../../core/runtime/Lacking.js"
-import * as UntrackedTransactions from "../../cache/audit/UntrackedTransactions.js"
-import * as DriverTransactions from "../../cache/context/DriverTransactions.js"
-import type { Writer } from "../../cache/transactions/Outboxes.js"
-import * as Transaction from "../../cache/transactions/Transaction.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as Callers from "./Callers.js"
-import type { Statement } from "./Sender.js"
-import type { Standstill } from "./Standstill.js"
-import { UncommittedReads } from "./UncommittedReads.js"
+import * as Fiber from "effect/Fiber"
+import * as UntrackedTransactions from "../../cache/audit/UntrackedTransactions.ts"
+import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
+import type { Writer } from "../../cache/transactions/Outboxes.ts"
+import * as Transaction from "../../cache/transactions/Transaction.ts"
+import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Callers from "./Callers.ts"
+import type { Statement } from "./Sender.ts"
+import type { Standstill } from "./Standstill.ts"
+import { UncommittedReads } from "./UncommittedReads.ts"
 
 /** Whether a fiber in a tracked transaction is calling the driver, with no promise between them. */
 export const isCallerTracked = (): boolean => {
-  const fiber = Fibers.running()
-  return fiber !== undefined && Transaction.of(Fibers.contextOf(fiber))?._tag === "Tracked"
+  const fiber = Fiber.getCurrent()
+  return fiber !== undefined && Transaction.of(fiber.context)?._tag === "Tracked"
 }
 
 export class OpenTransaction implements DriverTransactions.Open {

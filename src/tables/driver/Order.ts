@@ -8,7 +8,7 @@
  *
  * Other results do overtake, so that reads need not wait for the cache.
  */
-import type { CompletionHook } from "./Sender.js"
+import type { CompletionHook } from "./Sender.ts"
 
 type Wait = Promise<void> | undefined
 

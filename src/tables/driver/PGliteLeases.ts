@@ -1,5 +1,5 @@
 /** Gives a layer the only connection of a PGlite, without touching a transaction of the application. */
-import { type Lease, unseenTransaction } from "./Lender.js"
+import { type Lease, unseenTransaction } from "./Lender.ts"
 
 interface Result {
   readonly rows: ReadonlyArray<unknown>

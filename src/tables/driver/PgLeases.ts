@@ -1,6 +1,6 @@
 /** Runs the outbox's own queries on a client of node-postgres. */
-import { inline } from "../connection/Tokens.js"
-import { type Lease, outsideTransactionOnly } from "./Lender.js"
+import { inline } from "../connection/Tokens.ts"
+import { type Lease, outsideTransactionOnly } from "./Lender.ts"
 
 interface Result {
   readonly rows: ReadonlyArray<unknown>

@@ -6,8 +6,8 @@
  * lead back to it. A patch that was not made by a holder of the hooked client may call the class's method directly, so
  * it gets a hook in front of it for each checkout. Only the outermost hook that a statement meets follows it.
  */
-import * as Query from "./PgQuery.js"
-import type { Sender } from "./Sender.js"
+import * as Query from "./PgQuery.ts"
+import type { Sender } from "./Sender.ts"
 
 type Method = (...parts: Array<unknown>) => unknown
 

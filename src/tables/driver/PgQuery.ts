@@ -1,7 +1,7 @@
 /** Hooks node-postgres's `query` in all its forms: with a promise, a callback, or a submittable such as a cursor. */
 import * as Predicate from "effect/Predicate"
-import * as Callers from "./Callers.js"
-import { type Sender, type Statement, send } from "./Sender.js"
+import * as Callers from "./Callers.ts"
+import { type Sender, type Statement, send } from "./Sender.ts"
 
 export type Callback = Callers.Callback
 

@@ -4,8 +4,8 @@
  * loses a connection that is reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
  */
 import * as Predicate from "effect/Predicate"
-import { inline } from "../connection/Tokens.js"
-import type { Lease } from "./Lender.js"
+import { inline } from "../connection/Tokens.ts"
+import type { Lease } from "./Lender.ts"
 
 interface Sql {
   readonly unsafe: (text: string, parameters: Array<unknown>) => object

@@ -4,12 +4,12 @@
  * driver's object, and gets a prototype whose methods shadow those of its class.
  */
 import * as Predicate from "effect/Predicate"
-import * as Callers from "./Callers.js"
-import * as Internals from "./PostgresJsInternals.js"
-import * as Source from "./PostgresJsSource.js"
-import type { Traffic } from "./PostgresJsTraffic.js"
-import { type Sender, whenFree, withCompletionHook } from "./Sender.js"
-import * as Steps from "./Steps.js"
+import * as Callers from "./Callers.ts"
+import * as Internals from "./PostgresJsInternals.ts"
+import * as Source from "./PostgresJsSource.ts"
+import type { Traffic } from "./PostgresJsTraffic.ts"
+import { type Sender, whenFree, withCompletionHook } from "./Sender.ts"
+import * as Steps from "./Steps.ts"
 
 /** The way of a query to the server. Only the queries of the pool itself have `traffic`. */
 export interface Route {

@@ -1,8 +1,8 @@
 /** Counts what the application asks of a pool of postgres.js, since version 3 does not tell. */
 
-import { InFlight } from "../connection/InFlight.js"
-import type { PoolActivity } from "./Connection.js"
-import { Standstill } from "./Standstill.js"
+import { InFlight } from "../connection/InFlight.ts"
+import type { PoolActivity } from "./Connection.ts"
+import { Standstill } from "./Standstill.ts"
 
 /** Calls `onEnd` when a query has ended, without sending it, as its own `then` would. */
 const after = (query: Promise<unknown>, onEnd: (outcome: unknown) => void): void =>

@@ -1,5 +1,5 @@
 /** What the hook of each driver tells of its statements, and the way to send one that gives a promise. */
-import type * as WrappedClients from "../../cache/transactions/WrappedClients.js"
+import type * as WrappedClients from "../../cache/transactions/WrappedClients.ts"
 
 export interface Statement {
   /** The statement's text; undefined if the driver does not show it. */

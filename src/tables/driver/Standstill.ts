@@ -3,9 +3,9 @@
  * has been returned or has answered for half a second. A pool that is merely busy is not reported, since sharing loads
  * matters most then.
  */
-import type { Open } from "../../cache/context/DriverTransactions.js"
-import * as StuckPools from "../../cache/flight/StuckPools.js"
-import * as AsyncContext from "../../core/runtime/AsyncContext.js"
+import type { Open } from "../../cache/context/DriverTransactions.ts"
+import * as StuckPools from "../../cache/flight/StuckPools.ts"
+import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 
 /**
  * The milliseconds between two looks, and how many whole periods must be quiet. Looks are counted in place of time,

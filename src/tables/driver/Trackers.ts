@@ -3,9 +3,10 @@
  * do: one callback of Effect's scheduler runs the fibers of many loads, and fibers outside any load.
  */
 
-import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.js"
-import * as Fibers from "../../core/runtime/Fibers.js"
-import * as NodeInternals from "../../core/runtime/NodeInternals.js"
+import * as Fiber from "effect/Fiber"
+import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import type * as Fibers from "../../core/runtime/Fibers.ts"
+import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
 
 export interface Tracker {
   /** Called in the fiber of each audited load when it begins. */
@@ -18,7 +19,7 @@ export interface Tracker {
 
 /** The loads that the calling code runs in. */
 export const current = (tracker: Tracker | undefined): EnclosingLoads.Loads => {
-  const fiber = Fibers.running()
+  const fiber = Fiber.getCurrent()
   return fiber !== undefined ? EnclosingLoads.of(fiber) : (tracker?.loads() ?? EnclosingLoads.none)
 }
 
@@ -67,7 +68,7 @@ interface Origin {
  * in a fiber, and gives undefined if there is no such global.
  */
 export const byStorage = (): Tracker | undefined => {
-  const [hooks, first] = [NodeInternals.asyncHooks(), Fibers.running()]
+  const [hooks, first] = [NodeInternals.asyncHooks(), Fiber.getCurrent()]
   const key = Object.keys(globalThis).find((key) => Object.getOwnPropertyDescriptor(globalThis, key)?.value === first)
   if (hooks === undefined || first === undefined || key === undefined) return undefined
   const storage = new hooks.AsyncLocalStorage<Origin>()
@@ -87,7 +88,7 @@ export const byStorage = (): Tracker | undefined => {
     begin: (loads) => {
       begun++
       for (const load of loads) numbers.set(load, begun)
-      running = Fibers.running()
+      running = Fiber.getCurrent()
       define({ get: () => running, set })
       set(running)
     },

@@ -1,7 +1,7 @@
 /** Tells by their words which statements of one transaction may return rows that the transaction has written. */
-import type { Writer } from "../../cache/transactions/Outboxes.js"
-import { firstWordOf } from "../connection/WriteDetection.js"
-import { mayWrite } from "./Writes.js"
+import type { Writer } from "../../cache/transactions/Outboxes.ts"
+import { firstWordOf } from "../connection/WriteDetection.ts"
+import { mayWrite } from "./Writes.ts"
 
 /** The first words of statements that return no rows. */
 const withoutRows = ["set", "reset", "savepoint", "release", "lock", "notify"]

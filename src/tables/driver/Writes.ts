@@ -3,9 +3,9 @@
  * those writes. A statement outside a transaction is its own transaction.
  */
 import * as Effect from "effect/Effect"
-import * as Outboxes from "../../cache/transactions/Outboxes.js"
-import type { HookedTransaction } from "../../cache/transactions/WrappedClients.js"
-import * as WriteDetection from "../connection/WriteDetection.js"
+import * as Outboxes from "../../cache/transactions/Outboxes.ts"
+import type { HookedTransaction } from "../../cache/transactions/WrappedClients.ts"
+import * as WriteDetection from "../connection/WriteDetection.ts"
 
 const noFunctions: ReadonlySet<string> = /* @__PURE__ */ new Set()
 

@@ -3,7 +3,7 @@
  * statement that waits for a lock. So an attempt waits only briefly, then gives up all its locks and lets the queued
  * statements pass.
  */
-import { dollarQuoted } from "../declare/Quote.js"
+import { dollarQuoted } from "../declare/Quote.ts"
 
 /**
  * One step of a migration. Both members are expressions for texts of SQL, and may use the SQL variable `home`, which is

@@ -2,7 +2,7 @@
  * The queries by which a migration finds a mistake in a declaration. They need the variable `root`, which is the
  * declared table. Their arguments are expressions for arrays of columns' names.
  */
-import { membersOf } from "./Triggers.js"
+import { membersOf } from "./Triggers.ts"
 
 /**
  * An expression for a name in lower case and without underscores, so that the error can suggest `org_id` for `orgId`.

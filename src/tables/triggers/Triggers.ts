@@ -7,8 +7,8 @@
  * made later inherit it. A partitioned table also has the triggers of `PartitionMoves.ts`.
  */
 
-import type { Conditions } from "./PartitionMoves.js"
-import * as PartitionMoves from "./PartitionMoves.js"
+import type { Conditions } from "./PartitionMoves.ts"
+import * as PartitionMoves from "./PartitionMoves.ts"
 
 export type Event = "row" | "insert" | "update" | "delete" | "truncate" | "merge" | "leave" | "enter"
 

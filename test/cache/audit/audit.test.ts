@@ -1,13 +1,13 @@
 /** Audits in production, by the option `audit`, and in tests, by `auditAll`. */
 import { describe, expect, it } from "@effect/vitest"
-import * as Requests from "../../support/Requests.js"
 import { Clock, Effect, Fiber, Option, Request, Schema } from "effect"
 import { GhostDB, NearCache, Resolver, type TestCluster, Transactions } from "effect-ghostdb"
-import * as Compare from "../../../src/cache/audit/Compare.js"
-import { counter, settle, valueOrError } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { defectOf } from "../../support/exits.js"
-import { pass, refuse, test } from "../../support/logged.js"
+import * as Compare from "../../../src/cache/audit/Compare.ts"
+import { counter, settle, valueOrError } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import { defectOf } from "../../support/exits.ts"
+import { pass, refuse, test } from "../../support/logged.ts"
+import * as Requests from "../../support/Requests.ts"
 
 const options = {
   ttl: "1 hour",
@@ -39,7 +39,8 @@ interface Row extends Request.Request<string> {
 }
 const resolver = Resolver.cached(
   Requests.makeBatched((requests: ReadonlyArray<Row>) =>
-    Effect.forEach(requests, (request) => Requests.succeed(request, request.row), { discard: true })),
+    Effect.forEach(requests, (request) => Requests.succeed(request, request.row), { discard: true })
+  ),
   { store: texts, key: () => "1" }
 )
 const request = (row: string) => Effect.suspend(() => Effect.request(Request.tagged<Row>("Row")({ row }), resolver))

@@ -1,10 +1,23 @@
 /** `GhostDB.audited`: audits that belong to a client, whichever fiber reads, and the entries that a test leaves behind. */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Context, Data, Deferred, Effect, Exit, Fiber, Layer, ManagedRuntime, Queue, Schema, Latch } from "effect"
+import {
+  Clock,
+  Context,
+  Data,
+  Deferred,
+  Effect,
+  Exit,
+  Fiber,
+  Latch,
+  Layer,
+  ManagedRuntime,
+  Queue,
+  Schema
+} from "effect"
 import { GhostDB, GhostDBTest, NearCache, TestCluster } from "effect-ghostdb"
-import { defectOf } from "../../support/exits.js"
-import { recorder } from "../../support/recorder.js"
+import { defectOf } from "../../support/exits.ts"
+import { recorder } from "../../support/recorder.ts"
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour" })
 const Audited = GhostDB.audited(GhostDBTest)
@@ -91,7 +104,7 @@ describe("a server that tests share", () => {
     expect(reports).toEqual([expect.stringContaining("at the end of the test"), ""])
   })
 
-  it.scoped("reports to the running test, although an earlier one has started it", () =>
+  it.effect("reports to the running test, although an earlier one has started it", () =>
     Effect.gen(function* () {
       const { read, write } = table()
       const server = yield* GhostDB.auditAll(Layer.build(Layer.provide(ServerLive, Audited)))

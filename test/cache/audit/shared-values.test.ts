@@ -1,7 +1,23 @@
 /** On an audited client with `shareValues`, one read shows a change that production would share, and no other. */
 import { describe, expect, it } from "@effect/vitest"
-import * as Requests from "../../support/Requests.js"
-import { BigDecimal, Chunk, DateTime, Duration, Effect, Equal, Exit, Hash, HashMap, HashSet, Layer, Option, Redacted, Request, Schema, SchemaGetter } from "effect"
+import {
+  BigDecimal,
+  Chunk,
+  DateTime,
+  Duration,
+  Effect,
+  Equal,
+  Exit,
+  Hash,
+  HashMap,
+  HashSet,
+  Layer,
+  Option,
+  Redacted,
+  Request,
+  Schema,
+  SchemaGetter
+} from "effect"
 import {
   GhostDB,
   GhostDBOff,
@@ -11,10 +27,11 @@ import {
   Resolver,
   Transactions
 } from "effect-ghostdb"
-import * as Fibers from "../../../src/core/runtime/Fibers.js"
-import { defectOf } from "../../support/exits.js"
-import { recorder } from "../../support/recorder.js"
-import { type AnySchema, fromText, hashMapOf, hashSetOf, mapOf, redacted, setOf } from "../../support/schemas.js"
+import * as Fibers from "../../../src/core/runtime/Fibers.ts"
+import { defectOf } from "../../support/exits.ts"
+import * as Requests from "../../support/Requests.ts"
+import { recorder } from "../../support/recorder.ts"
+import { type AnySchema, fromText, hashMapOf, hashSetOf, mapOf, redacted, setOf } from "../../support/schemas.ts"
 
 type Call<A> = Effect.Effect<A, unknown, GhostDB>
 type Cache = Layer.Layer<GhostDB, unknown>
@@ -61,10 +78,12 @@ describe("the ways to read", () => {
   const outer = GhostDB.store("outer", Schema.Number, { ttl })
   let keys = 0
   const inLoad = (call: Call<void>) => Effect.suspend(() => outer.getOrElse(`${keys++}`, Effect.as(call, 1)))
-  const slow = Schema.String.pipe(Schema.decodeTo(Schema.String, {
-  decode: SchemaGetter.transformEffect((text) => Effect.as(Effect.yieldNow, text)),
-  encode: SchemaGetter.transformEffect((text) => Effect.succeed(text))
-}))
+  const slow = Schema.String.pipe(
+    Schema.decodeTo(Schema.String, {
+      decode: SchemaGetter.transformEffect((text) => Effect.as(Effect.yieldNow, text)),
+      encode: SchemaGetter.transformEffect((text) => Effect.succeed(text))
+    })
+  )
   const passingOn = wrapped((db) => ({ ...db, get: (key) => db.get(key) }))
   const rewriting = wrapped((db) => ({
     ...db,
@@ -136,7 +155,10 @@ describe("the ways to read", () => {
     refresh: { call: pages.refresh("1", load) },
     "a value that is not stored": { call: GhostDB.store("never", Page, { ttl: () => 0 }).getOrElse("1", load) },
     "a schema that runs effects": {
-      call: GhostDB.store("slow", Schema.Struct({ title: slow, due: Schema.DateFromString }), { ttl }).getOrElse("1", load)
+      call: GhostDB.store("slow", Schema.Struct({ title: slow, due: Schema.DateFromString }), { ttl }).getOrElse(
+        "1",
+        load
+      )
     },
     "a cache that is off": { call: read, client: GhostDBOff },
     "a near cache above that does not share": { call: read, layers: Layer.provide(near(false), near(true)) },
@@ -245,17 +267,22 @@ describe("the kinds of value", () => {
     [addMember, "passes"]
   )
   class Point {
+    x: number
     declare memo?: number
-    constructor(public x: number) {}
+    constructor(x: number) {
+      this.x = x
+    }
     get square() {
       this.memo ??= this.x ** 2
       return this.memo
     }
   }
-  const PointSchema = Schema.Number.pipe(Schema.decodeTo(Schema.instanceOf(Point), {
-  decode: SchemaGetter.transform((x) => new Point(x)),
-  encode: SchemaGetter.transform(({ x }) => x)
-}))
+  const PointSchema = Schema.Number.pipe(
+    Schema.decodeTo(Schema.instanceOf(Point), {
+      decode: SchemaGetter.transform((x) => new Point(x)),
+      encode: SchemaGetter.transform(({ x }) => x)
+    })
+  )
   kind(
     "a class of the program's own, with a cache",
     PointSchema,
@@ -274,18 +301,22 @@ describe("the kinds of value", () => {
   )
   kind(
     "such a class whose encoder runs effects, which the audit does not repeat",
-    Schema.Number.pipe(Schema.decodeTo(Schema.instanceOf(Point), {
-  decode: SchemaGetter.transformEffect((x) => Fibers.succeed(new Point(x))),
-  encode: SchemaGetter.transformEffect(({ x }) => Effect.as(Effect.yieldNow, x))
-})),
+    Schema.Number.pipe(
+      Schema.decodeTo(Schema.instanceOf(Point), {
+        decode: SchemaGetter.transformEffect((x) => Fibers.succeed(new Point(x))),
+        encode: SchemaGetter.transformEffect(({ x }) => Effect.as(Effect.yieldNow, x))
+      })
+    ),
     () => new Point(2),
     (point) => point.square,
     [(point) => point.x++, "passes"]
   )
-  const salted = Schema.String.pipe(Schema.decodeTo(Schema.String, {
-  decode: SchemaGetter.transform((text) => text.replace(/ .*/, "")),
-  encode: SchemaGetter.transform((text) => `${text} ${crypto.randomUUID()}`)
-}))
+  const salted = Schema.String.pipe(
+    Schema.decodeTo(Schema.String, {
+      decode: SchemaGetter.transform((text) => text.replace(/ .*/, "")),
+      encode: SchemaGetter.transform((text) => `${text} ${crypto.randomUUID()}`)
+    })
+  )
   class Account extends Schema.Class<Account>("Account")({ token: salted }) {}
   kind(
     "a Schema.Class with a field that is encoded differently each time",
@@ -296,10 +327,12 @@ describe("the kinds of value", () => {
   )
   kind(
     "a class with private fields",
-    Schema.Number.pipe(Schema.decodeTo(Schema.instanceOf(Money), {
-  decode: SchemaGetter.transform((cents) => new Money(cents)),
-  encode: SchemaGetter.transform((money) => money.add(0))
-})),
+    Schema.Number.pipe(
+      Schema.decodeTo(Schema.instanceOf(Money), {
+        decode: SchemaGetter.transform((cents) => new Money(cents)),
+        encode: SchemaGetter.transform((money) => money.add(0))
+      })
+    ),
     () => new Money(1),
     (money) => money.add(0),
     [(money) => money.add(1), "$"]
@@ -376,10 +409,12 @@ describe("the kinds of value", () => {
   kind("a Duration", Schema.DurationFromString, () => Duration.seconds(1), Duration.format)
   kind(
     "a schema that encodes differently each time",
-    Schema.String.pipe(Schema.decodeTo(Schema.Date, {
-  decode: SchemaGetter.transform((text) => new Date(Number.parseInt(text, 10))),
-  encode: SchemaGetter.transform((date) => `${date.getTime()} ${crypto.randomUUID()}`)
-})),
+    Schema.String.pipe(
+      Schema.decodeTo(Schema.Date, {
+        decode: SchemaGetter.transform((text) => new Date(Number.parseInt(text, 10))),
+        encode: SchemaGetter.transform((date) => `${date.getTime()} ${crypto.randomUUID()}`)
+      })
+    ),
     () => new Date(0),
     String,
     [(date) => date.setTime(1), "$"]

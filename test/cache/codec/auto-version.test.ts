@@ -1,10 +1,10 @@
 /** `version: "auto"`: a schema that stores something else has another version, and the same schema has the same. */
 import { expect, it } from "@effect/vitest"
 import { Schema } from "effect"
-import * as SchemaKey from "../../../src/cache/codec/SchemaKey.js"
-import * as Random from "../../lab/simulation/Random.js"
-import { type AnySchema, setOf } from "../../support/schemas.js"
-import { seeds } from "../../support/seeds.js"
+import * as SchemaKey from "../../../src/cache/codec/SchemaKey.ts"
+import * as Random from "../../lab/simulation/Random.ts"
+import { type AnySchema, setOf } from "../../support/schemas.ts"
+import { seeds } from "../../support/seeds.ts"
 
 const versionOf = (schema: AnySchema) => SchemaKey.version(schema.ast)
 

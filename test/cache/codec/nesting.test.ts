@@ -2,9 +2,9 @@
 import { expect, it } from "@effect/vitest"
 import { Effect, Layer, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import * as ClearableEntries from "../../../src/adapters/ClearableEntries.js"
-import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
-import { recorder } from "../../support/recorder.js"
+import * as ClearableEntries from "../../../src/adapters/ClearableEntries.ts"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
+import { recorder } from "../../support/recorder.ts"
 
 const nested = (levels: number) => JSON.parse(`${"[".repeat(levels)}${"]".repeat(levels)}`)
 

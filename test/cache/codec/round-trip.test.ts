@@ -1,9 +1,9 @@
 /** A miss gives what a hit would, or the log says why not. */
 import { describe, expect } from "@effect/vitest"
-import * as Requests from "../../support/Requests.js"
 import { Effect, Option, Request, Schema } from "effect"
 import { GhostDB, Resolver, Transactions } from "effect-ghostdb"
-import { test } from "../../support/logged.js"
+import { test } from "../../support/logged.ts"
+import * as Requests from "../../support/Requests.ts"
 
 /** A store that takes any value, as one does whose rows come from a query. */
 const storeOf = (schema: unknown) => GhostDB.store("row", schema as Schema.Codec<never>, { ttl: "1 hour" })
@@ -15,8 +15,14 @@ const Admin = Schema.Struct({ ...fields, rights: Schema.Array(Schema.String) })
 class Person extends Schema.Class<Person>("Person")(fields) {}
 class Account extends Person.extend<Account>("Account")({ hash: Schema.String }) {}
 class Guest extends Schema.Class<Guest>("Guest")(fields) {}
-const Tagged = Schema.Union([Schema.TaggedStruct("Own", { ...fields, hash: Schema.String }), Schema.TaggedStruct("Other", fields)])
-const ByKind = Schema.Union([Schema.Struct({ kind: Schema.Literals(["own", "admin"]), ...fields, hash: Schema.String }), Schema.Struct({ kind: Schema.Literal("public"), ...fields })])
+const Tagged = Schema.Union([
+  Schema.TaggedStruct("Own", { ...fields, hash: Schema.String }),
+  Schema.TaggedStruct("Other", fields)
+])
+const ByKind = Schema.Union([
+  Schema.Struct({ kind: Schema.Literals(["own", "admin"]), ...fields, hash: Schema.String }),
+  Schema.Struct({ kind: Schema.Literal("public"), ...fields })
+])
 const Tree: Schema.Codec<unknown> = Schema.Struct({
   ...fields,
   children: Schema.Array(Schema.suspend(() => Tree))
@@ -40,7 +46,11 @@ describe("a value that does not fit loses its undeclared columns", () => {
     "in a union whose other member has the column": [Tagged, (more) => ({ _tag: "Other", id: 1, ...more })],
     "in a union with several literals as a tag": [ByKind, (more) => ({ kind: "public", ...unfit, ...more })],
     "in a union of lists": [
-      Schema.Union([Schema.Array(Schema.Number), Schema.Array(Schema.Struct({ sku: Schema.String })), Schema.Array(User)]),
+      Schema.Union([
+        Schema.Array(Schema.Number),
+        Schema.Array(Schema.Struct({ sku: Schema.String })),
+        Schema.Array(User)
+      ]),
       (more) => [{ ...unfit, ...more }]
     ],
     "as a plain row for a class": [Person, (more) => ({ ...unfit, ...more })],
@@ -109,7 +119,10 @@ describe("a value that does not fit loses its undeclared columns", () => {
 describe("a union", () => {
   const admin = { ...fit, rights: ["secret"] }
   const Anybody = Schema.Union([User, Admin])
-  const Reply = Schema.Union([Schema.Struct({ data: Schema.optional(Schema.String) }), Schema.Struct({ error: Schema.String })])
+  const Reply = Schema.Union([
+    Schema.Struct({ data: Schema.optional(Schema.String) }),
+    Schema.Struct({ error: Schema.String })
+  ])
   const changed: Record<string, readonly [schema: unknown, value: unknown, path: string]> = {
     "an admin into a user": [Anybody, admin, "$.rights"],
     "one row of a list": [Schema.Struct({ rows: Schema.Array(Anybody) }), { rows: [fit, admin] }, "$.rows[1].rights"],

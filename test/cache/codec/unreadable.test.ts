@@ -2,11 +2,15 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Predicate, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import { defectOf } from "../../support/exits.js"
-import { type AnySchema, filtered, mapOf } from "../../support/schemas.js"
+import { defectOf } from "../../support/exits.ts"
+import { type AnySchema, filtered, mapOf } from "../../support/schemas.ts"
 
 class Money {
-  constructor(readonly cents: number) {}
+  readonly cents: number
+
+  constructor(cents: number) {
+    this.cents = cents
+  }
 
   isValid(): boolean {
     return this.cents >= 0

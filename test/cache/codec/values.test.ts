@@ -1,14 +1,15 @@
 /** Invalid values, keys and TTLs: which are refused, which are a miss, and that the effect's value is never lost. */
-import * as TestClock from "../../support/TestClock.js"
-import { KeyValueStore } from "effect/persistence"
-import { Duration, Effect, Result, Exit, Layer, Option, Schema, SchemaGetter } from "effect"
+
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
+import { Duration, Effect, Exit, Layer, Option, Result, Schema, SchemaGetter } from "effect"
+import { KeyValueStore } from "effect/persistence"
 import { GhostDB, KeyError } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
-import { counter, settle } from "../../support/cache.js"
-import { inMemory, Nodes } from "../../support/clusters.js"
-import { persisted, textIn } from "../../support/stored.js"
+import { counter, settle } from "../../support/cache.ts"
+import { inMemory, Nodes } from "../../support/clusters.ts"
+import { persisted, textIn } from "../../support/stored.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const Price = Schema.Struct({
   name: Schema.String,
@@ -198,13 +199,15 @@ describe("keys", () => {
 
 it.effect('a decoder that throws is a miss with onDecodeError: "miss"', () =>
   Effect.gen(function* () {
-    const Throwing = Schema.String.pipe(Schema.decodeTo(Schema.String, {
-  decode: SchemaGetter.transform((text) => {
-        if (text === "old") throw new Error("cannot be read")
-        return text
-      }),
-  encode: SchemaGetter.transform((text) => text)
-}))
+    const Throwing = Schema.String.pipe(
+      Schema.decodeTo(Schema.String, {
+        decode: SchemaGetter.transform((text) => {
+          if (text === "old") throw new Error("cannot be read")
+          return text
+        }),
+        encode: SchemaGetter.transform((text) => text)
+      })
+    )
     for (const expiry of ["server", "exact"] as const) {
       const texts = GhostDB.forSchema(Throwing, { prefix: `${expiry}:`, expiry, onDecodeError: "miss" })
       yield* texts.put("a", "old")

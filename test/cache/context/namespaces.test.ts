@@ -1,11 +1,11 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as Requests from "../../support/Requests.js"
 import { Context, Effect, Fiber, Layer, ManagedRuntime, Option, Request, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache, Resolver, Transactions } from "effect-ghostdb"
-import { all, counter, settle } from "../../support/cache.js"
-import { defectOf } from "../../support/exits.js"
-import { test } from "../../support/logged.js"
-import { recorder } from "../../support/recorder.js"
+import { all, counter, settle } from "../../support/cache.ts"
+import { defectOf } from "../../support/exits.ts"
+import { test } from "../../support/logged.ts"
+import * as Requests from "../../support/Requests.ts"
+import { recorder } from "../../support/recorder.ts"
 
 const options = { ttl: "1 hour", clearable: true, tags: ["tag"] } as const
 const names = GhostDB.store("name", Schema.String, options)
@@ -16,7 +16,10 @@ const inA = GhostDB.withNamespace("a")
 
 /** Runs an effect for the tenants a and b at once, in one batched traversal. */
 const both = <A, E, R>(effect: (tenant: string) => Effect.Effect<A, E, R>) =>
-  Effect.forEach(["a", "b"], (tenant) => GhostDB.withNamespace(effect(tenant), tenant), { ...all, concurrency: "unbounded" })
+  Effect.forEach(["a", "b"], (tenant) => GhostDB.withNamespace(effect(tenant), tenant), {
+    ...all,
+    concurrency: "unbounded"
+  })
 
 interface Name extends Request.Request<string> {
   readonly _tag: "Name"
@@ -30,7 +33,8 @@ const resolverOf = (answer: (row: string) => Effect.Effect<string>) =>
       requests,
       (request) => Effect.flatMap(answer(request.row), (value) => Requests.succeed(request, value)),
       { discard: true }
-    ))
+    )
+  )
 
 describe("tenants that read one key at once get their own values", () => {
   const cached = Resolver.cached(resolverOf(Effect.succeed), { store: names, key: () => "1" })

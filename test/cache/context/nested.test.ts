@@ -2,8 +2,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { all, settle } from "../../support/cache.js"
-import { inMemory } from "../../support/clusters.js"
+import { all, settle } from "../../support/cache.ts"
+import { inMemory } from "../../support/clusters.ts"
 
 const load = Effect.succeed(1)
 

@@ -5,7 +5,7 @@ import { Context, Effect, Exit, Fiber, Layer, Option, Queue, Redacted, Schema, S
 import { Reactivity } from "effect/reactivity"
 import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest, Transactions } from "effect-ghostdb"
-import * as Postgres from "../../support/postgres.js"
+import * as Postgres from "../../support/postgres.ts"
 
 const prices = GhostDB.forSchema(Schema.Number, { prefix: "price:", ttl: "1 hour", transactional: true })
 
@@ -34,7 +34,7 @@ describe.skipIf(!Postgres.isInstalled)("after a tracked commit on PostgreSQL", (
   const test = (
     name: string,
     body: () => Effect.Effect<void, unknown, GhostDB | Reactivity.Reactivity | Scope.Scope>
-  ) => it.scopedLive(name, () => Effect.provide(body(), Layer.merge(GhostDBTest, Reactivity.layer)))
+  ) => it.live(name, () => Effect.provide(body(), Layer.merge(GhostDBTest, Reactivity.layer)))
 
   test("a reactive query over a store shows every commit", () =>
     Effect.gen(function* () {

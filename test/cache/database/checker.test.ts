@@ -1,11 +1,11 @@
 /** Short runs of the checker in `lab/database`. They end after a number of reads and commits, however long that takes. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Checker from "../../lab/database/Checker.js"
-import { judge, type Verdict } from "../../lab/database/judge.js"
-import * as Redis from "../../redis/programs.js"
-import * as Postgres from "../../support/postgres.js"
-import { program } from "../../support/program.js"
+import * as Checker from "../../lab/database/Checker.ts"
+import { judge, type Verdict } from "../../lab/database/judge.ts"
+import * as Redis from "../../redis/programs.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { program } from "../../support/program.ts"
 
 type Run = Pick<Checker.Settings, "postgres" | "cache" | "isTracked">
 
@@ -35,8 +35,8 @@ const check = (cache: Run["cache"]) =>
 describe.skipIf(!Postgres.isInstalled)(
   "two processes with transactions of all kinds read wrong rows only without track",
   () => {
-    it.scopedLive("on nodes", () => check("nodes"))
-    it.scopedLive.skipIf(!Redis.isInstalled)("on Redis", () => check("redis"))
+    it.live("on nodes", () => check("nodes"))
+    it.live.skipIf(!Redis.isInstalled)("on Redis", () => check("redis"))
   }
 )
 

@@ -7,10 +7,10 @@ import { Effect, Fiber, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
-import * as RedisPrograms from "../../redis/programs.js"
-import { freePort, start } from "../../redis/servers.js"
-import * as Postgres from "../../support/postgres.js"
-import { program } from "../../support/program.js"
+import * as RedisPrograms from "../../redis/programs.ts"
+import { freePort, start } from "../../redis/servers.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { program } from "../../support/program.ts"
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour" })
 
@@ -80,7 +80,7 @@ const run = (database: pg.Pool, args: ReadonlyArray<string>) =>
 
 describe.skipIf(!Postgres.isInstalled || !RedisPrograms.isInstalled)("hang-ups and a SIGTERM", () => {
   for (const driver of ["Effect SQL", "a promise"]) {
-    it.scopedLive(`leave old entries after a delete, and none after invalidating, through ${driver}`, () =>
+    it.live(`leave old entries after a delete, and none after invalidating, through ${driver}`, () =>
       Effect.gen(function* () {
         const { url } = yield* Postgres.start()
         const cache = `redis://127.0.0.1:${(yield* Effect.flatMap(freePort, start)).port}`

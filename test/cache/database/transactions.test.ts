@@ -1,17 +1,18 @@
 /** Stores in real transactions: of `@effect/sql` with and without `Transactions.track`, of Kysely, and of Drizzle. */
-import * as Requests from "../../support/Requests.js"
-import { SqlClient } from "effect/sql"
-import { Context, Effect, Exit, Fiber, Layer, Option, Redacted, Request, Schema, Scope, Latch } from "effect"
+
 import { PgClient } from "@effect/sql-pg"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
 import { sql as drizzleSql } from "drizzle-orm"
 import { drizzle } from "drizzle-orm/node-postgres"
+import { Context, Effect, Exit, Fiber, Latch, Layer, Option, Redacted, Request, Schema, Scope } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest, Resolver, Transactions } from "effect-ghostdb"
 import { Kysely, PostgresDialect } from "kysely"
 import pg from "pg"
-import { counter, settle } from "../../support/cache.js"
-import * as Postgres from "../../support/postgres.js"
-import { recorder } from "../../support/recorder.js"
+import { counter, settle } from "../../support/cache.ts"
+import * as Postgres from "../../support/postgres.ts"
+import * as Requests from "../../support/Requests.ts"
+import { recorder } from "../../support/recorder.ts"
 
 const names = GhostDB.forSchema(Schema.String, { prefix: "name:", expiry: "exact", ttl: "1 hour", staleFor: "1 hour" })
 
@@ -52,7 +53,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
 
   for (const isTracked of [true, false]) {
     describe(isTracked ? "with track" : "without track", () => {
-      it.scopedLive("a transaction that holds the only connection does not wait for a load that needs it", () =>
+      it.live("a transaction that holds the only connection does not wait for a load that needs it", () =>
         Effect.gen(function* () {
           const { select, store, transaction, update } = yield* open(isTracked, 1)
           const [hasConnection, isLoading] = [yield* Latch.make(), yield* Latch.make()]
@@ -65,7 +66,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
         })
       )
 
-      it.scopedLive("a row that is rolled back is not cached", () =>
+      it.live("a row that is rolled back is not cached", () =>
         Effect.gen(function* () {
           const { context, name, rolledBack, select, store, update } = yield* open(isTracked, 1)
           const resolver = yield* Requests.fromEffect((_: NameOf) => select).pipe(
@@ -88,7 +89,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
         })
       )
 
-      it.scopedLive("a reader outside does not get the load of a transaction", () =>
+      it.live("a reader outside does not get the load of a transaction", () =>
         Effect.gen(function* () {
           const { name, rolledBack, select, store, update } = yield* open(isTracked, 2)
           const outside: Array<string> = []
@@ -98,7 +99,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
         })
       )
 
-      it.scopedLive("no load outlives a transaction", () =>
+      it.live("no load outlives a transaction", () =>
         Effect.gen(function* () {
           const { store, transaction } = yield* open(isTracked, 1)
           const load = yield* counter
@@ -120,7 +121,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
     })
   }
 
-  it.scopedLive("without track, hits and writes go to the cache, and one warning names the remedy", () =>
+  it.live("without track, hits and writes go to the cache, and one warning names the remedy", () =>
     Effect.gen(function* () {
       const { lines, name, store, transaction } = yield* open(false, 1)
       yield* store.put("1", "cached")
@@ -133,7 +134,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
     })
   )
 
-  it.scopedLive("without track, Transactions.outside hides a transaction, but none that begins in it", () =>
+  it.live("without track, Transactions.outside hides a transaction, but none that begins in it", () =>
     Effect.gen(function* () {
       const { name, store, transaction } = yield* open(false, 1)
       yield* Transactions.outside(transaction(name))
@@ -144,7 +145,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
   )
 
   describe("with track", () => {
-    it.scopedLive("a transaction reads its own writes, also in savepoints, on a pool of one connection", () =>
+    it.live("a transaction reads its own writes, also in savepoints, on a pool of one connection", () =>
       Effect.gen(function* () {
         const { lines, name, rename, rolledBack, transaction } = yield* open(true, 1)
         const body = Effect.all([
@@ -162,7 +163,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       })
     )
 
-    it.scopedLive("what others load before the commit is removed, also by the driver's own tag", () =>
+    it.live("what others load before the commit is removed, also by the driver's own tag", () =>
       Effect.gen(function* () {
         const { context, name, rename } = yield* open(true, 2)
         const driver = Context.get(context, PgClient.PgClient)
@@ -171,7 +172,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       })
     )
 
-    it.scopedLive("a savepoint in Transactions.outside leaves its removals to the transaction", () =>
+    it.live("a savepoint in Transactions.outside leaves its removals to the transaction", () =>
       Effect.gen(function* () {
         const { name, rename, transaction } = yield* open(true, 2)
         const savepoint = Transactions.outside(transaction(rename("new")))
@@ -180,7 +181,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       })
     )
 
-    it.scopedLive("the rule reaches an effect that gets only the connection, as a batch of SqlResolver does", () =>
+    it.live("the rule reaches an effect that gets only the connection, as a batch of SqlResolver does", () =>
       Effect.gen(function* () {
         const { lines, name, rename, transaction } = yield* open(true, 2)
         const asBatch = <A, E>(effect: Effect.Effect<A, E>) =>
@@ -200,7 +201,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
       })
     )
 
-    it.scopedLive("a transaction that is interrupted during its commit still removes", () =>
+    it.live("a transaction that is interrupted during its commit still removes", () =>
       Effect.gen(function* () {
         const { name, rename, select, sql, transaction } = yield* open(true, 3)
         yield* sql`create or replace function wait() returns trigger language plpgsql as
@@ -247,7 +248,7 @@ describe.skipIf(!Postgres.isInstalled)("on PostgreSQL", () => {
   }
 
   for (const [library, begin] of Object.entries(libraries)) {
-    it.scopedLive(`Transactions.${library} keeps the rule`, () =>
+    it.live(`Transactions.${library} keeps the rule`, () =>
       Effect.gen(function* () {
         const { name, select, store } = yield* open(false, 1)
         const pool = yield* Effect.acquireRelease(

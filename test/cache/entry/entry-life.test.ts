@@ -1,10 +1,10 @@
 /** One entry's life under any sequence of time, invalidations, writes and reads, held against a model. */
 import { describe, expect, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
-import * as TestClock from "../../support/TestClock.js"
-import { Clock, Effect, Layer, Option, Schedule, Schema, References } from "effect"
+import { Clock, Effect, Layer, Option, References, Schedule, Schema } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
-import { settle, valueOrError } from "../../support/cache.js"
+import * as FastCheck from "fast-check"
+import { settle, valueOrError } from "../../support/cache.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 // Time passes in whole seconds, so no read falls on the very end of a state.
 const [ttl, staleFor] = [10_250, 5500]

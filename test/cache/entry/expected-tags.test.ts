@@ -1,20 +1,20 @@
 /** The round trips that guessed tags save, and what a wrong guess may cost. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Layer, Option, Redacted, Schema, type Scope, Clock } from "effect"
+import { Clock, Context, Effect, Layer, Option, Redacted, Schema, type Scope } from "effect"
 import { Client, GhostDB, type GhostDBService, NearCache, NodeServer, Ring, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Cluster } from "ioredis"
-import * as Sha256 from "../../../src/cache/keys/Sha256.js"
-import { hashesOf } from "../../../src/cache/tags/TableTagPrefix.js"
-import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../../src/core/backend/Service.js"
-import { nearCacheOn } from "../../near/processes.js"
-import { ownPrefix } from "../../redis/observed.js"
-import { isInstalled } from "../../redis/programs.js"
-import { shared } from "../../redis/shared.js"
-import * as Clocks from "../../support/Clocks.js"
-import { inProcess } from "../../support/clusters.js"
-import * as Link from "../../support/Link.js"
+import * as Sha256 from "../../../src/cache/keys/Sha256.ts"
+import { hashesOf } from "../../../src/cache/tags/TableTagPrefix.ts"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../../src/core/backend/Service.ts"
+import { nearCacheOn } from "../../near/processes.ts"
+import { ownPrefix } from "../../redis/observed.ts"
+import { isInstalled } from "../../redis/programs.ts"
+import { shared } from "../../redis/shared.ts"
+import * as Clocks from "../../support/Clocks.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as Link from "../../support/Link.ts"
 
 const patient = { attemptTimeout: "1 hour", deadline: "1 hour" } as const
 const replicas = 100
@@ -161,7 +161,7 @@ for (const [name, start, isSkipped] of servers) {
 
   describe.skipIf(isSkipped)(`on ${name}`, () => {
     for (const [form, [read, tagOf = (id: number) => `row:${id}`]] of Object.entries(forms)) {
-      it.scopedLive(`with ${form}, a hit takes one round trip, and a miss three`, () =>
+      it.live(`with ${form}, a hit takes one round trip, and a miss three`, () =>
         Effect.gen(function* () {
           const { here, there } = yield* two
           for (const id of [1, 2, 3, 40]) yield* there.tripsOf(read(id))
@@ -176,7 +176,7 @@ for (const [name, start, isSkipped] of servers) {
         })
       )
 
-      it.scopedLive(`with ${form}, a miss behind a near cache takes three round trips too`, () =>
+      it.live(`with ${form}, a miss behind a near cache takes three round trips too`, () =>
         Effect.gen(function* () {
           const { here } = yield* two
           const near = yield* nearCacheOn(here.service, { absenceTtl: undefined })
@@ -195,7 +195,7 @@ for (const [name, start, isSkipped] of servers) {
       )
     }
 
-    it.scopedLive("a hit takes one round trip with inherited tags, by get and in a batch", () =>
+    it.live("a hit takes one round trip with inherited tags, by get and in a batch", () =>
       Effect.gen(function* () {
         const { here, there } = yield* two
         const page = (id: number) => pages.getOrElse(id, parts.getOrElse(id, Effect.succeed("part")))
@@ -206,7 +206,7 @@ for (const [name, start, isSkipped] of servers) {
       })
     )
 
-    it.scopedLive("the tags of joined rows take a second round trip only for a key that the process has not read", () =>
+    it.live("the tags of joined rows take a second round trip only for a key that the process has not read", () =>
       Effect.gen(function* () {
         const { here, there } = yield* two
         const list = (id: number) => rows.getOrElse(id, declaring(`org:${id}`, `user:${id * 37}`, `user:${id * 41}`))
@@ -218,7 +218,7 @@ for (const [name, start, isSkipped] of servers) {
       })
     )
 
-    it.scopedLive("a wrong guess costs the second round trip, and decides nothing", () =>
+    it.live("a wrong guess costs the second round trip, and decides nothing", () =>
       Effect.gen(function* () {
         const { here, there } = yield* two
         for (const id of [1, 2]) yield* here.run(rows.getOrElse(id, declaring(`row:${id}`)))
@@ -231,7 +231,7 @@ for (const [name, start, isSkipped] of servers) {
       })
     )
 
-    it.scopedLive("a load's entry does not get a guessed tag, and its version ends in about ten minutes", () =>
+    it.live("a load's entry does not get a guessed tag, and its version ends in about ten minutes", () =>
       Effect.gen(function* () {
         const { db, here } = yield* two
         for (const id of [1, 2]) yield* here.tripsOf(rows.getOrElse(id, declaring(`row:${id}`)))
@@ -246,7 +246,7 @@ for (const [name, start, isSkipped] of servers) {
       })
     )
 
-    it.scopedLive("rows that are missing make versions only once, although the rows that exist have those tags", () =>
+    it.live("rows that are missing make versions only once, although the rows that exist have those tags", () =>
       Effect.gen(function* () {
         const { here } = yield* two
         const load = (id: number) => here.sentBy(rows.getOrElse(id, declaring(`items:${id}`)))
@@ -263,7 +263,7 @@ for (const [name, start, isSkipped] of servers) {
       })
     )
 
-    it.scopedLive("a key's tags are kept when a tag that seemed constant is none", () =>
+    it.live("a key's tags are kept when a tag that seemed constant is none", () =>
       Effect.gen(function* () {
         const { here } = yield* two
         const ids = Array.from({ length: 20 }, (_, at) => 100 + at)
@@ -273,7 +273,7 @@ for (const [name, start, isSkipped] of servers) {
       })
     )
 
-    it.scopedLive("the guesses follow a deploy that changes the tags", () =>
+    it.live("the guesses follow a deploy that changes the tags", () =>
       Effect.gen(function* () {
         const { here } = yield* two
         const load = (kind: string) => (id: number) => here.sentBy(rows.getOrElse(id, declaring(`${kind}:${id}`)))
@@ -286,7 +286,7 @@ for (const [name, start, isSkipped] of servers) {
       })
     )
 
-    it.scopedLive("an expiry between the lookup and dependsOn is not missed", () =>
+    it.live("an expiry between the lookup and dependsOn is not missed", () =>
       Effect.gen(function* () {
         const { here, there } = yield* two
         for (const id of [1, 2]) yield* here.run(rows.getOrElse(id, declaring(`row:${id}`)))
@@ -297,46 +297,44 @@ for (const [name, start, isSkipped] of servers) {
     )
 
     for (const isNear of name === "Redis" ? [] : [false, true]) {
-      it.scopedLive(
-        `no read waits for the silent server of a wrong guess${isNear ? ", behind a near cache" : ""}`,
-        () =>
-          Effect.gen(function* () {
-            const { connect, links } = yield* start
-            const [db, there] = [yield* connect, inProcess(yield* connect)]
-            const notes = GhostDB.store("note", Schema.String, byNumber)
-            const ring = Ring.make(
-              [...links.values()].map(({ address }) => address),
-              { replicas }
-            )
-            const serverOf = (key: string) =>
-              Service.backendOf(db)
-                .locate?.(key)
-                .pipe(Effect.map(({ server }) => server)) ?? Effect.succeed(Ring.owner(ring, key))
-            // The ids differ in length. A Cluster's hash is linear, so under some prefixes all ids of one length would
-            // put an entry and its tag on the same server.
-            const places = yield* Effect.forEach(
-              Array.from({ length: 100 }, (_, at) => 10 ** (2 + (at % 10)) + at),
-              (id) => Effect.all([Effect.succeed(id), serverOf(`note:${id}`), serverOf(ReservedKeys.tag(`row:${id}`))])
-            )
-            const [id, , ofGuess] = places.find(([, ofEntry, ofGuess]) => ofEntry !== ofGuess)!
-            yield* there(notes.put(id, "value"))
-            const near = Layer.provide(NearCache.layer({ capacity: 100, ttl: "1 minute" }), Layer.succeed(GhostDB, db))
-            const here = inProcess(isNear ? Context.get(yield* Layer.build(near), GhostDB) : db)
-            yield* here(Effect.forEach([1, 2, 3], (id) => notes.getOrElse(id, declaring(`row:${id}`))))
-            yield* here(GhostDB.awaitIdle)
-            const link = links.get(ofGuess)!
-            yield* link.freeze
-            // No timeout ends the wait, so only a read that gives up its guess answers while the link is frozen.
-            expect(yield* here(notes.get(id))).toEqual(Option.some("value"))
-            yield* link.thaw
-          })
+      it.live(`no read waits for the silent server of a wrong guess${isNear ? ", behind a near cache" : ""}`, () =>
+        Effect.gen(function* () {
+          const { connect, links } = yield* start
+          const [db, there] = [yield* connect, inProcess(yield* connect)]
+          const notes = GhostDB.store("note", Schema.String, byNumber)
+          const ring = Ring.make(
+            [...links.values()].map(({ address }) => address),
+            { replicas }
+          )
+          const serverOf = (key: string) =>
+            Service.backendOf(db)
+              .locate?.(key)
+              .pipe(Effect.map(({ server }) => server)) ?? Effect.succeed(Ring.owner(ring, key))
+          // The ids differ in length. A Cluster's hash is linear, so under some prefixes all ids of one length would
+          // put an entry and its tag on the same server.
+          const places = yield* Effect.forEach(
+            Array.from({ length: 100 }, (_, at) => 10 ** (2 + (at % 10)) + at),
+            (id) => Effect.all([Effect.succeed(id), serverOf(`note:${id}`), serverOf(ReservedKeys.tag(`row:${id}`))])
+          )
+          const [id, , ofGuess] = places.find(([, ofEntry, ofGuess]) => ofEntry !== ofGuess)!
+          yield* there(notes.put(id, "value"))
+          const near = Layer.provide(NearCache.layer({ capacity: 100, ttl: "1 minute" }), Layer.succeed(GhostDB, db))
+          const here = inProcess(isNear ? Context.get(yield* Layer.build(near), GhostDB) : db)
+          yield* here(Effect.forEach([1, 2, 3], (id) => notes.getOrElse(id, declaring(`row:${id}`))))
+          yield* here(GhostDB.awaitIdle)
+          const link = links.get(ofGuess)!
+          yield* link.freeze
+          // No timeout ends the wait, so only a read that gives up its guess answers while the link is frozen.
+          expect(yield* here(notes.get(id))).toEqual(Option.some("value"))
+          yield* link.thaw
+        })
       )
     }
   })
 }
 
 describe.skipIf(!isInstalled)("a guessed tag on Redis", () => {
-  it.scopedLive("invalidates a key's first load, even if the process that expires it has a clock that is behind", () =>
+  it.live("invalidates a key's first load, even if the process that expires it has a clock that is behind", () =>
     Effect.gen(function* () {
       const { connect } = yield* onRedis("server")
       const [here, there] = [inProcess(yield* connect), inProcess(yield* connect)]
@@ -356,7 +354,7 @@ describe("what a client remembers", () => {
     watched
   )
 
-  it.scopedLive("a guess never shows a Redacted to the server", () =>
+  it.live("a guess never shows a Redacted to the server", () =>
     Effect.gen(function* () {
       const here = yield* one
       const session = (token: string, tag: string) => sessions.getOrElse(Redacted.make(token), declaring(tag))
@@ -366,7 +364,7 @@ describe("what a client remembers", () => {
     })
   )
 
-  it.scopedLive("nor any other part of a key that the server sees only as a digest", () =>
+  it.live("nor any other part of a key that the server sees only as a digest", () =>
     Effect.gen(function* () {
       const here = yield* one
       const key = Schema.Struct({ user: Schema.String, password: Schema.Redacted(Schema.String) })
@@ -379,7 +377,7 @@ describe("what a client remembers", () => {
     })
   )
 
-  it.scopedLive("is bounded: the tags of the keys that it has read first are forgotten", () =>
+  it.live("is bounded: the tags of the keys that it has read first are forgotten", () =>
     Effect.gen(function* () {
       const here = yield* one
       const long = (id: number) => rows.getOrElse(id, declaring(`${id * 7}`.padEnd(50_000, "x")))

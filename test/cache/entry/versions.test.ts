@@ -1,10 +1,10 @@
 /** Values of several schemas under one key. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest, TestCluster } from "effect-ghostdb"
-import * as SchemaKey from "../../../src/cache/codec/SchemaKey.js"
-import { inProcess } from "../../support/clusters.js"
+import * as SchemaKey from "../../../src/cache/codec/SchemaKey.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const of = (version: string | number, ttl = -1) => GhostDB.forSchema(Schema.Number, { expiry: "exact", version, ttl })
 
@@ -34,8 +34,7 @@ it("auto tells schemas apart, and is the same for one that is made again and has
   const versions = schemas().map(({ ast }) => SchemaKey.version(ast))
   expect(new Set(versions).size).toBe(versions.length)
   const used = schemas()
-  for (const schema of used)
-    Schema.decodeUnknownOption(schema as Schema.Codec<unknown>)({ branch: { leaf: 1 }, id: 1 })
+  for (const schema of used) Schema.decodeUnknownOption(schema as Schema.Codec<unknown>)({ branch: { leaf: 1 }, id: 1 })
   expect(used.map(({ ast }) => SchemaKey.version(ast))).toEqual(versions)
 })
 
@@ -58,7 +57,7 @@ it.effect("each version lives for its own TTL, and a plain value is a miss", () 
   }).pipe(Effect.provide(GhostDBTest))
 )
 
-it.scoped("a load brings back no other version that was deleted just after its lookup", () =>
+it.effect("a load brings back no other version that was deleted just after its lookup", () =>
   Effect.gen(function* () {
     const db = yield* GhostDB
     const other = yield* (yield* TestCluster).client()

@@ -1,19 +1,19 @@
 /** The steps of a fill, with a write between them. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Result, Fiber, Option, type Scope, Latch } from "effect"
+import { Effect, Fiber, Latch, Option, Result, type Scope } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import * as Fill from "../../../src/cache/flight/Fill.js"
-import * as FlightState from "../../../src/cache/flight/FlightState.js"
-import * as SingleFlight from "../../../src/cache/flight/SingleFlight.js"
-import type { Backend } from "../../../src/core/backend/Backend.js"
-import { backendOf } from "../../../src/core/backend/Service.js"
-import { NoMoreServers } from "../../../src/core/model/GhostDBError.js"
-import { settle } from "../../support/cache.js"
-import { start } from "../tables/scenes.js"
+import * as Fill from "../../../src/cache/flight/Fill.ts"
+import * as FlightState from "../../../src/cache/flight/FlightState.ts"
+import * as SingleFlight from "../../../src/cache/flight/SingleFlight.ts"
+import type { Backend } from "../../../src/core/backend/Backend.ts"
+import { backendOf } from "../../../src/core/backend/Service.ts"
+import { NoMoreServers } from "../../../src/core/model/GhostDBError.ts"
+import { settle } from "../../support/cache.ts"
+import { start } from "../tables/scenes.ts"
 
 /** A test on a node without fences, where only the fill can notice a write. */
 const test = (title: string, body: (backend: Backend) => Effect.Effect<void, unknown, GhostDB | Scope.Scope>) =>
-  it.scoped(title, () =>
+  it.effect(title, () =>
     Effect.provide(
       Effect.flatMap(GhostDB, (db) => body(backendOf(db))),
       TestCluster.layer({ nodes: 1, emulateQuirks: true })

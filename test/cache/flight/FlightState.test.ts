@@ -1,7 +1,7 @@
 /** The transitions of a flight, which is a lookup or a load that callers share, in any order. */
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
-import * as FlightState from "../../../src/cache/flight/FlightState.js"
+import * as FlightState from "../../../src/cache/flight/FlightState.ts"
 
 const { alone, begin, detach, end, isRunning, isStoring, isWanted, loading, looking, refuse, retire, store } =
   FlightState

@@ -1,6 +1,6 @@
 /** A key stays hidden for as long as any of its removals waits for a retry. */
 import { expect, it } from "@effect/vitest"
-import { PendingRemovals } from "../../../src/cache/flight/PendingRemovals.js"
+import { PendingRemovals } from "../../../src/cache/flight/PendingRemovals.ts"
 
 const senderOf = (pending: PendingRemovals, place = "") => {
   const sender = { place, cancel: (key: string) => pending.delete(key, sender) }

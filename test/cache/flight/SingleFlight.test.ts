@@ -1,18 +1,18 @@
 /** Which flight a caller may join, and how it waits, in orders of events that a program can hardly bring about. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Fiber, type Scope, Clock } from "effect"
+import { Clock, Effect, Fiber, type Scope } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
-import * as Frames from "../../../src/cache/context/Frames.js"
-import type { Asker, Flight, Joined, Load } from "../../../src/cache/flight/Flight.js"
-import * as FlightState from "../../../src/cache/flight/FlightState.js"
-import * as SingleFlight from "../../../src/cache/flight/SingleFlight.js"
-import * as StuckPools from "../../../src/cache/flight/StuckPools.js"
-import type { Backend, Doubt, Located } from "../../../src/core/backend/Backend.js"
-import { backendOf } from "../../../src/core/backend/Service.js"
-import { settle } from "../../support/cache.js"
-import { pass } from "../../support/logged.js"
-import { passingOn } from "../../support/wrappers.js"
-import { start, within } from "../tables/scenes.js"
+import * as Frames from "../../../src/cache/context/Frames.ts"
+import type { Asker, Flight, Joined, Load } from "../../../src/cache/flight/Flight.ts"
+import * as FlightState from "../../../src/cache/flight/FlightState.ts"
+import * as SingleFlight from "../../../src/cache/flight/SingleFlight.ts"
+import * as StuckPools from "../../../src/cache/flight/StuckPools.ts"
+import type { Backend, Doubt, Located } from "../../../src/core/backend/Backend.ts"
+import { backendOf } from "../../../src/core/backend/Service.ts"
+import { settle } from "../../support/cache.ts"
+import { pass } from "../../support/logged.ts"
+import { passingOn } from "../../support/wrappers.ts"
+import { start, within } from "../tables/scenes.ts"
 
 const key = "key"
 const untagged: Load = { expected: () => [] }
@@ -66,7 +66,7 @@ const scene = Effect.gen(function* () {
 const test = (
   title: string,
   body: (made: Effect.Success<typeof scene>) => Effect.Effect<void, unknown, GhostDB | Scope.Scope>
-) => it.scoped(title, () => Effect.provide(Effect.flatMap(scene, body), GhostDBTest))
+) => it.effect(title, () => Effect.provide(Effect.flatMap(scene, body), GhostDBTest))
 
 const isWanted = ({ state }: Flight) => FlightState.isWanted(state)
 
@@ -310,7 +310,9 @@ describe("a wait", () => {
         Effect.gen(function* () {
           const waiter = yield* start(wait([flight]))
           yield* Effect.all([Effect.sync(event), pass(millis)])
-          return yield* Effect.tap(within(0, Effect.as(Fiber.join(waiter), "over")), () => Effect.asVoid(Effect.andThen(Fiber.interrupt(waiter), Fiber.await(waiter))))
+          return yield* Effect.tap(within(0, Effect.as(Fiber.join(waiter), "over")), () =>
+            Effect.asVoid(Effect.andThen(Fiber.interrupt(waiter), Fiber.await(waiter)))
+          )
         })
       const found = () => flights.found(key)
       // A caller who has timed out keeps the load going.

@@ -2,11 +2,11 @@
 import { describe, expect } from "@effect/vitest"
 import { Context, Effect, Fiber, Layer, Schema } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
-import { valueOrError } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { heal, pass, refuse, test } from "../../support/logged.js"
-import { busy, tapped } from "../../support/tapped.js"
-import { elsewhere, heldUp, start } from "../tables/scenes.js"
+import { valueOrError } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import { heal, pass, refuse, test } from "../../support/logged.ts"
+import { busy, tapped } from "../../support/tapped.ts"
+import { elsewhere, heldUp, start } from "../tables/scenes.ts"
 
 type Load = Effect.Effect<string>
 type Read = (load: Load) => Effect.Effect<string, unknown, GhostDB>

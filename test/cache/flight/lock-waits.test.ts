@@ -1,12 +1,12 @@
 /** What another process does while this one takes a key's lock, or waits for it. */
 import { expect } from "@effect/vitest"
-import { Effect, Fiber, Option, Schedule, Schema, Latch } from "effect"
+import { Effect, Fiber, Latch, Option, Schedule, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { counter, settle, valueOrError } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { pass, test } from "../../support/logged.js"
-import { afterGet, busy, tapped } from "../../support/tapped.js"
-import { heldUp, start, within } from "../tables/scenes.js"
+import { counter, settle, valueOrError } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import { pass, test } from "../../support/logged.ts"
+import { afterGet, busy, tapped } from "../../support/tapped.ts"
+import { heldUp, start, within } from "../tables/scenes.ts"
 
 const lock = { lease: "10 seconds", wait: "1 minute", poll: Schedule.spaced("1 second") } as const
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour", staleFor: "1 hour", tags: ["tag"], lock })
@@ -95,6 +95,11 @@ test("a caller who is interrupted while it takes the lock makes no other process
     const db = yield* tapped((command, key, send) =>
       command === "add" && key.includes("lock:") ? Effect.andThen(send, Effect.never) : send
     )
-    yield* Effect.andThen(Effect.flatMap(Effect.succeed(yield* start(inProcess(db)(read(Effect.never)))), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))), settle)
+    yield* Effect.andThen(
+      Effect.flatMap(Effect.succeed(yield* start(inProcess(db)(read(Effect.never)))), (fiber) =>
+        Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
+      ),
+      settle
+    )
     expect(yield* within(1, read(Effect.succeed("new")))).toBe("new")
   }))

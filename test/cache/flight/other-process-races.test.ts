@@ -1,15 +1,15 @@
 /** Races in which one process invalidates what another is reading or loading. Each test fixes the order of one. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Context, Effect, Fiber, Layer, Option, Schedule, Schema, Latch } from "effect"
+import { Context, Effect, Fiber, Latch, Layer, Option, Schedule, Schema } from "effect"
 import { CacheNode, Client, GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { isInstalled } from "../../redis/programs.js"
-import { freePort, start } from "../../redis/servers.js"
-import { counter, settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import * as FakeTransport from "../../support/FakeTransport.js"
-import { afterGet, tapped } from "../../support/tapped.js"
+import { isInstalled } from "../../redis/programs.ts"
+import { freePort, start } from "../../redis/servers.ts"
+import { counter, settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as FakeTransport from "../../support/FakeTransport.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { afterGet, tapped } from "../../support/tapped.ts"
 
 /** Two processes on one node. `hold` keeps back the first one's next reply to a get of a key with an entry. */
 const twoProcesses = Effect.gen(function* () {
@@ -49,7 +49,7 @@ const behindNearCache = (db: GhostDBService) =>
     Effect.map((context) => inProcess(Context.get(context, GhostDB)))
   )
 
-it.scoped("a caller after another process's write does not share a lookup from before it", () =>
+it.effect("a caller after another process's write does not share a lookup from before it", () =>
   Effect.gen(function* () {
     const { a, b, hold, release } = yield* twoProcesses
     yield* b(numbers.put("k", 100))
@@ -62,7 +62,7 @@ it.scoped("a caller after another process's write does not share a lookup from b
   })
 )
 
-it.scoped("a caller after another process's put does not get the old value that a lock's waiter has read", () =>
+it.effect("a caller after another process's put does not get the old value that a lock's waiter has read", () =>
   Effect.gen(function* () {
     const { a, b, hold, release } = yield* twoProcesses
     const lock = { poll: Schedule.spaced("50 millis") }
@@ -78,7 +78,7 @@ it.scoped("a caller after another process's put does not get the old value that 
 )
 
 for (const entry of ["missing", "stale"]) {
-  it.scoped(`two processes with a lock load a ${entry} entry once, whichever reply to one of them is late`, () =>
+  it.effect(`two processes with a lock load a ${entry} entry once, whichever reply to one of them is late`, () =>
     Effect.gen(function* () {
       const lock = { poll: Schedule.spaced("50 millis") }
       const store = GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 60, staleFor: "1 hour", lock })
@@ -98,7 +98,7 @@ for (const entry of ["missing", "stale"]) {
   )
 }
 
-it.scoped("an outer value is not cached if the tag of its two inner values expired between their reads", () =>
+it.effect("an outer value is not cached if the tag of its two inner values expired between their reads", () =>
   Effect.gen(function* () {
     const other = inProcess(yield* (yield* TestCluster).client())
     const inner = tagged("inner:", 60)
@@ -114,7 +114,7 @@ it.scoped("an outer value is not cached if the tag of its two inner values expir
 )
 
 // A node would replace a version that goes back in time, so only Redis shows this one.
-it.scopedLive.skipIf(!isInstalled)("a renewal does not undo a keepStale that came during the load", () =>
+it.live.skipIf(!isInstalled)("a renewal does not undo a keepStale that came during the load", () =>
   Effect.gen(function* () {
     const { port } = yield* Effect.flatMap(freePort, start)
     const client = Effect.map(
@@ -130,7 +130,7 @@ it.scopedLive.skipIf(!isInstalled)("a renewal does not undo a keepStale that cam
   })
 )
 
-it.scoped("an entry without tags of its own ends when a store that it was made of is cleared", () =>
+it.effect("an entry without tags of its own ends when a store that it was made of is cleared", () =>
   Effect.gen(function* () {
     const inner = GhostDB.forSchema(Schema.Number, { prefix: "inner:", ttl: 60, expiry: "exact", clearable: true })
     const outer = GhostDB.forSchema(Schema.Number, { prefix: "outer:", ttl: 60, expiry: "exact", inheritTags: true })
@@ -141,7 +141,7 @@ it.scoped("an entry without tags of its own ends when a store that it was made o
   }).pipe(Effect.provide(TestCluster.layer()))
 )
 
-it.scoped("what is loaded behind a near cache after another process's expireTags is a hit for all", () =>
+it.effect("what is loaded behind a near cache after another process's expireTags is a hit for all", () =>
   Effect.gen(function* () {
     const other = inProcess(yield* (yield* TestCluster).client())
     const near = yield* behindNearCache(yield* GhostDB)
@@ -154,7 +154,7 @@ it.scoped("what is loaded behind a near cache after another process's expireTags
   }).pipe(Effect.provide(TestCluster.layer()))
 )
 
-it.scoped("a near cache forgets an absence when its own process has loaded the key", () =>
+it.effect("a near cache forgets an absence when its own process has loaded the key", () =>
   Effect.gen(function* () {
     const near = yield* behindNearCache(yield* GhostDB)
     let loads = 0

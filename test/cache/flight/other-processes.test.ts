@@ -1,13 +1,13 @@
 /** What another process has written is never replaced by a value that was loaded before, nor given to callers that begin later. */
 
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Context, Effect, Fiber, Layer, Option, Schema, type Scope, Latch, Clock } from "effect"
+import { Clock, Context, Effect, Fiber, Latch, Layer, Option, Schema, type Scope } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Persistence from "effect-ghostdb/Persistence"
-import * as Clocks from "../../support/Clocks.js"
-import { counter, settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
+import * as Clocks from "../../support/Clocks.ts"
+import { counter, settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 class Gone extends Schema.TaggedError<Gone>()("Gone", { version: Schema.Number }) {}
 
@@ -89,7 +89,7 @@ const clients: Readonly<Record<string, (db: GhostDBService) => Effect.Effect<Gho
 for (const [client, serviceOf] of Object.entries(clients)) {
   describe(client, () => {
     for (const [name, [read, write, written]] of Object.entries(ways)) {
-      it.scoped(name, () =>
+      it.effect(name, () =>
         Effect.gen(function* () {
           const cluster = yield* TestCluster
           const mine = inProcess(yield* serviceOf(yield* cluster.client()))
@@ -123,7 +123,7 @@ for (const [client, serviceOf] of Object.entries(clients)) {
 
 describe("when the clock is set ahead during a load", () => {
   for (const [name, [read, write, written]] of Object.entries(ways)) {
-    it.scoped(name, () =>
+    it.effect(name, () =>
       Effect.gen(function* () {
         const other = inProcess(yield* (yield* TestCluster).client())
         const { clock, step } = yield* Clocks.settable
@@ -136,7 +136,7 @@ describe("when the clock is set ahead during a load", () => {
 })
 
 describe("costs no load that it need not", () => {
-  it.scoped("a caller that began before a load shares its value, although the key was written before it joined", () =>
+  it.effect("a caller that began before a load shares its value, although the key was written before it joined", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       const [db, other] = [yield* cluster.client(), inProcess(yield* cluster.client())]
@@ -157,7 +157,7 @@ describe("costs no load that it need not", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("a shared load whose tag has expired leaves the entry of a later one alone", () =>
+  it.effect("a shared load whose tag has expired leaves the entry of a later one alone", () =>
     Effect.gen(function* () {
       const other = inProcess(yield* (yield* TestCluster).client())
       const { effect, state, ...gate } = yield* counter

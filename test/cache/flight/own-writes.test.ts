@@ -1,11 +1,11 @@
 /** Writes of this process take precedence over runs and lookups in flight for their key. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Effect, Fiber, Layer, Option, Schema, Latch } from "effect"
+import { Effect, Fiber, Latch, Layer, Option, Schema } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
-import { all, counter, settle } from "../../support/cache.js"
-import { anotherProcess, inMemory, inProcess } from "../../support/clusters.js"
-import { tapped } from "../../support/tapped.js"
+import { all, counter, settle } from "../../support/cache.ts"
+import { anotherProcess, inMemory, inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { tapped } from "../../support/tapped.ts"
 
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}) {}
 
@@ -106,7 +106,7 @@ const holding = Effect.gen(function* () {
 })
 
 for (const [name, write, expected] of replacing.filter(([name]) => name !== "GhostDB.flush")) {
-  it.scoped(`${name} waits for a value that is being stored, and for one that follows meanwhile`, () =>
+  it.effect(`${name} waits for a value that is being stored, and for one that follows meanwhile`, () =>
     Effect.gen(function* () {
       const { held, here } = yield* holding
       const load = held("writes", here(numbers.getOrElse("key", Effect.succeed(1))))
@@ -147,7 +147,7 @@ describe("callers after a write do not join a lookup that was sent", () => {
     Effect.flatMap(Effect.andThen(write, start(read)), (after) => Effect.andThen(reply, Fiber.join(after)))
 
   for (const [when, scene] of Object.entries(scenes)) {
-    it.scoped(when, () =>
+    it.effect(when, () =>
       Effect.gen(function* () {
         const { held, here } = yield* holding
         for (const [client, through] of clients) {

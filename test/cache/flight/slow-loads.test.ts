@@ -1,11 +1,11 @@
 /** One caller's trouble stays its own: a load that is interrupted, or that hangs, does not hold up the other callers. */
 import { describe, expect } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema, Clock } from "effect"
+import { Clock, Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import * as Clocks from "../../support/Clocks.js"
-import { all } from "../../support/cache.js"
-import { pass, test } from "../../support/logged.js"
-import { elsewhere, heldUp, start, within } from "../tables/scenes.js"
+import * as Clocks from "../../support/Clocks.ts"
+import { all } from "../../support/cache.ts"
+import { pass, test } from "../../support/logged.ts"
+import { elsewhere, heldUp, start, within } from "../tables/scenes.ts"
 
 const minute = 60_000
 const reports = GhostDB.store("report", Schema.String, { ttl: "1 day" })
@@ -76,7 +76,12 @@ describe("after an interrupted load", () => {
       const failing = Effect.delay(Effect.fail("closed"), 100)
       expect(yield* within(100, Fiber.join((yield* takenOver(failing)).third))).toBe("closed")
       const { second, third } = yield* takenOver(failing)
-      expect(yield* Effect.andThen(Effect.andThen(Fiber.interrupt(second), Fiber.await(second)), within(100, Fiber.join(third)))).toBe("third")
+      expect(
+        yield* Effect.andThen(
+          Effect.andThen(Fiber.interrupt(second), Fiber.await(second)),
+          within(100, Fiber.join(third))
+        )
+      ).toBe("third")
     }))
 
   test("a batch is taken over as one", () =>

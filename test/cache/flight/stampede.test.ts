@@ -2,8 +2,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Deferred, Effect, Layer, Schema } from "effect"
 import { GhostDB, NodeServer } from "effect-ghostdb"
-import { all } from "../../support/cache.js"
-import { clientOf } from "../../support/clients.js"
+import { all } from "../../support/cache.ts"
+import { clientOf } from "../../support/clients.ts"
 
 const lifetime = 150
 const brief = GhostDB.forSchema(Schema.Number, { prefix: "brief:", ttl: `${lifetime} millis`, expiry: "exact" })
@@ -21,7 +21,7 @@ const processes = Effect.gen(function* () {
 })
 
 describe("five processes over HTTP, ten readers each", () => {
-  it.scopedLive("with a lock, a run begins only after the previous value has expired", () =>
+  it.live("with a lock, a run begins only after the previous value has expired", () =>
     Effect.gen(function* () {
       const runs: Array<{ readonly from: number; readonly to: number }> = []
       const load = Effect.gen(function* () {
@@ -53,7 +53,7 @@ describe("five processes over HTTP, ten readers each", () => {
     })
   )
 
-  it.scopedLive("with refreshAhead alone, no caller waits, and each process runs the effect once at a time", () =>
+  it.live("with refreshAhead alone, no caller waits, and each process runs the effect once at a time", () =>
     Effect.gen(function* () {
       const each = yield* processes
       yield* each[0]!(long.getOrElse("hot", Effect.delay(Effect.succeed(1), "5 millis"), { refreshAhead: true }))

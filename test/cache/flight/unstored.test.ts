@@ -1,14 +1,14 @@
 /** A load that stores nothing is still not for callers who began after a write, and is shared if there was none. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Fiber, Layer, Option, Schema, type Scope, Latch, References } from "effect"
+import { Context, Effect, Fiber, Latch, Layer, Option, References, Schema, type Scope } from "effect"
 import { Client, Gateway, GhostDB, type GhostDBService, SocketTransport, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { ownPrefix } from "../../redis/observed.js"
-import { isInstalled } from "../../redis/programs.js"
-import { shared } from "../../redis/shared.js"
-import { settle, valueOrError } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { patient } from "../../support/patient.js"
+import { ownPrefix } from "../../redis/observed.ts"
+import { isInstalled } from "../../redis/programs.ts"
+import { shared } from "../../redis/shared.ts"
+import { settle, valueOrError } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import { patient } from "../../support/patient.ts"
 
 const small = { maxRequestBytes: 2000 }
 
@@ -59,7 +59,7 @@ for (const [name, clients, isSkipped] of [
 ] as ReadonlyArray<readonly [string, Clients, boolean]>) {
   describe.skipIf(isSkipped)(`on ${name}`, () => {
     for (const [kind, result] of Object.entries(results)) {
-      it.scopedLive(`a caller who joins a load late gets ${kind} only if nothing was written before`, () =>
+      it.live(`a caller who joins a load late gets ${kind} only if nothing was written before`, () =>
         Effect.gen(function* () {
           const [one, other] = yield* clients
           for (const [key, write] of Object.entries(writes)) {
@@ -78,7 +78,7 @@ for (const [name, clients, isSkipped] of [
       )
     }
 
-    it.scopedLive("two overlapping refreshes keep the entry if their values are equal, and remove it otherwise", () =>
+    it.live("two overlapping refreshes keep the entry if their values are equal, and remove it otherwise", () =>
       Effect.gen(function* () {
         const [one, other] = yield* clients
         const overtaken = (value: string) =>

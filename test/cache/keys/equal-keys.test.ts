@@ -1,14 +1,14 @@
 /** Keys have the same text exactly when they are equal, and the text shows no secret. */
 import { createHash } from "node:crypto"
 import { describe, expect, it } from "@effect/vitest"
-import * as Requests from "../../support/Requests.js"
 import { Effect, HashMap, HashSet, Option, Redacted, Request, Schema } from "effect"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"
-import * as Sha256 from "../../../src/cache/keys/Sha256.js"
-import * as StoreKeys from "../../../src/cache/keys/StoreKeys.js"
-import * as Random from "../../lab/simulation/Random.js"
-import { defectOf } from "../../support/exits.js"
-import { recorder } from "../../support/recorder.js"
+import * as Sha256 from "../../../src/cache/keys/Sha256.ts"
+import * as StoreKeys from "../../../src/cache/keys/StoreKeys.ts"
+import * as Random from "../../lab/simulation/Random.ts"
+import { defectOf } from "../../support/exits.ts"
+import * as Requests from "../../support/Requests.ts"
+import { recorder } from "../../support/recorder.ts"
 import {
   type AnySchema,
   hashMapOf,
@@ -18,8 +18,8 @@ import {
   redacted,
   setOf,
   withOptional
-} from "../../support/schemas.js"
-import { seeds } from "../../support/seeds.js"
+} from "../../support/schemas.ts"
+import { seeds } from "../../support/seeds.ts"
 
 /** A value. Equal values have the same name, and `build` makes a new one each time, in any of its orders and forms. */
 interface Sample {

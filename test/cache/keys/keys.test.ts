@@ -2,24 +2,28 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Cause, Duration, Effect, Exit, HashSet, Option, Redacted, Schema, SchemaGetter } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import * as Difference from "../../../src/cache/codec/Difference.js"
-import { settle } from "../../support/cache.js"
-import { recorder } from "../../support/recorder.js"
+import * as Difference from "../../../src/cache/codec/Difference.ts"
+import { settle } from "../../support/cache.ts"
+import { recorder } from "../../support/recorder.ts"
 
 const Company = Schema.Struct({ company: Schema.String })
 const Project = Schema.Struct({ company: Schema.String, project: Schema.String })
 class Cat extends Schema.Class<Cat>("Cat")({ name: Schema.String }) {}
 class Dog extends Schema.Class<Dog>("Dog")({ name: Schema.String }) {}
-const ById = Schema.String.pipe(Schema.decodeTo(Project, {
-  decode: SchemaGetter.transform((company) => ({ company, project: "" })),
-  encode: SchemaGetter.transform(({ company }) => company)
-}))
-const OneWay = Schema.String.pipe(Schema.decodeTo(Company, {
-  decode: SchemaGetter.transform(() => {
-    throw new Error("a key is never decoded")
-  }),
-  encode: SchemaGetter.transform(({ company }) => company)
-}))
+const ById = Schema.String.pipe(
+  Schema.decodeTo(Project, {
+    decode: SchemaGetter.transform((company) => ({ company, project: "" })),
+    encode: SchemaGetter.transform(({ company }) => company)
+  })
+)
+const OneWay = Schema.String.pipe(
+  Schema.decodeTo(Company, {
+    decode: SchemaGetter.transform(() => {
+      throw new Error("a key is never decoded")
+    }),
+    encode: SchemaGetter.transform(({ company }) => company)
+  })
+)
 
 const payroll = { company: "acme", project: "payroll" }
 const website = { company: "acme", project: "website" }
@@ -101,7 +105,11 @@ describe("keys that differ", () => {
 
 describe("keys that are equal share an entry", () => {
   class Row {
-    constructor(readonly company: string) {}
+    readonly company: string
+
+    constructor(company: string) {
+      this.company = company
+    }
   }
   const cases: ReadonlyArray<readonly [string, unknown, unknown, unknown]> = [
     ["in another order", Project, payroll, { project: "payroll", company: "acme" }],

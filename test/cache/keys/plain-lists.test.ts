@@ -1,6 +1,6 @@
 import { expect, it } from "@effect/vitest"
 import { Result, Schema } from "effect"
-import * as StoreKeys from "../../../src/cache/keys/StoreKeys.js"
+import * as StoreKeys from "../../../src/cache/keys/StoreKeys.ts"
 
 const schemas = [
   Schema.Tuple([Schema.String, Schema.Number]),

@@ -1,6 +1,6 @@
 /** How many reads a key skips under `maxReloads`, so that another key gets its turn. */
 import { expect, it } from "@effect/vitest"
-import { ReloadTurns } from "../../../src/cache/load/ReloadTurns.js"
+import { ReloadTurns } from "../../../src/cache/load/ReloadTurns.ts"
 
 /** Keys that share one permit. A second passes with each read. */
 const contest = () => {

@@ -1,11 +1,11 @@
 /** Stale values, refreshes, timeouts and background work. */
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Deferred, Duration, Effect, Exit, Fiber, Option, Schema, Scope, Latch } from "effect"
+import { Deferred, Duration, Effect, Exit, Fiber, Latch, Option, Schema, Scope } from "effect"
 import { GhostDB, LoadTimeout, TestCluster } from "effect-ghostdb"
-import { all, counter, settle } from "../../support/cache.js"
-import { anotherProcess, inMemory, inProcess } from "../../support/clusters.js"
-import { always } from "../../support/random.js"
+import { all, counter, settle } from "../../support/cache.ts"
+import { anotherProcess, inMemory, inProcess } from "../../support/clusters.ts"
+import { always } from "../../support/random.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}) {}
 
@@ -259,11 +259,15 @@ describe("timeouts", () => {
         )
         yield* settle
         for (let second = 0; second < 2; second++) {
-          expect(yield* Effect.forEach(waits, (wait) => Effect.sync(() => Option.fromNullishOr(wait.pollUnsafe())))).toEqual(waits.map(() => Option.none()))
+          expect(
+            yield* Effect.forEach(waits, (wait) => Effect.sync(() => Option.fromNullishOr(wait.pollUnsafe())))
+          ).toEqual(waits.map(() => Option.none()))
           yield* TestClock.adjust("1 second")
           yield* settle
         }
-        const results = yield* Effect.forEach(waits, (wait) => Effect.sync(() => Option.fromNullishOr(wait.pollUnsafe())))
+        const results = yield* Effect.forEach(waits, (wait) =>
+          Effect.sync(() => Option.fromNullishOr(wait.pollUnsafe()))
+        )
         expect(results).toEqual(
           [new LoadTimeout({ key: "n:region", waited: 2000 }), 1, 3].map((value) => Option.some(Exit.succeed(value)))
         )

@@ -2,13 +2,13 @@
 import { describe, expect } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import * as PendingRemovals from "../../../src/cache/flight/PendingRemovals.js"
-import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
-import { backendOf } from "../../../src/core/backend/Service.js"
-import { inProcess } from "../../support/clusters.js"
-import { pass, test } from "../../support/logged.js"
-import { busy, tapped } from "../../support/tapped.js"
-import { elsewhere, heldUp, start } from "../tables/scenes.js"
+import * as PendingRemovals from "../../../src/cache/flight/PendingRemovals.ts"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
+import { backendOf } from "../../../src/core/backend/Service.ts"
+import { inProcess } from "../../support/clusters.ts"
+import { pass, test } from "../../support/logged.ts"
+import { busy, tapped } from "../../support/tapped.ts"
+import { elsewhere, heldUp, start } from "../tables/scenes.ts"
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 day", tags: ["tag"] })
 const read = (load: Effect.Effect<string>) => names.getOrElse("key", load)

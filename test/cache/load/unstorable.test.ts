@@ -1,11 +1,11 @@
 /** A value that was loaded reaches its callers. If it cannot be stored, it is not, and the log says why. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import * as Requests from "../../support/Requests.js"
 import { Duration, Effect, Option, Request, Schema } from "effect"
 import { GhostDB, Resolver, TestCluster } from "effect-ghostdb"
-import { all, settle } from "../../support/cache.js"
-import { recorder } from "../../support/recorder.js"
+import { all, settle } from "../../support/cache.ts"
+import * as Requests from "../../support/Requests.ts"
+import { recorder } from "../../support/recorder.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const cluster = TestCluster.layer({ client: { maxRequestBytes: 10_000 } })
 const texts = GhostDB.forSchema(Schema.String, { prefix: "text:", expiry: "exact", ttl: 60, staleFor: "1 hour" })

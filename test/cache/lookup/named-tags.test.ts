@@ -1,10 +1,10 @@
 /** Tags that a read names, and tags that come from its key, beyond the rows in the table of reads. */
 import { expect } from "@effect/vitest"
-import { Effect, Fiber, Option, Schema, Clock } from "effect"
+import { Clock, Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import * as Clocks from "../../support/Clocks.js"
-import { pass, test } from "../../support/logged.js"
-import { elsewhere, heldUp, inject, start, within } from "../tables/scenes.js"
+import * as Clocks from "../../support/Clocks.ts"
+import { pass, test } from "../../support/logged.ts"
+import { elsewhere, heldUp, inject, start, within } from "../tables/scenes.ts"
 
 const ttl = "1 hour"
 const untagged = GhostDB.store("name", Schema.String, { ttl })

@@ -1,10 +1,10 @@
 /** Each option of a store is checked, and so are the arguments of what is built on stores. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Equal, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest, type StoreOptions } from "effect-ghostdb"
-import { all } from "../../support/cache.js"
-import { defectOf } from "../../support/exits.js"
+import { all } from "../../support/cache.ts"
+import { defectOf } from "../../support/exits.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const { Number: schema } = Schema
 

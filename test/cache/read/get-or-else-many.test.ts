@@ -1,11 +1,11 @@
 /** Cache-aside for many keys with one loader. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Data, Deferred, Effect, Exit, Fiber, Option, Ref, Schema, Latch } from "effect"
+import { Data, Deferred, Effect, Exit, Fiber, Latch, Option, Ref, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { all, counter, settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { afterGet, tapped } from "../../support/tapped.js"
+import { all, counter, settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { afterGet, tapped } from "../../support/tapped.ts"
 
 const numbers = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 60, expiry: "exact" })
 
@@ -166,7 +166,7 @@ describe("getOrElseMany", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("a caller that shares the lookup of a key that was found does not wait for the loader", () =>
+  it.effect("a caller that shares the lookup of a key that was found does not wait for the loader", () =>
     Effect.gen(function* () {
       yield* numbers.put("a", 10)
       const [replies, asked] = [yield* Latch.make(), [] as Array<string>]
@@ -174,7 +174,12 @@ describe("getOrElseMany", () => {
       const answered: Array<number> = []
       const batch = numbers.getOrElseMany(["a", "bb"], () => Effect.never)
       const single = Effect.map(numbers.getOrElse("a", Effect.succeed(0)), (value) => answered.push(value))
-      yield* Effect.all([Effect.forkChild(inProcess(db)(Effect.all([batch, single], all))), settle, replies.open, settle])
+      yield* Effect.all([
+        Effect.forkChild(inProcess(db)(Effect.all([batch, single], all))),
+        settle,
+        replies.open,
+        settle
+      ])
       expect([asked.toSorted(), answered]).toEqual([["n:a", "n:bb"], [10]])
     }).pipe(Effect.provide(TestCluster.layer()))
   )

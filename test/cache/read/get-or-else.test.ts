@@ -1,16 +1,32 @@
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Clock, Deferred, Duration, Effect, Result, Exit, Fiber, Layer, Logger, Metric, Option, Schedule, Schema, Scope, Latch } from "effect"
+import {
+  Clock,
+  Deferred,
+  Duration,
+  Effect,
+  Exit,
+  Fiber,
+  Latch,
+  Layer,
+  Logger,
+  Metric,
+  Option,
+  Result,
+  Schedule,
+  Schema,
+  Scope
+} from "effect"
 import { ClientMetrics, GhostDB, GhostDBTest, KeyError, NodeServer, NoMoreServers, TestCluster } from "effect-ghostdb"
-import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
-import { observedOnRedis } from "../../redis/observed.js"
-import * as Clocks from "../../support/Clocks.js"
-import { all, counter, settle } from "../../support/cache.js"
-import { clientOf } from "../../support/clients.js"
-import { anotherProcess, inMemory, inProcess, Nodes, observedOverHttp } from "../../support/clusters.js"
-import { host } from "../../support/host.js"
-import { patient } from "../../support/patient.js"
-import { busy, tapped } from "../../support/tapped.js"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
+import { observedOnRedis } from "../../redis/observed.ts"
+import * as Clocks from "../../support/Clocks.ts"
+import { all, counter, settle } from "../../support/cache.ts"
+import { clientOf } from "../../support/clients.ts"
+import { anotherProcess, inMemory, inProcess, Nodes, observedOverHttp } from "../../support/clusters.ts"
+import { host } from "../../support/host.ts"
+import { patient } from "../../support/patient.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { busy, tapped } from "../../support/tapped.ts"
 
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
 class Unavailable extends Schema.TaggedError<Unavailable>()("Unavailable", {}) {}
@@ -160,7 +176,7 @@ for (const [name, layer, isSkipped] of [
 }
 
 describe("cache-aside: interruption", () => {
-  it.scopedLive("of the caller that looks up: the others still get the value, with two GETs", () =>
+  it.live("of the caller that looks up: the others still get the value, with two GETs", () =>
     Effect.gen(function* () {
       const [server] = yield* NodeServer.cluster({ host, nodes: 1 })
       const { node } = server!
@@ -614,7 +630,7 @@ describe("cache-aside: the lock", () => {
     )
   })
 
-  it.scopedLive("over HTTP, two clients of one cluster", () =>
+  it.live("over HTTP, two clients of one cluster", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ host, nodes: 3 })
       const started = yield* Deferred.make<void>()
@@ -704,7 +720,7 @@ describe("cache-aside: an outage", () => {
       })
     )
 
-    it.scoped("callers that share a lookup each treat an outage or a broken entry by their own options", () =>
+    it.effect("callers that share a lookup each treat an outage or a broken entry by their own options", () =>
       Effect.gen(function* () {
         const replies = yield* Latch.make()
         let lookups = 0

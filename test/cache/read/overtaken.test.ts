@@ -1,10 +1,10 @@
 /** A batch does not load the keys that other callers store while it is looking them up. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Effect, Schema, Latch } from "effect"
+import { Effect, Latch, Schema } from "effect"
 import { GhostDB, type GhostDBService, GhostDBTest } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
+import { settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 /** The loads of each group end together. */
 const groups = [["a"], ["b", "c"], ["d"], ["e"]]

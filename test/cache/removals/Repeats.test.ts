@@ -1,11 +1,11 @@
 /** Random series of removals through `Order` and `Repeats`, short and so long that they are merged. */
 import { expect, it } from "vitest"
-import * as Order from "../../../src/cache/removals/Order.js"
-import type { Removal } from "../../../src/cache/removals/Removals.js"
-import { Repeats } from "../../../src/cache/removals/Repeats.js"
-import type { Backend } from "../../../src/core/backend/Backend.js"
-import * as Random from "../../lab/simulation/Random.js"
-import { seeds } from "../../support/seeds.js"
+import * as Order from "../../../src/cache/removals/Order.ts"
+import type { Removal } from "../../../src/cache/removals/Removals.ts"
+import { Repeats } from "../../../src/cache/removals/Repeats.ts"
+import type { Backend } from "../../../src/core/backend/Backend.ts"
+import * as Random from "../../lab/simulation/Random.ts"
+import { seeds } from "../../support/seeds.ts"
 
 /** Two clients. These modules only compare back ends. */
 const backends = [{ context: {} }, { context: {} }] as [Backend, Backend]

@@ -2,10 +2,10 @@
 import { describe, expect } from "@effect/vitest"
 import { Context, Effect, Fiber, Layer, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster, Transactions } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { anotherProcess, inProcess } from "../../support/clusters.js"
-import { heal, pass, refuse, test } from "../../support/logged.js"
-import { ofTenant } from "../../support/wrappers.js"
+import { settle } from "../../support/cache.ts"
+import { anotherProcess, inProcess } from "../../support/clusters.ts"
+import { heal, pass, refuse, test } from "../../support/logged.ts"
+import { ofTenant } from "../../support/wrappers.ts"
 
 const options = {
   ttl: "1 hour",
@@ -65,7 +65,10 @@ test("an interrupted delete is retried in the background", () =>
     const cluster = yield* TestCluster
     yield* plain.put("1", "old")
     for (const node of cluster.nodes) yield* cluster.inject(node, "hang", { command: "delete", times: 1 })
-    yield* Effect.flatMap(Effect.tap(Effect.forkChild(plain.delete("1")), () => settle), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
+    yield* Effect.flatMap(
+      Effect.tap(Effect.forkChild(plain.delete("1")), () => settle),
+      (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
+    )
     yield* pass(100)
     expect(yield* GhostDB.get("plain:1")).toEqual(Option.none())
   }))

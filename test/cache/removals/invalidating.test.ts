@@ -1,15 +1,15 @@
 /** The form of a write. `tables/invalidations.test.ts` has the rules that it shares with all invalidations. */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
-import * as Requests from "../../support/Requests.js"
-import { Effect, Exit, Fiber, Layer, Metric, Option, Request, Schema, Scope, Stream, Latch } from "effect"
+import { Effect, Exit, Fiber, Latch, Layer, Metric, Option, Request, Schema, Scope, Stream } from "effect"
 import { Client, ClientMetrics, GhostDB, GhostDBTest, SocketTransport, TestCluster, Transactions } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { anotherProcess, inProcess } from "../../support/clusters.js"
-import { heal, pass, refuse, test } from "../../support/logged.js"
-import { standalone } from "../../support/standalone.js"
-import { persisted } from "../../support/stored.js"
-import { elsewhere, inA, inB, start } from "../tables/scenes.js"
+import { settle } from "../../support/cache.ts"
+import { anotherProcess, inProcess } from "../../support/clusters.ts"
+import { heal, pass, refuse, test } from "../../support/logged.ts"
+import * as Requests from "../../support/Requests.ts"
+import { standalone } from "../../support/standalone.ts"
+import { persisted } from "../../support/stored.ts"
+import { elsewhere, inA, inB, start } from "../tables/scenes.ts"
 
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour" })
 const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour", tags: ["pages"] })
@@ -67,7 +67,8 @@ describe("the invalidation follows the write", () => {
         Effect.andThen(
           save,
           Effect.forEach(requests, (request) => Requests.succeed(request, requests.length), { discard: true })
-        ))
+        )
+      )
       const one = (id: string) => Effect.request(new Save({ id }), resolver).pipe(names.invalidating(id))
       return Effect.forEach(["1", "2"], one, { concurrency: "unbounded" })
     },
@@ -230,7 +231,7 @@ describe("a write that fails while a statement is on its way", () => {
       expect([yield* name, logged("are lost")]).toEqual(["new", []])
     }))
 
-  it.scopedLive("a script that ends with the failure gives the statement a second", () =>
+  it.live("a script that ends with the failure gives the statement a second", () =>
     Effect.gen(function* () {
       let failedAt = 0
       const failure = Effect.failSync(() => (failedAt = performance.now()))
@@ -266,7 +267,8 @@ test("a write keeps its forks and its batch", () =>
     const forked = yield* Effect.forkChild(Effect.delay(Effect.succeed("sent"), 10)).pipe(names.invalidating("1"))
     expect(yield* Effect.andThen(pass(10), Fiber.join(forked))).toBe("sent")
     const resolver = Requests.makeBatched((requests: Array<Save>) =>
-      Effect.forEach(requests, (request) => Requests.succeed(request, requests.length), { discard: true }))
+      Effect.forEach(requests, (request) => Requests.succeed(request, requests.length), { discard: true })
+    )
     const one = (id: string) => Effect.request(new Save({ id }), resolver).pipe(names.invalidating(id))
     expect(yield* Effect.forEach(["1", "2"], one, { concurrency: "unbounded" })).toEqual([2, 2])
   }))
@@ -328,7 +330,9 @@ describe("a client that closes", () => {
           const closing = yield* start(close)
           for (let step = 0; step < 6; step++) yield* Effect.all([pass(40), name])
           yield* Fiber.join(closing)
-          const exits = yield* Effect.forEach(workers, (fiber) => Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe())))
+          const exits = yield* Effect.forEach(workers, (fiber) =>
+            Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))
+          )
           expect(exits.map(Option.exists(Exit.isFailure))).not.toContain(false)
           expect([yield* name, logged("are lost"), logged("end your writers first").length]).toEqual([`${row}`, [], 1])
         }))

@@ -1,17 +1,17 @@
 /** The order of a transaction's removals: a value that is made of others must go after them. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Fiber, Metric, Schema } from "effect"
 import { ClientMetrics, GhostDB, GhostDBTest, NoMoreServers, Transactions } from "effect-ghostdb"
-import * as Order from "../../../src/cache/removals/Order.js"
-import * as Removals from "../../../src/cache/removals/Removals.js"
-import type { Backend } from "../../../src/core/backend/Backend.js"
-import * as Service from "../../../src/core/backend/Service.js"
-import * as Random from "../../lab/simulation/Random.js"
-import { settle } from "../../support/cache.js"
-import { anotherProcess, inProcess } from "../../support/clusters.js"
-import { recorder } from "../../support/recorder.js"
-import { seeds } from "../../support/seeds.js"
+import * as Order from "../../../src/cache/removals/Order.ts"
+import * as Removals from "../../../src/cache/removals/Removals.ts"
+import type { Backend } from "../../../src/core/backend/Backend.ts"
+import * as Service from "../../../src/core/backend/Service.ts"
+import * as Random from "../../lab/simulation/Random.ts"
+import { settle } from "../../support/cache.ts"
+import { anotherProcess, inProcess } from "../../support/clusters.ts"
+import { recorder } from "../../support/recorder.ts"
+import { seeds } from "../../support/seeds.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const options = { expiry: "exact", ttl: "1 day" } as const
 const names = GhostDB.forSchema(Schema.String, { ...options, prefix: "name:", tags: ["names"] })

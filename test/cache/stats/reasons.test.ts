@@ -2,9 +2,9 @@
 import { expect, it } from "@effect/vitest"
 import { Effect, Fiber, Layer, Metric, Schema } from "effect"
 import { ClientMetrics, GhostDB, TestCluster, Transactions } from "effect-ghostdb"
-import { pass, refuse, test } from "../../support/logged.js"
-import { recording } from "../../support/recordedSpans.js"
-import { heldUp, inA, start } from "../tables/scenes.js"
+import { pass, refuse, test } from "../../support/logged.ts"
+import { recording } from "../../support/recordedSpans.ts"
+import { heldUp, inA, start } from "../tables/scenes.ts"
 
 const storeOf = (name: string) =>
   GhostDB.store(name, Schema.String, {

@@ -1,8 +1,8 @@
 /** The statistics by which users judge what their stores gain. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Layer, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache } from "effect-ghostdb"
+import * as TestClock from "../../support/TestClock.ts"
 
 const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour", tags: ["prices"] })
 const stats = Effect.map(GhostDB.storeStats, ([first]) => first!)

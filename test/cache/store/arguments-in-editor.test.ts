@@ -1,8 +1,8 @@
 /** What an editor says to a cached function whose `args` lack a parameter, and to all others. */
 import { beforeAll, describe, expect, it } from "@effect/vitest"
 import ts from "typescript"
-import { oldest } from "../../../src/core/runtime/EffectInternals.js"
-import { editorOn } from "../../support/editor.js"
+import { oldest } from "../../../src/core/runtime/EffectInternals.ts"
+import { editorOn } from "../../support/editor.ts"
 
 const tuple = (members: string) => `Schema.Tuple(${oldest.startsWith("3") ? members : `[${members}]`})`
 

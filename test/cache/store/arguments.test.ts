@@ -1,13 +1,13 @@
 /** Which arguments of a cached function make its key, and what the log says of the others. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Effect, Result, Option, Schema } from "effect"
+import { Context, Effect, Option, Result, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { todos, watch } from "../../near/local/todos.js"
-import { counter } from "../../support/cache.js"
-import { defectOf } from "../../support/exits.js"
-import { test } from "../../support/logged.js"
-import { type AnySchema, withOptional } from "../../support/schemas.js"
+import { todos, watch } from "../../near/local/todos.ts"
+import { counter } from "../../support/cache.ts"
+import { defectOf } from "../../support/exits.ts"
+import { test } from "../../support/logged.ts"
+import { type AnySchema, withOptional } from "../../support/schemas.ts"
 
 const base = { schema: Schema.String, ttl: "1 hour" } as const
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import { defectOf } from "../../support/exits.js"
+import { defectOf } from "../../support/exits.ts"
 
 const store = GhostDB.forSchema(Schema.Number, { expiry: "exact", tags: (_, key) => [`${key}`] })
 

@@ -1,7 +1,7 @@
 // Nothing here runs: the test is whether it compiles.
 // @effect-diagnostics floatingEffect:off
 import { expectTypeOf, it } from "@effect/vitest"
-import { type Effect, type Result, type Option, Schema } from "effect"
+import { type Effect, type Option, type Result, Schema } from "effect"
 import {
   type BoundStore,
   GhostDB,

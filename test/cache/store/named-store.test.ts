@@ -2,8 +2,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Duration, Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB, type LookupResult, TestCluster, Transactions } from "effect-ghostdb"
-import { all, settle } from "../../support/cache.js"
-import { pass, refuse, test } from "../../support/logged.js"
+import { all, settle } from "../../support/cache.ts"
+import { pass, refuse, test } from "../../support/logged.ts"
 
 const ttl = "1 minute"
 const User = Schema.Struct({ name: Schema.String, nick: Schema.optional(Schema.String) })

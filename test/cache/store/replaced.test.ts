@@ -1,10 +1,10 @@
 /** A write that stores nothing still removes the value that it was to replace. */
 import { expect, it } from "@effect/vitest"
-import { Effect, Result, Option, Schema } from "effect"
+import { Effect, Option, Result, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
-import { inProcess } from "../../support/clusters.js"
-import { ofTenant } from "../../support/wrappers.js"
+import { inProcess } from "../../support/clusters.ts"
+import { ofTenant } from "../../support/wrappers.ts"
 
 const cluster = TestCluster.layer({ client: { maxRequestBytes: 2000 } })
 const large = "x".repeat(3000)

@@ -2,9 +2,9 @@
 import { describe } from "@effect/vitest"
 import { Layer } from "effect"
 import { GhostDBMemory, GhostDBTest, NearCache, TestCluster } from "effect-ghostdb"
-import { onRedis } from "../../redis/observed.js"
-import { isInstalled } from "../../redis/programs.js"
-import { storeContract } from "./store.contract.js"
+import { onRedis } from "../../redis/observed.ts"
+import { isInstalled } from "../../redis/programs.ts"
+import { storeContract } from "./store.contract.ts"
 
 for (const dialect of ["v1", "v2", "raft"] as const) {
   if (dialect !== "v2") storeContract(`${dialect} nodes`, TestCluster.layer({ dialect }), ["forSchema"])

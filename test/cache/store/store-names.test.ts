@@ -1,7 +1,7 @@
 import { expect } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { test } from "../../support/logged.js"
+import { test } from "../../support/logged.ts"
 
 test("a program that makes a store for each user has statistics for 500 names, and one row for all others", () =>
   Effect.gen(function* () {

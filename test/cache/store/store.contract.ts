@@ -1,9 +1,9 @@
 /** What a store does on every server, beyond reading and writing. */
 import { describe, expect, layer as withLayer } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Effect, Fiber, HashMap, type Layer, Metric, Option, Schema, Latch, Clock } from "effect"
+import { Clock, Effect, Fiber, HashMap, Latch, type Layer, Metric, Option, Schema } from "effect"
 import { ClientMetrics, GhostDB } from "effect-ghostdb"
-import { counter } from "../../support/cache.js"
+import { counter } from "../../support/cache.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const unused = Effect.die("the source is asked")
 
@@ -87,7 +87,9 @@ const contract = <E>(
           store.get("a")
         ])
         const clock = yield* Clock.Clock
-        const results = yield* Effect.promise(() => Effect.runPromise(Effect.provideService(enter(alone), Clock.Clock, clock)))
+        const results = yield* Effect.promise(() =>
+          Effect.runPromise(Effect.provideService(enter(alone), Clock.Clock, clock))
+        )
         const [some, none] = [Option.some(1), Option.none()]
         expect(results).toEqual([1, some, undefined, none, "STORED", new Map([["a", 2]]), undefined, none])
       }))

@@ -1,9 +1,9 @@
 // Nothing here runs: the test is whether it compiles.
 // @effect-diagnostics floatingEffect:off
-import * as Requests from "../../support/Requests.js"
-import type { Persistence, KeyValueStore } from "effect/persistence"
-import { Context, Effect, type Result, type Layer, Option, Request, Schema, SchemaGetter } from "effect"
+
 import { describe, expectTypeOf, it } from "@effect/vitest"
+import { Context, Effect, type Layer, Option, Request, type Result, Schema, SchemaGetter } from "effect"
+import type { KeyValueStore, Persistence } from "effect/persistence"
 import {
   type DeleteResult,
   type GetOrElseOptions,
@@ -19,15 +19,18 @@ import {
 } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
+import * as Requests from "../../support/Requests.ts"
 
 class User extends Schema.Class<User>("User")({ id: Schema.Number, name: Schema.optional(Schema.String) }) {}
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}) {}
 class Database extends Context.Service<Database, unknown>()("Database") {}
 class Cipher extends Context.Service<Cipher, unknown>()("Cipher") {}
-const Secret = Schema.String.pipe(Schema.decodeTo(Schema.Number, {
-  decode: SchemaGetter.transformEffect((text) => Effect.as(Cipher, text.length)),
-  encode: SchemaGetter.transformEffect((count) => Effect.as(Cipher, "x".repeat(count)))
-}))
+const Secret = Schema.String.pipe(
+  Schema.decodeTo(Schema.Number, {
+    decode: SchemaGetter.transformEffect((text) => Effect.as(Cipher, text.length)),
+    encode: SchemaGetter.transformEffect((count) => Effect.as(Cipher, "x".repeat(count)))
+  })
+)
 
 type ParseError = Schema.SchemaError
 declare const fetchUser: Effect.Effect<User, NotFound | "down", Database>
@@ -267,8 +270,10 @@ describe("a store of a Schema.Class", () => {
 
 describe("functions that are generic in the schema", () => {
   it("require JsonEncoded, and pass it on", () => {
-    const storeOf = <A, I>(schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>, prefix: string) =>
-      GhostDB.forSchema(schema, { prefix, ttl: "5 minutes" })
+    const storeOf = <A, I>(
+      schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>,
+      prefix: string
+    ) => GhostDB.forSchema(schema, { prefix, ttl: "5 minutes" })
     expectTypeOf(storeOf(User, "u:").get("1")).toEqualTypeOf<
       Effect.Effect<Option.Option<User>, NoMoreServers | KeyError | ParseError, GhostDB>
     >()
@@ -283,8 +288,10 @@ describe("functions that are generic in the schema", () => {
   })
 
   it("refuse a schema that has to encode to JSON by itself, and does not", () => {
-    const storeOf = <A, I>(schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>, prefix: string) =>
-      GhostDB.forSchema(schema, { prefix })
+    const storeOf = <A, I>(
+      schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>,
+      prefix: string
+    ) => GhostDB.forSchema(schema, { prefix })
     // @ts-expect-error the encoded side must be JSON
     storeOf(Schema.instanceOf(URL), "d:")
   })

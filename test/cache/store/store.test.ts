@@ -1,11 +1,11 @@
 import { describe, expect, layer as withLayer } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import * as Requests from "../../support/Requests.js"
-import { Clock, Duration, Effect, Result, Exit, Option, Request, Schema } from "effect"
+import { Clock, Duration, Effect, Exit, Option, Request, Result, Schema } from "effect"
 import { GhostDB, KeyError, Resolver } from "effect-ghostdb"
-import { observedOnRedis } from "../../redis/observed.js"
-import { inMemory, Nodes, observedOverHttp } from "../../support/clusters.js"
-import { defectOf } from "../../support/exits.js"
+import { observedOnRedis } from "../../redis/observed.ts"
+import { inMemory, Nodes, observedOverHttp } from "../../support/clusters.ts"
+import { defectOf } from "../../support/exits.ts"
+import * as Requests from "../../support/Requests.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 class User extends Schema.Class<User>("User")({
   id: Schema.Number,
@@ -240,11 +240,15 @@ for (const [name, layer, isSkipped] of [
           )
           expect([...results.keys()]).toEqual(["a", "b", lone])
           expect(results.get("a")).toEqual(Result.succeed("STORED"))
-          expect(Option.map(Result.getFailure(results.get("b")!), ({ _tag }) => _tag)).toEqual(Option.some("SchemaError"))
+          expect(Option.map(Result.getFailure(results.get("b")!), ({ _tag }) => _tag)).toEqual(
+            Option.some("SchemaError")
+          )
           expect(results.get(lone)).toEqual(error("m:"))
           const values = yield* numbers.getMany(["a", "2"])
           expect(values.get("a")).toEqual(Result.succeed(Option.some(1)))
-          expect(Option.map(Result.getFailure(values.get("2")!), ({ _tag }) => _tag)).toEqual(Option.some("SchemaError"))
+          expect(Option.map(Result.getFailure(values.get("2")!), ({ _tag }) => _tag)).toEqual(
+            Option.some("SchemaError")
+          )
           expect([...(yield* numbers.deleteMany(["a", "b"]))]).toEqual([
             ["a", Result.succeed("REMOVED")],
             ["b", Result.succeed("NOT_FOUND")]
@@ -283,7 +287,10 @@ for (const [name, layer, isSkipped] of [
             return Effect.forEach(
               requests,
               (request) =>
-                Requests.complete(request, request.id < 0 ? Exit.fail("unknown" as const) : Exit.succeed(`name ${request.id}`)),
+                Requests.complete(
+                  request,
+                  request.id < 0 ? Exit.fail("unknown" as const) : Exit.succeed(`name ${request.id}`)
+                ),
               { discard: true }
             )
           })

@@ -1,8 +1,8 @@
 /** Batched requests behind a wrapper that takes the tenant from its caller's services. */
 import { expect, it } from "@effect/vitest"
-import * as Requests from "../../support/Requests.js"
 import { Context, Effect, Option, Request, Schema } from "effect"
 import { GhostDB, type GhostDBService, GhostDBTest, Resolver } from "effect-ghostdb"
+import * as Requests from "../../support/Requests.ts"
 
 class Tenant extends Context.Service<Tenant, string>()("test/Tenant") {}
 
@@ -17,7 +17,9 @@ const forTenants = <A, E>(read: Effect.Effect<A, E, GhostDB>) =>
     yield* db.put("a/name:1", "Ann")
     yield* db.put("b/name:1", "Bea")
     const wrapper: GhostDBService = { ...db, get: (key) => Effect.flatMap(tenant, (name) => db.get(`${name}/${key}`)) }
-    const reads = Effect.forEach(["a", "b"], (name) => Effect.provideService(read, Tenant, name), { concurrency: "unbounded" })
+    const reads = Effect.forEach(["a", "b"], (name) => Effect.provideService(read, Tenant, name), {
+      concurrency: "unbounded"
+    })
     return yield* Effect.provideService(reads, GhostDB, wrapper)
   }).pipe(Effect.provide(GhostDBTest))
 

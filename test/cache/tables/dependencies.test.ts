@@ -3,15 +3,15 @@
  * cells of the first table list the second ways that break the rule.
  */
 import { describe } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import * as Requests from "../../support/Requests.js"
 import { Context, Effect, Layer, Option, Request, Schema } from "effect"
 import { GhostDB, type GhostDBService, Resolver, type TestCluster } from "effect-ghostdb"
-import { all, valueOrError } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { ofTenant, passingOn } from "../../support/wrappers.js"
-import { elsewhere, heldUp, inA, inB, oneNode } from "./scenes.js"
-import { namesOf, table } from "./table.js"
+import { all, valueOrError } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as Requests from "../../support/Requests.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { ofTenant, passingOn } from "../../support/wrappers.ts"
+import { elsewhere, heldUp, inA, inB, oneNode } from "./scenes.ts"
+import { namesOf, table } from "./table.ts"
 
 type Call = Effect.Effect<unknown, unknown, GhostDB | TestCluster>
 
@@ -181,12 +181,16 @@ describe("loads of different stores that share the body of a resolver", () => {
               Effect.andThen(
                 inProcess(db)(body(tag)),
                 Effect.forEach(batch, (request) => Requests.succeed(request, "page"), { discard: true })
-              ))
+              )
+            )
           )
           const both = [first, stores[name]].map((one, at) => ({ ...one, one, key: `${tag} ${at}` }))
           const load = (key: string) => Effect.request(new Ask({ key }), resolver)
           yield* inA(
-            Effect.forEach(both, ({ key, store }) => store.getOrElse(key, load(key)), { ...all, concurrency: "unbounded" })
+            Effect.forEach(both, ({ key, store }) => store.getOrElse(key, load(key)), {
+              ...all,
+              concurrency: "unbounded"
+            })
           )
           const cached = ({ key, store }: (typeof both)[number]) => Effect.map(inA(store.get(key)), Option.isSome)
           const judged = both.filter(({ one }) => some.some((name) => stores[name] === one))

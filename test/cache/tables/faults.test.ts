@@ -4,15 +4,15 @@
  * second load only if it has failed the lookup as a whole.
  */
 import { describe } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, type Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { inProcess } from "../../support/clusters.js"
-import { busy, tapped } from "../../support/tapped.js"
-import { passingOn } from "../../support/wrappers.js"
-import { loading, looking, type Options, type Reader, readers, serving } from "./readers.js"
-import { behindNearCache, oneNode } from "./scenes.js"
-import { table } from "./table.js"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { busy, tapped } from "../../support/tapped.ts"
+import { passingOn } from "../../support/wrappers.ts"
+import { loading, looking, type Options, type Reader, readers, serving } from "./readers.ts"
+import { behindNearCache, oneNode } from "./scenes.ts"
+import { table } from "./table.ts"
 
 const rule = table(readers, oneNode)
 

@@ -1,15 +1,15 @@
 /** Loads of one key that overlap with each other and with writes. The columns are the ways to read. */
 import { describe } from "@effect/vitest"
-import { Effect, Fiber, Option, Latch } from "effect"
+import { Effect, Fiber, Latch, Option } from "effect"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { pass } from "../../support/logged.js"
-import { busy, tapped } from "../../support/tapped.js"
-import { ofTenant } from "../../support/wrappers.js"
-import { type Options, type Reader, readers } from "./readers.js"
-import { elsewhere, heldUp, oneNode, start, within } from "./scenes.js"
-import { table } from "./table.js"
+import { settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import { pass } from "../../support/logged.ts"
+import { busy, tapped } from "../../support/tapped.ts"
+import { ofTenant } from "../../support/wrappers.ts"
+import { type Options, type Reader, readers } from "./readers.ts"
+import { elsewhere, heldUp, oneNode, start, within } from "./scenes.ts"
+import { table } from "./table.ts"
 
 const rule = table(readers, oneNode)
 
@@ -147,7 +147,11 @@ describe("a second caller, whose lookup has missed", () => {
           const at = (reached: typeof step) => (reached === step ? gate.await : Effect.void)
           let gets = 0
           const db = yield* tapped((command, _, send) => {
-            if (command === "put") return Effect.andThen(at("storing"), Effect.tap(send, () => at("stored")))
+            if (command === "put")
+              return Effect.andThen(
+                at("storing"),
+                Effect.tap(send, () => at("stored"))
+              )
             return command === "get" && ++gets === 1 ? Effect.tap(send, () => reply.await) : send
           })
           const second = yield* start(inProcess(db)(read("second")))
@@ -169,7 +173,10 @@ describe("an earlier load does not replace the entry of a later one", () => {
 
   /** Starts a reload just before the stale value ends, and lets it outlast its callers' patience. */
   const lateReload = ({ fill, read }: Reader) =>
-    Effect.andThen(Effect.all([fill("stale"), pass(2 * hour - 1)]), Effect.tap(heldUp(read), () => pass(5000)))
+    Effect.andThen(
+      Effect.all([fill("stale"), pass(2 * hour - 1)]),
+      Effect.tap(heldUp(read), () => pass(5000))
+    )
 
   rule("if it is a reload that has outlasted the stale value", { ways: sharing, gives: ["new", "new"] }, (way) =>
     Effect.gen(function* () {

@@ -3,14 +3,14 @@
  * row. The rows that need Redis are in `test/redis/invalidation-table.test.ts`.
  */
 import { describe } from "@effect/vitest"
-import { Cause, Effect, Exit, Fiber, Option, Schema, Latch } from "effect"
+import { Cause, Effect, Exit, Fiber, Latch, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, type TestCluster, Transactions } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { anotherProcess, inProcess } from "../../support/clusters.js"
-import { heal, pass, refuse } from "../../support/logged.js"
-import { sqlClient } from "../../support/privateMembers.js"
-import { recorder } from "../../support/recorder.js"
-import { afterGet, tapped } from "../../support/tapped.js"
+import { settle } from "../../support/cache.ts"
+import { anotherProcess, inProcess } from "../../support/clusters.ts"
+import { heal, pass, refuse } from "../../support/logged.ts"
+import { sqlClient } from "../../support/privateMembers.ts"
+import { recorder } from "../../support/recorder.ts"
+import { afterGet, tapped } from "../../support/tapped.ts"
 import {
   afterWrite,
   byKey,
@@ -23,7 +23,7 @@ import {
   plain,
   storeOf,
   type Way
-} from "./invalidators.js"
+} from "./invalidators.ts"
 import {
   behindNearCache,
   elsewhere,
@@ -36,8 +36,8 @@ import {
   retry,
   start,
   within
-} from "./scenes.js"
-import { namesOf, table, without } from "./table.js"
+} from "./scenes.ts"
+import { namesOf, table, without } from "./table.ts"
 
 const rule = table(invalidators, oneNode)
 

@@ -2,11 +2,11 @@
 import { Effect, Option, Schema, type Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
-import { fromEither } from "../../../src/core/model/fromEither.js"
-import { valueOrError } from "../../support/cache.js"
-import { persisted, textIn } from "../../support/stored.js"
-import { memoized, type Options } from "./readers.js"
-import { namesOf } from "./table.js"
+import { fromEither } from "../../../src/core/model/fromEither.ts"
+import { valueOrError } from "../../support/cache.ts"
+import { persisted, textIn } from "../../support/stored.ts"
+import { memoized, type Options } from "./readers.ts"
+import { namesOf } from "./table.ts"
 
 type Call<A> = Effect.Effect<A, unknown, GhostDB | Scope.Scope>
 

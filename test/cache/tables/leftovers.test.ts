@@ -5,11 +5,11 @@
 import { describe } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema } from "effect"
 import { GhostDB, TestCluster, Transactions } from "effect-ghostdb"
-import { inProcess } from "../../support/clusters.js"
-import { pass } from "../../support/logged.js"
-import { failure, type Options, type Reader, readers, storing } from "./readers.js"
-import { elsewhere, heldUp, inA, inject, start } from "./scenes.js"
-import { table, without } from "./table.js"
+import { inProcess } from "../../support/clusters.ts"
+import { pass } from "../../support/logged.ts"
+import { failure, type Options, type Reader, readers, storing } from "./readers.ts"
+import { elsewhere, heldUp, inA, inject, start } from "./scenes.ts"
+import { table, without } from "./table.ts"
 
 const rule = table(readers, TestCluster.layer({ nodes: 1, client: { maxRequestBytes: 10_000 } }))
 

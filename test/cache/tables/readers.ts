@@ -1,11 +1,12 @@
 /** The columns of the table of reads: every way to read, behind one interface. */
-import * as Requests from "../../support/Requests.js"
+
 import { Context, Effect, Option, Predicate, Request, Schema, SchemaGetter } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
-import { fromEither } from "../../../src/core/model/fromEither.js"
-import { all } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { namesOf } from "./table.js"
+import { fromEither } from "../../../src/core/model/fromEither.ts"
+import { all } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as Requests from "../../support/Requests.ts"
+import { namesOf } from "./table.ts"
 
 type Call<A> = Effect.Effect<A, unknown, GhostDB>
 
@@ -15,10 +16,12 @@ type Row = string | Call<string>
 export const failure = { schema: Schema.Literal("gone"), ttl: "1 minute" } as const
 
 /** A schema whose values are not there at once, as if it asked a service. */
-export const slowToDecode = Schema.String.pipe(Schema.decodeTo(Schema.String, {
-  decode: SchemaGetter.transformEffect((text) => Effect.as(Effect.yieldNow, text)),
-  encode: SchemaGetter.transformEffect((text) => Effect.succeed(text))
-}))
+export const slowToDecode = Schema.String.pipe(
+  Schema.decodeTo(Schema.String, {
+    decode: SchemaGetter.transformEffect((text) => Effect.as(Effect.yieldNow, text)),
+    encode: SchemaGetter.transformEffect((text) => Effect.succeed(text))
+  })
+)
 
 /** A rule gives a store these options at most. All others keep their defaults. */
 export interface Options {
@@ -51,9 +54,7 @@ const effectOf = (row: Row) => (typeof row === "string" ? Effect.succeed(row) : 
 
 /** A read's error is shown as a text, so that a cell can list it among values. */
 const shown = <A>(call: Call<A>) =>
-  Effect.catch(call, (error) =>
-    Effect.succeed(`fails: ${Predicate.hasProperty(error, "_tag") ? error._tag : error}`)
-  )
+  Effect.catch(call, (error) => Effect.succeed(`fails: ${Predicate.hasProperty(error, "_tag") ? error._tag : error}`))
 
 /** `store` has the same entries as the way under test, and `key` is its name for the key "1". */
 const readerOf = (read: Read, store: Store, key = "1") => {
@@ -95,7 +96,9 @@ const eachKey =
   (read: (key: string, load: Call<string>, call: OfCall) => Call<string>): Read =>
   (keys, load, call) => {
     const one = (key: string) => read(key, load(key), call)
-    return keys.length === 1 ? Effect.forEach(keys, one) : Effect.forEach(keys, one, { ...all, concurrency: "unbounded" })
+    return keys.length === 1
+      ? Effect.forEach(keys, one)
+      : Effect.forEach(keys, one, { ...all, concurrency: "unbounded" })
   }
 
 const orElse = (found: Call<Option.Option<string>>, load: Call<string>) =>
@@ -150,7 +153,11 @@ const ofFunction =
       return readerOf(eachKey(memoized(options)[method]), twin, '["1"]')
     })
 
-class Ask extends Request.TaggedClass("Ask")<{ readonly key: string; readonly answer: Effect.Effect<string, unknown> }, string, unknown> {}
+class Ask extends Request.TaggedClass("Ask")<
+  { readonly key: string; readonly answer: Effect.Effect<string, unknown> },
+  string,
+  unknown
+> {}
 
 const complete = (request: Ask) =>
   Effect.flatMap(Effect.exit(request.answer), (exit) => Requests.complete(request, exit))

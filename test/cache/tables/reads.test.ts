@@ -1,12 +1,12 @@
 /** Every way to read, against every rule that they share. `readers.ts` has the ways, and `table.ts` explains a row. */
 import { describe } from "@effect/vitest"
-import { Duration, Effect, Exit, Fiber, Option, Schema, Clock, Latch } from "effect"
+import { Clock, Duration, Effect, Exit, Fiber, Latch, Option, Schema } from "effect"
 import { GhostDB, GhostDBOff, TestCluster, Transactions } from "effect-ghostdb"
-import * as Clocks from "../../support/Clocks.js"
-import { all, settle } from "../../support/cache.js"
-import { heal, pass, refuse } from "../../support/logged.js"
-import { sqlClient } from "../../support/privateMembers.js"
-import { recorder } from "../../support/recorder.js"
+import * as Clocks from "../../support/Clocks.ts"
+import { all, settle } from "../../support/cache.ts"
+import { heal, pass, refuse } from "../../support/logged.ts"
+import { sqlClient } from "../../support/privateMembers.ts"
+import { recorder } from "../../support/recorder.ts"
 import {
   failure,
   loading,
@@ -18,9 +18,9 @@ import {
   serving,
   slowToDecode,
   storing
-} from "./readers.js"
-import { behindNearCache, elsewhere, heldUp, inA, inB, inject, oneNode, start, within } from "./scenes.js"
-import { table, without } from "./table.js"
+} from "./readers.ts"
+import { behindNearCache, elsewhere, heldUp, inA, inB, inject, oneNode, start, within } from "./scenes.ts"
+import { table, without } from "./table.ts"
 
 const rule = table(readers, oneNode)
 

@@ -1,15 +1,15 @@
 /** What the retries of invalidations meet: an outage of one node, wrappers, and other writes. Each has a table. */
 import { describe } from "@effect/vitest"
-import { Context, Effect, Fiber, Option, Schema, type Scope, Latch } from "effect"
+import { Context, Effect, Fiber, Latch, Option, Schema, type Scope } from "effect"
 import { GhostDB, type GhostDBService, TestCluster, Transactions } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { heal, pass, refuse } from "../../support/logged.js"
-import { tapped } from "../../support/tapped.js"
-import { ofTenant, passingOn } from "../../support/wrappers.js"
-import { invalidators, ofStores, storeOf } from "./invalidators.js"
-import { elsewhere, inOutage, oneNode, retry, start, within } from "./scenes.js"
-import { table } from "./table.js"
+import { settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import { heal, pass, refuse } from "../../support/logged.ts"
+import { tapped } from "../../support/tapped.ts"
+import { ofTenant, passingOn } from "../../support/wrappers.ts"
+import { invalidators, ofStores, storeOf } from "./invalidators.ts"
+import { elsewhere, inOutage, oneNode, retry, start, within } from "./scenes.ts"
+import { table } from "./table.ts"
 
 type Call = Effect.Effect<unknown, unknown, GhostDB>
 

@@ -1,9 +1,9 @@
 /** What the programs of the tables are made of. */
-import { Context, Effect, Fiber, Layer, Latch } from "effect"
+import { Context, Effect, Fiber, Latch, Layer } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { heal, pass, refuse } from "../../support/logged.js"
+import { settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import { heal, pass, refuse } from "../../support/logged.ts"
 
 export const oneNode = TestCluster.layer({ nodes: 1 })
 
@@ -30,7 +30,10 @@ export const retry = pass(300)
 
 /** Runs an effect while the server refuses writes. */
 export const inOutage = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-  Effect.andThen(refuse("put", "delete", "flush"), Effect.tap(Effect.exit(effect), () => heal))
+  Effect.andThen(
+    refuse("put", "delete", "flush"),
+    Effect.tap(Effect.exit(effect), () => heal)
+  )
 
 /** Starts an effect, and lets it run until it waits. */
 export const start = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.tap(Effect.forkChild(effect), () => settle)

@@ -3,15 +3,15 @@
  * the keys that break its rule.
  */
 import { describe } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { valueOrError } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { type Reader, readers } from "./readers.js"
-import { behindNearCache, oneNode } from "./scenes.js"
-import { absent, arrange, keyOf, type State, sources, statesWith, tagsOf, verdictOf, withUnreadable } from "./states.js"
-import { table, without } from "./table.js"
+import { valueOrError } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { type Reader, readers } from "./readers.ts"
+import { behindNearCache, oneNode } from "./scenes.ts"
+import { absent, arrange, keyOf, type State, sources, statesWith, tagsOf, verdictOf, withUnreadable } from "./states.ts"
+import { table, without } from "./table.ts"
 
 const rule = table(readers, oneNode)
 

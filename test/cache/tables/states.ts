@@ -1,10 +1,11 @@
 /** The states in which a read may find a key: every combination of what can have happened to its entry and its tags. */
-import * as TestClock from "../../support/TestClock.js"
+
 import { Effect } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { busy, tapped } from "../../support/tapped.js"
-import type { Options, Reader } from "./readers.js"
-import { elsewhere } from "./scenes.js"
+import * as TestClock from "../../support/TestClock.ts"
+import { busy, tapped } from "../../support/tapped.ts"
+import type { Options, Reader } from "./readers.ts"
+import { elsewhere } from "./scenes.ts"
 
 /** The tags of a key. Each value ends with its key, so that they can come from either. */
 export const tagsOf = (key: unknown) => [`team:${key}`, `user:${key}`] as const

@@ -1,8 +1,8 @@
 /** Random histories of one tag's version, against what each entry has recorded on the way. */
 import { expect, it } from "vitest"
-import * as TagState from "../../../src/cache/tags/TagState.js"
-import * as Random from "../../lab/simulation/Random.js"
-import { seeds } from "../../support/seeds.js"
+import * as TagState from "../../../src/cache/tags/TagState.ts"
+import * as Random from "../../lab/simulation/Random.ts"
+import { seeds } from "../../support/seeds.ts"
 
 type Current = TagState.Version | TagState.Missing
 

@@ -1,12 +1,12 @@
 /** Values made of values: what a load takes from the entries that it reads. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import * as Requests from "../../support/Requests.js"
 import { Effect, Fiber, Layer, Logger, Option, Request, Schema } from "effect"
 import { GhostDB, NearCache, Resolver, TestCluster } from "effect-ghostdb"
-import { all, counter, settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { ofTenant, passingOn } from "../../support/wrappers.js"
+import { all, counter, settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as Requests from "../../support/Requests.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { ofTenant, passingOn } from "../../support/wrappers.ts"
 
 const cluster = TestCluster.layer()
 const exact = { expiry: "exact", ttl: "1 day" } as const
@@ -46,7 +46,10 @@ describe("inheritTags", () => {
     "a get that is followed by a put": Effect.andThen(names.get("7"), names.put("7", "Ann")),
     get: Effect.andThen(names.add("7", "Ann"), names.get("7")),
     getMany: Effect.andThen(names.add("7", "Ann"), names.getMany(["7"])),
-    requests: Effect.andThen(names.add("7", "Ann"), Effect.forEach(["7", "8"], names.request, { concurrency: "unbounded" })),
+    requests: Effect.andThen(
+      names.add("7", "Ann"),
+      Effect.forEach(["7", "8"], names.request, { concurrency: "unbounded" })
+    ),
     "a forked fiber": Effect.flatMap(Effect.forkChild(names.getOrElse("7", ann)), Fiber.join),
     "a wrapper": Effect.flatMap(GhostDB, (db) => inProcess(passingOn(db))(names.getOrElse("7", ann)))
   }
@@ -68,7 +71,7 @@ describe("inheritTags", () => {
     )
   }
 
-  it.scoped("takes the version that a shared load has recorded, even if it is expired by the end", () =>
+  it.effect("takes the version that a shared load has recorded, even if it is expired by the end", () =>
     Effect.gen(function* () {
       const { close, effect, open } = yield* counter
       const name = names.getOrElse("7", Effect.map(effect, String))
@@ -132,12 +135,15 @@ describe("dependsOn", () => {
     Effect.map(find("7"), (id) => expect(id).toBe("7"))
   )
 
-  it.scoped("notices an expireTags during the query, whatever the clocks say", () =>
+  it.effect("notices an expireTags during the query, whatever the clocks say", () =>
     Effect.gen(function* () {
       const writer = inProcess(yield* (yield* TestCluster).client())
       yield* TestClock.setTime(60_000)
       const slowClock = Effect.andThen(TestClock.setTime(0), writer(GhostDB.expireTags(["user:7"])))
-      yield* pages.getOrElse("home", Effect.tap(find("7"), () => slowClock))
+      yield* pages.getOrElse(
+        "home",
+        Effect.tap(find("7"), () => slowClock)
+      )
       expect(yield* isCached()).toBe(false)
       yield* pages.getOrElse("home", find("7"))
       expect(yield* isCached()).toBe(true)
@@ -233,7 +239,7 @@ describe("a load turns no invalidated value into a fresh one", () => {
     }).pipe(Effect.provide(cluster))
   )
 
-  it.scoped("no read inside a load comes from a near cache, or from another caller's read of it", () =>
+  it.effect("no read inside a load comes from a near cache, or from another caller's read of it", () =>
     Effect.gen(function* () {
       const near = yield* Layer.build(Layer.fresh(NearCache.layer({ capacity: 100, ttl: "1 hour" })))
       const reads: ReadonlyArray<Effect.Effect<unknown, unknown, GhostDB>> = [

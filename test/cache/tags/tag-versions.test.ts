@@ -1,13 +1,13 @@
 /** An entry is valid only while the tag versions that it has recorded are there, and those have a TTL. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Fiber, Option, Schema, type Scope } from "effect"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
-import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
-import { all, counter, settle, valueOrError } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { tapped } from "../../support/tapped.js"
-import { ofTenant, passingOn } from "../../support/wrappers.js"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
+import { all, counter, settle, valueOrError } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { tapped } from "../../support/tapped.ts"
+import { ofTenant, passingOn } from "../../support/wrappers.ts"
 
 const storeOf = (ttl: number, prefix = "page:") =>
   GhostDB.forSchema(Schema.Number, { prefix, expiry: "exact", ttl, staleFor: "1 minute", tags: ["products"] })
@@ -26,7 +26,7 @@ for (const [name, wrap] of [
   ["a wrapper that renames keys", (db: GhostDBService) => ofTenant(db, "a")]
 ] as const) {
   const scenario = <E>(title: string, test: Effect.Effect<void, E, GhostDB | TestCluster | Scope.Scope>) =>
-    it.scoped(title, () =>
+    it.effect(title, () =>
       Effect.flatMap(GhostDB, (db) => inProcess(wrap(db))(test)).pipe(Effect.provide(TestCluster.layer({ nodes: 3 })))
     )
 
@@ -158,7 +158,7 @@ for (const [name, wrap] of [
   })
 }
 
-it.scoped("a renewal does not undo an expireTags that comes between its read and its write", () =>
+it.effect("a renewal does not undo an expireTags that comes between its read and its write", () =>
   Effect.gen(function* () {
     yield* storeOf(1, "brief:").put("a", 1)
     let renewals = 0

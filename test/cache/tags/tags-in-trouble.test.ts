@@ -1,11 +1,11 @@
 /** Tags between processes whose clocks differ, and when servers lose tag versions or do not answer. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, NearCache, Ring, TestCluster } from "effect-ghostdb"
-import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
-import { inProcess } from "../../support/clusters.js"
-import { afterGet, tapped } from "../../support/tapped.js"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { afterGet, tapped } from "../../support/tapped.ts"
 
 const hour = 3_600_000
 const fixed = GhostDB.forSchema(Schema.Number, { prefix: "f:", expiry: "exact", tags: ["tag"] })
@@ -64,7 +64,7 @@ it.effect("a tag version that a node has evicted still ends its entries", () =>
   }).pipe(Effect.provide(TestCluster.layer({ nodes: 1, keyspaceSize: 3 })))
 )
 
-it.scoped("a tag version that was deleted, as a client with a dialect does before a put, still ends its entries", () =>
+it.effect("a tag version that was deleted, as a client with a dialect does before a put, still ends its entries", () =>
   Effect.gen(function* () {
     yield* fixed.put("a", 1)
     yield* at(hour, expire)
@@ -92,7 +92,7 @@ it.effect("a value that was loaded while its tag's node was down is still a hit 
   }).pipe(Effect.provide(TestCluster.layer()))
 )
 
-it.scoped("a value loaded while its tag's node was down stays a hit, even if the tag version was evicted before", () =>
+it.effect("a value loaded while its tag's node was down stays a hit, even if the tag version was evicted before", () =>
   Effect.gen(function* () {
     const { key, start, stop } = yield* apart
     yield* (yield* client).delete(versionKey)
@@ -112,7 +112,7 @@ it.effect("a tag version that a node has lost in a restart still ends its entrie
   }).pipe(Effect.provide(TestCluster.layer()))
 )
 
-it.scoped("keepStale does not undo what another process expires between its read and its write", () =>
+it.effect("keepStale does not undo what another process expires between its read and its write", () =>
   Effect.gen(function* () {
     const read = fixed.getOrElse("a", Effect.succeed(2), { staleFor: "1 minute" })
     const between = yield* Effect.cached(Effect.orDie(inProcess(yield* client)(expire)))

@@ -1,12 +1,12 @@
 /** Tags and clearable stores: entries that a stamp invalidates. */
 import { describe, expect, it, layer as withLayer } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Effect, Fiber, Option, Schema, Stream, Latch } from "effect"
+import { Effect, Fiber, Latch, Option, Schema, Stream } from "effect"
 import { type CacheEvent, GhostDB, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
-import { observedOnRedis } from "../../redis/observed.js"
-import { counter, settle } from "../../support/cache.js"
-import { anotherProcess, inMemory, inProcess, Nodes, observedOverHttp } from "../../support/clusters.js"
+import { observedOnRedis } from "../../redis/observed.ts"
+import { counter, settle } from "../../support/cache.ts"
+import { anotherProcess, inMemory, inProcess, Nodes, observedOverHttp } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const User = Schema.Struct({ id: Schema.Number, team: Schema.String })
 const users = GhostDB.forSchema(User, {

@@ -1,12 +1,12 @@
 /** A load depends on what it has asked for, whether or not a value came back. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import * as Requests from "../../support/Requests.js"
-import { Effect, Fiber, Option, Request, Schema, Latch } from "effect"
+import { Effect, Fiber, Latch, Option, Request, Schema } from "effect"
 import { GhostDB, Resolver, TestCluster, Transactions } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { recorder } from "../../support/recorder.js"
+import { settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as Requests from "../../support/Requests.ts"
+import { recorder } from "../../support/recorder.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const cluster = TestCluster.layer()
 const exact = { expiry: "exact", ttl: "1 day" } as const
@@ -111,13 +111,15 @@ it.effect("a page that stops waiting for an inner load still gets the tags that 
     const card = cards.getOrElse("7", Effect.andThen(GhostDB.dependsOn(["user:7"]), Effect.never))
     for (const before of [Effect.void, leaving(card)]) {
       yield* before
-      yield* render(Effect.flatMap(leaving(card), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))
+      yield* render(
+        Effect.flatMap(leaving(card), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
+      )
       yield* endsBy("user:7")
     }
   }).pipe(Effect.provide(cluster))
 )
 
-it.scoped("a caller who comes after the key's tag was expired does not share a load that finds nothing", () =>
+it.effect("a caller who comes after the key's tag was expired does not share a load that finds nothing", () =>
   Effect.gen(function* () {
     const users = GhostDB.forSchema(Schema.String, { ...exact, prefix: "user:", tags: (_, id) => [`user:${id}`] })
     const gate = yield* Latch.make(false)
@@ -175,7 +177,7 @@ describe("a load that looks at the previous value", () => {
   )
 })
 
-it.scoped("dependsOn notices an expireTags since the load began, when a snapshot may have been taken", () =>
+it.effect("dependsOn notices an expireTags since the load began, when a snapshot may have been taken", () =>
   Effect.gen(function* () {
     const expire = inProcess(yield* (yield* TestCluster).client())(GhostDB.expireTags(["user:7"]))
     const users = usersWith((_, id) => [`user:${id}`])

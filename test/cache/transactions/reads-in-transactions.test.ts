@@ -1,10 +1,10 @@
 /** The warning of a store that caches nothing, because nearly all its reads are in transactions. */
 import { expect } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import * as Requests from "../../support/Requests.js"
 import { Effect, Request, Schema } from "effect"
 import { GhostDB, Resolver, Transactions } from "effect-ghostdb"
-import { test } from "../../support/logged.js"
+import { test } from "../../support/logged.ts"
+import * as Requests from "../../support/Requests.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const { around } = Transactions
 

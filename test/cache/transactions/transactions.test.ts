@@ -1,13 +1,27 @@
 /** The rule for transactions, without a database. `test/cache/database` has it with PostgreSQL. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import * as Requests from "../../support/Requests.js"
-import { Context, Effect, Result, Exit, Fiber, Layer, Metric, Option, Request, Schema, type Scope, Latch, Function } from "effect"
+import {
+  Context,
+  Effect,
+  Exit,
+  Fiber,
+  Function,
+  Latch,
+  Layer,
+  Metric,
+  Option,
+  Request,
+  Result,
+  Schema,
+  type Scope
+} from "effect"
 import { ClientMetrics, GhostDB, NearCache, Resolver, TestCluster, Transactions } from "effect-ghostdb"
-import * as BeforeCommit from "../../../src/cache/transactions/BeforeCommit.js"
-import { all, counter, settle } from "../../support/cache.js"
-import { defectOf } from "../../support/exits.js"
-import { recorder } from "../../support/recorder.js"
+import * as BeforeCommit from "../../../src/cache/transactions/BeforeCommit.ts"
+import { all, counter, settle } from "../../support/cache.ts"
+import { defectOf } from "../../support/exits.ts"
+import * as Requests from "../../support/Requests.ts"
+import { recorder } from "../../support/recorder.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const { around, outside } = Transactions
 
@@ -21,7 +35,7 @@ const test = <E>(
   name: string,
   body: (lines: ReturnType<typeof recorder>["lines"]) => Effect.Effect<void, E, GhostDB | TestCluster | Scope.Scope>
 ) =>
-  it.scoped(name, () => {
+  it.effect(name, () => {
     const { layer, lines } = recorder()
     return Effect.provide(body(lines), Layer.provideMerge(TestCluster.layer({ nodes: 1 }), layer))
   })
@@ -198,7 +212,9 @@ describe("a write becomes a removal after the transaction", () => {
         Effect.provideService(around(numbers.deleteMany(["a", "b"])), GhostDB, slow)
       )
       yield* settle
-      const interrupting = yield* Effect.forkChild(Effect.andThen(Fiber.interrupt(transaction), Fiber.await(transaction)))
+      const interrupting = yield* Effect.forkChild(
+        Effect.andThen(Fiber.interrupt(transaction), Fiber.await(transaction))
+      )
       yield* settle
       expect(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(interrupting.pollUnsafe())))).toBe(true)
       yield* TestClock.adjust(100)

@@ -1,14 +1,14 @@
 import { isDeepStrictEqual } from "node:util"
 import { assert, describe, it } from "@effect/vitest"
 import { assertTrue, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import * as FastCheck from "fast-check"
 import { DateTime, Option } from "effect"
-import * as ClusterState from "../../../src/client/cluster/ClusterState.js"
-import * as Routing from "../../../src/client/cluster/Routing.js"
-import { Dialect } from "../../../src/core/model/Dialect.js"
-import { FailureReason, type Fault } from "../../../src/core/model/GhostDBError.js"
-import type { Topology } from "../../../src/core/model/Topology.js"
-import * as Ring from "../../../src/core/ring/Ring.js"
+import * as FastCheck from "fast-check"
+import * as ClusterState from "../../../src/client/cluster/ClusterState.ts"
+import * as Routing from "../../../src/client/cluster/Routing.ts"
+import { Dialect } from "../../../src/core/model/Dialect.ts"
+import { FailureReason, type Fault } from "../../../src/core/model/GhostDBError.ts"
+import type { Topology } from "../../../src/core/model/Topology.ts"
+import * as Ring from "../../../src/core/ring/Ring.ts"
 
 const refused: Fault = { reason: "Refused", detail: "ECONNREFUSED" }
 const reset: Fault = { reason: "Reset", detail: "" }

@@ -1,12 +1,12 @@
 import { assert, describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Array as Arr, Effect, Fiber, Option, Schedule } from "effect"
 import { Client, GhostDB, TestCluster } from "effect-ghostdb"
-import { topologyNow } from "../../support/clients.js"
-import * as FakeTransport from "../../support/FakeTransport.js"
-import * as HostileServer from "../../support/HostileServer.js"
-import { inTime } from "../../support/inTime.js"
-import { client, failureOf, greet, isLive, revivals, scene, topologyWhere } from "../../support/scene.js"
+import { topologyNow } from "../../support/clients.ts"
+import * as FakeTransport from "../../support/FakeTransport.ts"
+import * as HostileServer from "../../support/HostileServer.ts"
+import { inTime } from "../../support/inTime.ts"
+import { client, failureOf, greet, isLive, revivals, scene, topologyWhere } from "../../support/scene.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 /** Answers HTTP 500 to commands on the given keys, and correctly to all others. */
 const failing =
@@ -17,7 +17,7 @@ const failing =
     )
 
 describe.concurrent("suspect failures", () => {
-  it.scopedLive("three in a row from different commands kill a node that answers its pings", () =>
+  it.live("three in a row from different commands kill a node that answers its pings", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene()
       yield* Effect.gen(function* () {
@@ -32,7 +32,7 @@ describe.concurrent("suspect failures", () => {
     })
   )
 
-  it.scopedLive("those of one command count as one", () =>
+  it.live("those of one command count as one", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene({ retry: Schedule.recurs(9) })
       yield* Effect.gen(function* () {
@@ -47,7 +47,7 @@ describe.concurrent("suspect failures", () => {
     })
   )
 
-  it.scoped("a node that has not answered is pinged even if the command has run out of time", () =>
+  it.effect("a node that has not answered is pinged even if the command has run out of time", () =>
     Effect.gen(function* () {
       const hostile = yield* HostileServer.make()
       yield* Effect.gen(function* () {
@@ -61,7 +61,7 @@ describe.concurrent("suspect failures", () => {
     })
   )
 
-  it.scopedLive("a batch gives up a failed node while it still waits for another", () =>
+  it.live("a batch gives up a failed node while it still waits for another", () =>
     Effect.gen(function* () {
       const { context, hostile, keys, others, sound } = yield* scene({ attemptTimeout: "1 hour", deadline: "1 hour" })
       yield* sound.behave("accepts and never answers")
@@ -75,7 +75,7 @@ describe.concurrent("suspect failures", () => {
     })
   )
 
-  it.scopedLive("a success in between clears them", () =>
+  it.live("a success in between clears them", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene()
       yield* Effect.gen(function* () {
@@ -90,7 +90,7 @@ describe.concurrent("suspect failures", () => {
     })
   )
 
-  it.scopedLive("a ping does not clear them", () =>
+  it.live("a ping does not clear them", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene()
       yield* Effect.gen(function* () {
@@ -105,7 +105,7 @@ describe.concurrent("suspect failures", () => {
     })
   )
 
-  it.scopedLive("a revived node is half-open: a single one before its first success kills it", () =>
+  it.live("a revived node is half-open: a single one before its first success kills it", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene(revivals)
       yield* Effect.gen(function* () {
@@ -122,7 +122,7 @@ describe.concurrent("suspect failures", () => {
     })
   )
 
-  it.scopedLive("a revived node that has served a command is treated like any other", () =>
+  it.live("a revived node that has served a command is treated like any other", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene(revivals)
       yield* Effect.gen(function* () {
@@ -160,7 +160,7 @@ it.effect(
     }).pipe(Effect.provide(TestCluster.layer({ nodes: 1, client: { deadline: "1 second" } })))
 )
 
-it.scoped("a node that never answers is found dead even if the transport ends no request", () =>
+it.effect("a node that never answers is found dead even if the transport ends no request", () =>
   Effect.gen(function* () {
     const transport = FakeTransport.layer(() => Effect.never)
     const db = yield* Effect.provide(Client.make({ nodes: ["a"], revive: Schedule.recurs(0) }), transport)

@@ -1,6 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Effect, Result, Layer, Option, Schedule, Latch } from "effect"
+import { Effect, Latch, Layer, Option, Result, Schedule } from "effect"
 import {
   CacheNode,
   Client,
@@ -12,9 +11,10 @@ import {
   TestCluster,
   type Transport
 } from "effect-ghostdb"
-import { clientOf, topologyNow } from "../../support/clients.js"
-import * as FakeTransport from "../../support/FakeTransport.js"
-import { host } from "../../support/host.js"
+import { clientOf, topologyNow } from "../../support/clients.ts"
+import * as FakeTransport from "../../support/FakeTransport.ts"
+import { host } from "../../support/host.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const keys = Array.from({ length: 200 }, (_, i) => `key:${i}`)
 const putAll = (value: string) => Effect.forEach(keys, (key) => GhostDB.put(key, value), { discard: true })
@@ -59,7 +59,7 @@ describe.concurrent("a fallback node's keys are deleted when the owner is back",
   }
 
   for (const onRevival of ["keep", "flush"] as const) {
-    it.scopedLive(`the same over HTTP (onRevival: "${onRevival}")`, () =>
+    it.live(`the same over HTTP (onRevival: "${onRevival}")`, () =>
       Effect.gen(function* () {
         const servers = yield* NodeServer.cluster({ host, nodes: 3 })
         const [, second] = servers

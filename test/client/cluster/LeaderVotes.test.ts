@@ -1,7 +1,7 @@
 import { describe, it } from "@effect/vitest"
 import { assertFalse, assertTrue, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import * as ClusterState from "../../../src/client/cluster/ClusterState.js"
-import { type FormerLeader, isBelieved, Votes } from "../../../src/client/cluster/LeaderVotes.js"
+import * as ClusterState from "../../../src/client/cluster/ClusterState.ts"
+import { type FormerLeader, isBelieved, Votes } from "../../../src/client/cluster/LeaderVotes.ts"
 
 const port = 7991
 

@@ -1,10 +1,10 @@
 /** The delay before a retry ends early if the node is found dead, or leaves the cluster. */
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Exit, Fiber, Layer, Option, Queue, Schedule, Scope, Stream } from "effect"
 import { Client, type FailureReason, GhostDB, Ring } from "effect-ghostdb"
-import { topologyNow } from "../../support/clients.js"
-import * as FakeTransport from "../../support/FakeTransport.js"
+import { topologyNow } from "../../support/clients.ts"
+import * as FakeTransport from "../../support/FakeTransport.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const ring = Ring.make(["a", "b"])
 const [waits, silent, other] = Array.from({ length: 100 }, (_, i) => `key-${i}`).filter((key) =>
@@ -38,7 +38,7 @@ describe("a command that waits for its next attempt", () => {
   }
   for (const [name, command] of Object.entries(commands)) {
     for (const reason of ["Reset", "Refused"] satisfies ReadonlyArray<FailureReason>) {
-      it.scoped(`fails over as soon as its node is found dead (${name}, ${reason})`, () =>
+      it.effect(`fails over as soon as its node is found dead (${name}, ${reason})`, () =>
         Effect.gen(function* () {
           const { context, sent } = yield* scene(reason)
           const waiting = yield* Effect.forkChild(Effect.provide(command, context))
@@ -65,7 +65,7 @@ describe("a command that waits for its next attempt", () => {
     }
   }
 
-  it.scoped("fails over as soon as its node leaves the cluster", () =>
+  it.effect("fails over as soon as its node leaves the cluster", () =>
     Effect.gen(function* () {
       const changes = yield* Queue.unbounded<ReadonlyArray<string>>()
       const { context } = yield* scene("Reset", { changes: Stream.fromQueue(changes) })
@@ -78,7 +78,7 @@ describe("a command that waits for its next attempt", () => {
     })
   )
 
-  it.scoped("reports why its node died, if no other takes its keys", () =>
+  it.effect("reports why its node died, if no other takes its keys", () =>
     Effect.gen(function* () {
       const { context } = yield* scene("Reset", { failover: "none" })
       const waiting = yield* Effect.forkChild(Effect.provide(Effect.flip(GhostDB.get(waits)), context))
@@ -93,7 +93,7 @@ describe("a command that waits for its next attempt", () => {
     })
   )
 
-  it.scoped("waits for all of the delay if the node stays, and can be interrupted", () =>
+  it.effect("waits for all of the delay if the node stays, and can be interrupted", () =>
     Effect.gen(function* () {
       const { context, sent } = yield* scene("Reset")
       const waiting = yield* Effect.forkChild(Effect.provide(Effect.flip(GhostDB.get(waits)), context))

@@ -1,14 +1,14 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Layer, Option, Schedule } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { topologyNow } from "../../support/clients.js"
-import * as HostileServer from "../../support/HostileServer.js"
-import { client, isLive, type Node, revivals, scene, topologyWhere } from "../../support/scene.js"
-import { until } from "../../support/until.js"
+import { topologyNow } from "../../support/clients.ts"
+import * as HostileServer from "../../support/HostileServer.ts"
+import { client, isLive, type Node, revivals, scene, topologyWhere } from "../../support/scene.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 describe.concurrent("revival", () => {
-  it.scopedLive("keeps the node's entries", () =>
+  it.live("keeps the node's entries", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene(revivals)
       yield* Effect.gen(function* () {
@@ -21,7 +21,7 @@ describe.concurrent("revival", () => {
     })
   )
 
-  it.scopedLive("with onRevival flush, empties the node before it takes keys", () =>
+  it.live("with onRevival flush, empties the node before it takes keys", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene({ ...revivals, onRevival: "flush" })
       yield* Effect.gen(function* () {
@@ -40,7 +40,7 @@ describe.concurrent("revival", () => {
     })
   )
 
-  it.scopedLive("with onRevival flush, a node that fails to flush stays dead", () =>
+  it.live("with onRevival flush, a node that fails to flush stays dead", () =>
     Effect.gen(function* () {
       const { context, hostile, keys } = yield* scene({ ...revivals, onRevival: "flush" })
       yield* Effect.gen(function* () {
@@ -76,24 +76,23 @@ describe.concurrent("revival", () => {
     )
   )
 
-  it.scopedLive("a finished schedule starts again at the next death", () =>
+  it.live("a finished schedule starts again at the next death", () =>
     Effect.gen(function* () {
       const nodes = yield* Effect.all([HostileServer.make(), HostileServer.make(), HostileServer.make()])
       const [first, second] = nodes
       let ended = false
       const revive = Schedule.spaced("20 millis").pipe(
-        Schedule.while(({ output }) => ((times) => {
-          ended = times >= 2
-          return !ended
-        })(output))
+        Schedule.while(({ output }) =>
+          ((times) => {
+            ended = times >= 2
+            return !ended
+          })(output)
+        )
       )
       const context = yield* Layer.build(client(nodes, { revive }))
       yield* Effect.gen(function* () {
         const die = (node: Node) =>
-          Effect.andThen(
-            node.behave("answers HTTP 500", "badly"),
-            GhostDB.get(HostileServer.keysOf(nodes, node, 1)[0])
-          )
+          Effect.andThen(node.behave("answers HTTP 500", "badly"), GhostDB.get(HostileServer.keysOf(nodes, node, 1)[0]))
         yield* die(first)
         yield* until("the end of the schedule", () => ended)
         yield* first.behave("answers as it should")

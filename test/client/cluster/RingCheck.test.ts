@@ -1,14 +1,14 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Queue, Stream } from "effect"
 import { CacheNode, Client, GhostDB, type GhostDBService, NodeServer, TestCluster, Transport } from "effect-ghostdb"
-import { stringOf } from "../../../src/core/model/JsonCodec.js"
-import { textOf } from "../../../src/core/model/Wire.js"
-import { clientOf } from "../../support/clients.js"
-import { host } from "../../support/host.js"
-import { patient } from "../../support/patient.js"
-import { recorder } from "../../support/recorder.js"
-import { standalone } from "../../support/standalone.js"
+import { stringOf } from "../../../src/core/model/JsonCodec.ts"
+import { textOf } from "../../../src/core/model/Wire.ts"
+import { clientOf } from "../../support/clients.ts"
+import { host } from "../../support/host.ts"
+import { patient } from "../../support/patient.ts"
+import { recorder } from "../../support/recorder.ts"
+import { standalone } from "../../support/standalone.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const keys = Array.from({ length: 30 }, (_, id) => `user:${id}`)
 
@@ -63,7 +63,7 @@ describe("a script that leaves out replicas and makes one delete", () => {
     production: Effect.map(standalone(), ({ address }) => address)
   }
   for (const [kind, start] of Object.entries(starts)) {
-    it.scopedLive(`is warned by nodes for ${kind}`, () =>
+    it.live(`is warned by nodes for ${kind}`, () =>
       Effect.gen(function* () {
         const servers = (yield* Effect.all([start, start, start])).map((address) => ({ address }))
         const { layer, told } = recorded()
@@ -82,7 +82,7 @@ describe("a script that leaves out replicas and makes one delete", () => {
     )
   }
 
-  it.scoped("is warned in a TestCluster, once for all its clients", () =>
+  it.effect("is warned in a TestCluster, once for all its clients", () =>
     Effect.gen(function* () {
       const { layer, told } = recorded()
       const cluster = yield* TestCluster
@@ -98,7 +98,7 @@ describe("a script that leaves out replicas and makes one delete", () => {
 })
 
 describe("a client is warned", () => {
-  it.scoped("if it lacks a node or spells one differently, and those that agree are not", () =>
+  it.effect("if it lacks a node or spells one differently, and those that agree are not", () =>
     Effect.gen(function* () {
       const { join } = yield* scene()
       const service = yield* join(three)
@@ -110,7 +110,7 @@ describe("a client is warned", () => {
     })
   )
 
-  it.scoped("beside a service that started days ago, and has been idle for hours", () =>
+  it.effect("beside a service that started days ago, and has been idle for hours", () =>
     Effect.gen(function* () {
       const { join } = yield* scene()
       const service = yield* join(three)
@@ -122,7 +122,7 @@ describe("a client is warned", () => {
     })
   )
 
-  it.scoped("if it does not follow a change that the others have made", () =>
+  it.effect("if it does not follow a change that the others have made", () =>
     Effect.gen(function* () {
       const { join } = yield* scene()
       const [follower, stuck] = [yield* join(three), yield* join(three)]
@@ -134,7 +134,7 @@ describe("a client is warned", () => {
 })
 
 describe("no client is warned", () => {
-  it.scoped("while a new list reaches one after the other", () =>
+  it.effect("while a new list reaches one after the other", () =>
     Effect.gen(function* () {
       const { join } = yield* scene()
       const [early, late] = [yield* join(three), yield* join(three)]
@@ -147,7 +147,7 @@ describe("no client is warned", () => {
     })
   )
 
-  it.scoped("about a ring whose clients have ended", () =>
+  it.effect("about a ring whose clients have ended", () =>
     Effect.gen(function* () {
       const { join } = yield* scene()
       yield* Effect.scoped(join(three, 1))
@@ -158,7 +158,7 @@ describe("no client is warned", () => {
     })
   )
 
-  it.scoped("by a single node", () =>
+  it.effect("by a single node", () =>
     Effect.gen(function* () {
       const { join } = yield* scene()
       yield* join(["a"])
@@ -167,7 +167,7 @@ describe("no client is warned", () => {
   )
 
   for (const options of [{ dialect: "raft" }, { emulateQuirks: true }] as const) {
-    it.scoped(`by servers with ${JSON.stringify(options)}, which get no request about rings`, () =>
+    it.effect(`by servers with ${JSON.stringify(options)}, which get no request about rings`, () =>
       Effect.gen(function* () {
         const { join, sent } = yield* scene(options)
         yield* join(three)
@@ -181,7 +181,7 @@ describe("no client is warned", () => {
 })
 
 describe("reminders of the ring", () => {
-  it.scoped("are one request a minute for each node, and none while the client is idle", () =>
+  it.effect("are one request a minute for each node, and none while the client is idle", () =>
     Effect.gen(function* () {
       const { join, sent } = yield* scene()
       const { db } = yield* join(three)
@@ -191,7 +191,7 @@ describe("reminders of the ring", () => {
     })
   )
 
-  it.scoped("use up no fault that a test has injected", () =>
+  it.effect("use up no fault that a test has injected", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       yield* GhostDB.ping

@@ -2,13 +2,13 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDBMemory } from "effect-ghostdb"
-import * as NameServer from "../../support/NameServer.js"
-import { mistakes, nodesOn, noMistakes, programOf } from "../../support/namesakes.js"
-import { isLinux } from "../../support/tools.js"
+import * as NameServer from "../../support/NameServer.ts"
+import { mistakes, nodesOn, noMistakes, programOf } from "../../support/namesakes.ts"
+import { isLinux } from "../../support/tools.ts"
 
 describe.skipIf(!isLinux)("a name", () => {
   for (const [what, addresses, servers, words] of mistakes) {
-    it.scopedLive(`of ${what} is reported, once`, () =>
+    it.live(`of ${what} is reported, once`, () =>
       Effect.gen(function* () {
         const names = yield* NameServer.make
         const name = names.set("headless", addresses)
@@ -20,7 +20,7 @@ describe.skipIf(!isLinux)("a name", () => {
     )
   }
 
-  it.scopedLive("that moves while its old node runs is reported", () =>
+  it.live("that moves while its old node runs is reported", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const name = names.set("moving", ["127.0.0.1"])
@@ -34,7 +34,7 @@ describe.skipIf(!isLinux)("a name", () => {
   )
 
   for (const [what, addresses, servers] of noMistakes) {
-    it.scopedLive(`of ${what} is no mistake`, () =>
+    it.live(`of ${what} is no mistake`, () =>
       Effect.gen(function* () {
         const names = yield* NameServer.make
         const name = names.set("fine", addresses)

@@ -3,8 +3,8 @@
  * is a step of the test's clock.
  */
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import { Array as Arr, Clock, Effect, Result, Fiber, Layer, Option, Stream } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { Array as Arr, Clock, Effect, Fiber, Layer, Option, Result, Stream } from "effect"
 import {
   Client,
   type ClientOptions,
@@ -15,9 +15,9 @@ import {
   Ring,
   SocketTransport
 } from "effect-ghostdb"
-import { topologyNow } from "../../support/clients.js"
-import { inTime, step, timed } from "../../support/inTime.js"
-import * as Link from "../../support/Link.js"
+import { topologyNow } from "../../support/clients.ts"
+import { inTime, step, timed } from "../../support/inTime.ts"
+import * as Link from "../../support/Link.ts"
 
 const transports = {
   SocketTransport: SocketTransport.layer,
@@ -65,7 +65,7 @@ const twoAttempts = 2 * (1000 + 1000 / 16 + 2 * step)
 
 describe.concurrent("a node that is frozen", () => {
   for (const [name, transport] of Object.entries(transports)) {
-    it.scoped(`${name}: is dead after two attempts, and all commands waiting for it fail over at that moment`, () =>
+    it.effect(`${name}: is dead after two attempts, and all commands waiting for it fail over at that moment`, () =>
       Effect.gen(function* () {
         const { context, keysOf } = yield* cluster(transport)
         const { keys, owner } = keysOf(24)
@@ -94,7 +94,7 @@ describe.concurrent("a node that is frozen", () => {
       })
     )
 
-    it.scoped(`${name}: a batch of 200 of its keys is answered elsewhere at that moment`, () =>
+    it.effect(`${name}: a batch of 200 of its keys is answered elsewhere at that moment`, () =>
       Effect.gen(function* () {
         const { context, keysOf } = yield* cluster(transport)
         const { keys, owner } = keysOf(200)
@@ -116,7 +116,7 @@ describe.concurrent("a node that is frozen", () => {
     )
 
     if (name === "HttpClientTransport") continue
-    it.scoped(`${name}: and its neighbour on the ring too: every command is answered within the deadline`, () =>
+    it.effect(`${name}: and its neighbour on the ring too: every command is answered within the deadline`, () =>
       Effect.gen(function* () {
         const { context, keysOf } = yield* cluster(transport)
         const { keys, neighbour, owner } = keysOf(20)

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Option, Schedule, Schema } from "effect"
 import { CacheNode, Client, type Dialect, GhostDB, type GhostDBService, Ring, TestCluster } from "effect-ghostdb"
-import { HintStore } from "../../../src/server/handoff/HintStore.js"
-import * as FakeTransport from "../../support/FakeTransport.js"
+import { HintStore } from "../../../src/server/handoff/HintStore.ts"
+import * as FakeTransport from "../../support/FakeTransport.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`)
 const replicas = 10
@@ -190,7 +190,7 @@ for (const [dialect, configured] of [
   })
 }
 
-it.scoped("other clients pass on to a node the hints of a client that could not reach it and has closed", () =>
+it.effect("other clients pass on to a node the hints of a client that could not reach it and has closed", () =>
   Effect.gen(function* () {
     const nodes: Record<string, CacheNode.CacheNode> = { a: yield* CacheNode.make(), b: yield* CacheNode.make() }
     const clientWithout = (hidden: string) =>

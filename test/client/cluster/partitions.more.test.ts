@@ -1,6 +1,6 @@
 /** The stories of `partitions.test.ts` with each way to write, and with troubles of the nodes at every place. */
 import { describe } from "@effect/vitest"
-import { flush, orders, test, troubles, waysByKey } from "./partitions.js"
+import { flush, orders, test, troubles, waysByKey } from "./partitions.ts"
 
 describe("clients that lose a running node", () => {
   for (const way of [...waysByKey, flush]) test(`and write by ${way.name}`, orders, { ways: [way], nodes: 2 })

@@ -6,7 +6,7 @@
  */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { orders, readsOfLateClient, test, waysByKey, waysWithLoads } from "./partitions.js"
+import { orders, readsOfLateClient, test, waysByKey, waysWithLoads } from "./partitions.ts"
 
 describe("clients that lose a running node", () => {
   test("and write in all ways", orders, { ways: waysByKey, nodes: 2 })

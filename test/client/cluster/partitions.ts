@@ -1,11 +1,11 @@
 /** Plays stories in which two clients lose and regain nodes, and judges what they read. */
 import { expect, it } from "@effect/vitest"
-import { Deferred, Duration, Effect, Result, Fiber, Option, Schedule, Schema, Clock, References } from "effect"
+import { Clock, Deferred, Duration, Effect, Fiber, Option, References, Result, Schedule, Schema } from "effect"
 import { CacheNode, Client, GhostDB, Ring } from "effect-ghostdb"
-import * as Clocks from "../../support/Clocks.js"
-import { settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import * as FakeTransport from "../../support/FakeTransport.js"
+import * as Clocks from "../../support/Clocks.ts"
+import { settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as FakeTransport from "../../support/FakeTransport.ts"
 
 const clients = ["A", "B"] as const
 type Who = (typeof clients)[number]
@@ -459,5 +459,9 @@ export const readsOfLateClient = (steps: ReadonlyArray<Step>, later: ReadonlyArr
           Option.getOrElse(() => "miss")
         )
       return { written: yield* read(written), untouched: yield* read(untouched) }
-    }).pipe(Effect.scoped, Effect.provideService(Clock.Clock, time.clock), Effect.provideService(References.MinimumLogLevel, "None"))
+    }).pipe(
+      Effect.scoped,
+      Effect.provideService(Clock.Clock, time.clock),
+      Effect.provideService(References.MinimumLogLevel, "None")
+    )
   )

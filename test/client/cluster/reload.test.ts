@@ -1,11 +1,11 @@
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
-import * as TestClock from "../../support/TestClock.js"
-import { FileSystem, Array as Arr, Deferred, Effect, Fiber, Layer, Logger, Option, Schedule, Stream } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { Array as Arr, Deferred, Effect, Fiber, FileSystem, Layer, Logger, Option, Schedule, Stream } from "effect"
 import { GhostDB, GhostDBLive, type GhostDBOptions, type Topology } from "effect-ghostdb"
-import { topologyNow } from "../../support/clients.js"
-import * as HostileServer from "../../support/HostileServer.js"
-import { until } from "../../support/until.js"
+import { topologyNow } from "../../support/clients.ts"
+import * as HostileServer from "../../support/HostileServer.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 type Node = HostileServer.HostileServer
 
@@ -59,7 +59,7 @@ const deathOf = ({ address }: Node, { dead }: Topology) => dead.find(({ node }) 
 const storm = 50
 
 describe.concurrent("a nodes file that is rewritten", () => {
-  it.scopedLive("50 times in a second, sometimes with nonsense: the ring follows, and ends with the last list", () =>
+  it.live("50 times in a second, sometimes with nonsense: the ring follows, and ends with the last list", () =>
     Effect.gen(function* () {
       const file = yield* nodesFile
       const [stays, refuses, latest] = yield* Effect.all([server, server, server])
@@ -83,9 +83,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
         )
         const traffic = yield* Effect.forkChild(
           Effect.forever(
-            Effect.forEach(Arr.range(1, 20), (i) =>
-              Effect.andThen(GhostDB.put(`key-${i}`, i), GhostDB.get(`key-${i}`))
-            )
+            Effect.forEach(Arr.range(1, 20), (i) => Effect.andThen(GhostDB.put(`key-${i}`, i), GhostDB.get(`key-${i}`)))
           )
         )
         yield* Effect.forEach(lists, (list, at) => {
@@ -99,13 +97,16 @@ describe.concurrent("a nodes file that is rewritten", () => {
           assert.includeMembers(known, addressesOf(topology))
           assert.deepStrictEqual(deathOf(refuses, topology), death)
         }
-        assert.isTrue(Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(traffic.pollUnsafe()))), "no command has failed")
+        assert.isTrue(
+          Option.isNone(yield* Effect.sync(() => Option.fromNullishOr(traffic.pollUnsafe()))),
+          "no command has failed"
+        )
         assert.deepStrictEqual(addressesOf(yield* topologyNow), sorted(last))
       }).pipe(Effect.provide(client(file.path)))
     })
   )
 
-  it.scopedLive("keeps the state of nodes that stay: deaths, suspect failures, connections", () =>
+  it.live("keeps the state of nodes that stay: deaths, suspect failures, connections", () =>
     Effect.gen(function* () {
       const file = yield* nodesFile
       const [suspect, refuses, sound, added] = yield* Effect.all([server, server, server, server])
@@ -137,7 +138,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
     })
   )
 
-  it.scopedLive("closes the connection to one that leaves; commands in flight on it go to the next owner", () =>
+  it.live("closes the connection to one that leaves; commands in flight on it go to the next owner", () =>
     Effect.gen(function* () {
       const file = yield* nodesFile
       const [leaves, stays] = yield* Effect.all([server, server])
@@ -163,7 +164,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
     })
   )
 
-  it.scopedLive("treats a node that returns as a new one", () =>
+  it.live("treats a node that returns as a new one", () =>
     Effect.gen(function* () {
       const file = yield* nodesFile
       const [comes, stays] = yield* Effect.all([server, server])
@@ -184,7 +185,7 @@ describe.concurrent("a nodes file that is rewritten", () => {
     })
   )
 
-  it.scoped("in place, line by line with a pause after each, misroutes no key", () =>
+  it.effect("in place, line by line with a pause after each, misroutes no key", () =>
     Effect.gen(function* () {
       const file = yield* nodesFile
       const nodes = yield* Effect.all([server, server, server])
@@ -207,13 +208,15 @@ describe.concurrent("a nodes file that is rewritten", () => {
     })
   )
 
-  it.scopedLive("or vanishes keeps the ring until a new one appears", () =>
+  it.live("or vanishes keeps the ring until a new one appears", () =>
     Effect.gen(function* () {
       const file = yield* nodesFile
       const [one, two] = yield* Effect.all([server, server])
       yield* file.write(textOf([one]))
       yield* Effect.gen(function* () {
-        const changes = yield* Effect.forkChild(Stream.runCollect(Stream.takeUntil(GhostDB.topology, isMadeOf([one, two]))))
+        const changes = yield* Effect.forkChild(
+          Stream.runCollect(Stream.takeUntil(GhostDB.topology, isMadeOf([one, two])))
+        )
         yield* GhostDB.put("key", 1)
         yield* file.remove
         assert.deepStrictEqual(yield* GhostDB.get("key"), Option.some(1))

@@ -1,10 +1,10 @@
 /** Nodes under ordinary trouble serve no replaced value, and lose nothing that nobody has replaced. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Effect, Fiber, Option, Queue, Schedule, Schema, type Scope, Stream, Clock, References } from "effect"
+import { Clock, Effect, Fiber, Option, Queue, References, Schedule, Schema, type Scope, Stream } from "effect"
 import { CacheNode, Client, GhostDB, type GhostDBService, Ring } from "effect-ghostdb"
-import * as FakeTransport from "../../support/FakeTransport.js"
-import { overflow } from "../../support/overflow.js"
+import * as FakeTransport from "../../support/FakeTransport.ts"
+import { overflow } from "../../support/overflow.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const names = ["a", "b", "c"] as const
 type Name = (typeof names)[number]
@@ -33,7 +33,14 @@ const world = Effect.gen(function* () {
   const down = new Set<Name>()
   const client = (way: Way = () => undefined, options: Options = {}) =>
     Effect.provide(
-      Client.make({ nodes: names, replicas, retry: Schedule.recurs(0), revive: Schedule.recurs(0), metrics: false, ...options }),
+      Client.make({
+        nodes: names,
+        replicas,
+        retry: Schedule.recurs(0),
+        revive: Schedule.recurs(0),
+        metrics: false,
+        ...options
+      }),
       FakeTransport.layer((node, command, body) => {
         const name = node as Name
         const obstacle = down.has(name) ? "Refused" : way(name, command, body)
@@ -76,14 +83,18 @@ const world = Effect.gen(function* () {
 const passing = <A, E, R>(self: Effect.Effect<A, E, R>) =>
   Effect.gen(function* () {
     const fiber = yield* Effect.forkChild(self)
-    yield* Effect.repeat(Effect.andThen(TestClock.adjust(250), Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))), { until: Option.isSome })
+    yield* Effect.repeat(
+      Effect.andThen(
+        TestClock.adjust(250),
+        Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))
+      ),
+      { until: Option.isSome }
+    )
     return yield* Fiber.join(fiber)
   })
 
-const test = (
-  name: string,
-  body: (of: Effect.Success<typeof world>) => Effect.Effect<void, unknown, Scope.Scope>
-) => it.scoped(name, () => Effect.provideService(Effect.flatMap(world, body), References.MinimumLogLevel, "None"))
+const test = (name: string, body: (of: Effect.Success<typeof world>) => Effect.Effect<void, unknown, Scope.Scope>) =>
+  it.effect(name, () => Effect.provideService(Effect.flatMap(world, body), References.MinimumLogLevel, "None"))
 
 const get = (key: string) => (db: GhostDBService) => Effect.map(db.get(key), Option.getOrNull)
 const put = (key: string, value: string) => (db: GhostDBService) => db.put(key, value)

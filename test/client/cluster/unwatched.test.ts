@@ -2,14 +2,14 @@
 import { expect, it } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { CacheNode, Client, GhostDB, Transport } from "effect-ghostdb"
-import { inProcess } from "../../support/clusters.js"
-import * as FakeTransport from "../../support/FakeTransport.js"
+import { inProcess } from "../../support/clusters.ts"
+import * as FakeTransport from "../../support/FakeTransport.ts"
 
 const store = GhostDB.forSchema(Schema.String, { ttl: "1 hour" })
 
 for (const isIdle of [true, false]) {
   const end = isIdle ? "was closed as idle" : "was lost"
-  it.scoped(
+  it.effect(
     `a client uses the fences of a node that has replaced a published server, after its connection ${end}`,
     () =>
       Effect.gen(function* () {

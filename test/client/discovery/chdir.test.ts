@@ -3,14 +3,14 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as NodeServices from "@effect/platform-node/NodeServices"
-import { FileSystem, Effect, Layer, Option, Stream } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Effect, FileSystem, Layer, Option, Stream } from "effect"
 import { GhostDBLive, NodeServer, NodesFile } from "effect-ghostdb"
-import { watchLocal } from "../../../src/client/discovery/LocalFile.js"
-import { topologyNow } from "../../support/clients.js"
-import { patient } from "../../support/patient.js"
-import { until } from "../../support/until.js"
-import { makeLogs, never, unconfirmed } from "./observe.js"
+import { watchLocal } from "../../../src/client/discovery/LocalFile.ts"
+import { topologyNow } from "../../support/clients.ts"
+import { patient } from "../../support/patient.ts"
+import { until } from "../../support/until.ts"
+import { makeLogs, never, unconfirmed } from "./observe.ts"
 
 /** Makes a new folder the working directory until the scope ends. It has the folder `job`. */
 const inNewFolder = Effect.gen(function* () {
@@ -27,7 +27,7 @@ describe.each([
   ["node:fs", (file: string) => watchLocal(file, options)],
   ["FileSystem", (file: string) => Effect.provide(NodesFile.watchFile(file, options), NodeServices.layer)]
 ])("a relative path, read with %s,", (_, watch) => {
-  it.scopedLive.each([
+  it.live.each([
     ["gdb.conf", "gdb.conf"],
     ["link/../gdb.conf", "real/gdb.conf"]
   ] as const)("stays with its file: %s", ([given, real]) =>
@@ -44,7 +44,7 @@ describe.each([
     })
   )
 
-  it.scopedLive("is a missing file in a working directory that was removed", () =>
+  it.live("is a missing file in a working directory that was removed", () =>
     Effect.gen(function* () {
       rmSync(yield* inNewFolder, { recursive: true })
       expect((yield* Effect.flip(watch("gdb.conf"))).message).toMatch(/^gdb\.conf: .*there is no such file/)
@@ -52,7 +52,7 @@ describe.each([
   )
 })
 
-it.scopedLive("a change of the working directory during a reading does not give another file's nodes", () =>
+it.live("a change of the working directory during a reading does not give another file's nodes", () =>
   Effect.gen(function* () {
     const folder = yield* inNewFolder
     writeFileSync("gdb.conf", "a")
@@ -67,7 +67,7 @@ it.scopedLive("a change of the working directory during a reading does not give 
   }).pipe(Effect.provide(NodeServices.layer))
 )
 
-it.scopedLive("a client that has started without its nodes file waits for it where it has started", () =>
+it.live("a client that has started without its nodes file waits for it where it has started", () =>
   Effect.gen(function* () {
     const folder = yield* inNewFolder
     const [own, foreign] = [yield* NodeServer.make(), yield* NodeServer.make()]

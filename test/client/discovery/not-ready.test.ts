@@ -2,16 +2,16 @@ import { existsSync, mkdtempSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Deferred, Effect, Exit, Fiber, Layer, Option, Queue, Stream, Clock } from "effect"
+import { Clock, Deferred, Effect, Exit, Fiber, Layer, Option, Queue, Stream } from "effect"
 import { GhostDB, GhostDBLive, type GhostDBOptions, NodeServer } from "effect-ghostdb"
-import { awaited } from "../../../src/client/discovery/awaitSource.js"
-import { nodesFileError } from "../../../src/client/discovery/Parse.js"
-import type { Watched } from "../../../src/client/discovery/Watched.js"
-import { host } from "../../support/host.js"
-import { freePort } from "../../support/ports.js"
-import { listen } from "./listen.js"
-import { logged, makeLogs } from "./observe.js"
+import { awaited } from "../../../src/client/discovery/awaitSource.ts"
+import { nodesFileError } from "../../../src/client/discovery/Parse.ts"
+import type { Watched } from "../../../src/client/discovery/Watched.ts"
+import { host } from "../../support/host.ts"
+import { freePort } from "../../support/ports.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { listen } from "./listen.ts"
+import { logged, makeLogs } from "./observe.ts"
 
 const fileName = () => join(mkdtempSync(join(tmpdir(), "ghostdb-late-")), "gdb.conf")
 
@@ -33,7 +33,7 @@ const late = {
 
 describe("nodes that are not there when the program starts", () => {
   for (const kind of ["file", "URL"] as const) {
-    it.scoped(`${kind}: the layer waits, says why, and is built as soon as they are there`, () =>
+    it.effect(`${kind}: the layer waits, says why, and is built as soon as they are there`, () =>
       Effect.gen(function* () {
         const node = yield* NodeServer.make({ host })
         const { appear, source } = yield* late[kind]
@@ -51,7 +51,7 @@ describe("nodes that are not there when the program starts", () => {
       })
     )
 
-    it.scoped(`${kind}: with failOpen, commands answer as in an outage until they are there`, () =>
+    it.effect(`${kind}: with failOpen, commands answer as in an outage until they are there`, () =>
       Effect.gen(function* () {
         const node = yield* NodeServer.make({ host })
         const { appear, source } = yield* late[kind]
@@ -71,7 +71,7 @@ describe("nodes that are not there when the program starts", () => {
     )
   }
 
-  it.scoped("a wrong path fails after 15 seconds, or nodesTimeout, or at once with 0 seconds", () =>
+  it.effect("a wrong path fails after 15 seconds, or nodesTimeout, or at once with 0 seconds", () =>
     Effect.gen(function* () {
       for (const [options, wait] of [
         [{}, 15_000],
@@ -95,7 +95,7 @@ describe("nodes that are not there when the program starts", () => {
     })
   )
 
-  it.scoped("a line that is not an address, an address for a path, and a text that is no URL fail at once", () =>
+  it.effect("a line that is not an address, an address for a path, and a text that is no URL fail at once", () =>
     Effect.gen(function* () {
       const file = fileName()
       writeFileSync(file, "10.0.0.1\n1.2.3\n")
@@ -106,7 +106,7 @@ describe("nodes that are not there when the program starts", () => {
     })
   )
 
-  it.scoped("an interruption ends the wait", () =>
+  it.effect("an interruption ends the wait", () =>
     Effect.gen(function* () {
       const logs = yield* makeLogs
       const building = yield* Effect.forkChild(Effect.provide(Layer.build(GhostDBLive(fileName())), logs.layer))
@@ -115,7 +115,7 @@ describe("nodes that are not there when the program starts", () => {
     })
   )
 
-  it.scoped("with failOpen, a source that does not answer delays the start by startAfter alone", () =>
+  it.effect("with failOpen, a source that does not answer delays the start by startAfter alone", () =>
     Effect.gen(function* () {
       const answer = yield* Deferred.make<Watched>()
       const patience = { waitFor: 15_000, withoutNodes: { startAfter: 1000, every: 30_000 } }
@@ -130,7 +130,7 @@ describe("nodes that are not there when the program starts", () => {
     })
   )
 
-  it.scoped("a new reason to wait is logged, the same one once", () =>
+  it.effect("a new reason to wait is logged, the same one once", () =>
     Effect.gen(function* () {
       const reasons = ["one", "one", "one", "two", "two"]
       const logs = yield* makeLogs

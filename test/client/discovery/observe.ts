@@ -1,14 +1,17 @@
 import { Array as Arr, Effect, Logger, Option, Queue, Schedule, Stream } from "effect"
-import type * as Watched from "../../../src/client/discovery/Watched.js"
-import type { NodesFileError } from "../../../src/core/model/GhostDBError.js"
+import type * as Watched from "../../../src/client/discovery/Watched.ts"
+import type { NodesFileError } from "../../../src/core/model/GhostDBError.ts"
 /** A queue of what is logged, and the layer that fills it. */
 export const makeLogs = Effect.map(Queue.unbounded<string>(), (lines) => ({
   lines,
-  layer: Logger.layer([Logger.make(({ logLevel, message }) => {
+  layer: Logger.layer([
+    Logger.make(({ logLevel, message }) => {
       const text = Arr.ensure(message).join(" ")
       // On a slow machine, the test clock suspects that nobody moves it.
-      if (!text.startsWith("Warning: A test is using time")) Queue.offerUnsafe(lines, `${logLevel.toUpperCase()} ${text}`)
-    })])
+      if (!text.startsWith("Warning: A test is using time"))
+        Queue.offerUnsafe(lines, `${logLevel.toUpperCase()} ${text}`)
+    })
+  ])
 }))
 
 /** Waits for a line like this one. */

@@ -1,11 +1,11 @@
 import { isIPv4, isIPv6 } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
 import { Result } from "effect"
-import * as Lines from "../../../src/client/discovery/Lines.js"
-import * as Parse from "../../../src/client/discovery/Parse.js"
-import { NodesFileError } from "../../../src/core/model/GhostDBError.js"
-import { parseAddress } from "../../../src/core/model/NodeAddress.js"
+import * as FastCheck from "fast-check"
+import * as Lines from "../../../src/client/discovery/Lines.ts"
+import * as Parse from "../../../src/client/discovery/Parse.ts"
+import { NodesFileError } from "../../../src/core/model/GhostDBError.ts"
+import { parseAddress } from "../../../src/core/model/NodeAddress.ts"
 
 const failure = <A>(result: Result.Result<A, NodesFileError>): NodesFileError => Result.getOrThrow(Result.flip(result))
 

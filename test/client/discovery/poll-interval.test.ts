@@ -1,8 +1,8 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Cause, Effect, Exit, Option, Queue, Stream, Result } from "effect"
+import { Cause, Effect, Exit, Option, Queue, Result, Stream } from "effect"
 import { GhostDB, GhostDBLive, type GhostDBOptions } from "effect-ghostdb"
-import { listen } from "./listen.js"
+import * as TestClock from "../../support/TestClock.ts"
+import { listen } from "./listen.ts"
 
 /** A URL of nodes on loopback, and how often it was fetched. */
 const nodesUrl = Effect.gen(function* () {
@@ -21,7 +21,7 @@ describe("pollInterval", () => {
     [{ pollInterval: "5 seconds" }, 5000],
     [{ pollInterval: "250 millis" }, 250]
   ] as ReadonlyArray<readonly [GhostDBOptions, number]>) {
-    it.scoped(`GhostDBLive(url, ${JSON.stringify(options)}) fetches the URL every ${interval} ms`, () =>
+    it.effect(`GhostDBLive(url, ${JSON.stringify(options)}) fetches the URL every ${interval} ms`, () =>
       Effect.gen(function* () {
         const { asked, state, url } = yield* nodesUrl
         yield* Effect.gen(function* () {
@@ -50,7 +50,11 @@ describe("pollInterval", () => {
         Effect.exit
       )
       assert.match(
-        String(Option.getOrUndefined(Option.flatMap(Exit.getCause(exit), (cause) => Result.getSuccess(Cause.findDefect(cause))))),
+        String(
+          Option.getOrUndefined(
+            Option.flatMap(Exit.getCause(exit), (cause) => Result.getSuccess(Cause.findDefect(cause)))
+          )
+        ),
         /pollInterval must be a Duration or its text, .* longer than 0/
       )
     })

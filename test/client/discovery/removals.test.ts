@@ -1,9 +1,9 @@
 import * as NodePath from "@effect/platform-node/NodePath"
-import * as TestClock from "../../support/TestClock.js"
-import { PlatformError, FileSystem, Array as Arr, Effect, Layer, Option, Queue, Stream } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import * as PlatformFile from "../../../src/client/discovery/PlatformFile.js"
-import { observe } from "./observe.js"
+import { Array as Arr, Effect, FileSystem, Layer, Option, PlatformError, Queue, Stream } from "effect"
+import * as PlatformFile from "../../../src/client/discovery/PlatformFile.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { observe } from "./observe.ts"
 
 const all = Arr.makeBy(5, (i) => `10.0.0.${i}`)
 
@@ -43,7 +43,7 @@ const byLines = (write: (text: string) => Effect.Effect<unknown>, lines: Readonl
 
 describe.concurrent("removals from a nodes file", () => {
   for (const pause of [50, 400, 1000, 1900]) {
-    it.scoped(`a file that is written line by line every ${pause} ms never loses a node meanwhile`, () =>
+    it.effect(`a file that is written line by line every ${pause} ms never loses a node meanwhile`, () =>
       Effect.gen(function* () {
         const { lists, write } = yield* scripted
         yield* write("")
@@ -55,7 +55,7 @@ describe.concurrent("removals from a nodes file", () => {
     )
   }
 
-  it.scoped("new lines are added as they appear; nodes missing from the new file go once it is complete", () =>
+  it.effect("new lines are added as they appear; nodes missing from the new file go once it is complete", () =>
     Effect.gen(function* () {
       const { lists, write } = yield* scripted
       const next = ["10.0.0.1", "10.0.0.7", "10.0.0.8"]
@@ -79,7 +79,7 @@ describe.concurrent("removals from a nodes file", () => {
     ["moved away by an editor, then written", [undefined, "", all.slice(0, 2).join("\n")]],
     ["cut in the middle of a line", ["10.0.0.0\n10.0."]]
   ] as const) {
-    it.scoped(`a file that is ${what}`, () =>
+    it.effect(`a file that is ${what}`, () =>
       Effect.gen(function* () {
         const { lists, write } = yield* scripted
         for (let round = 0; round < 3; round++) {
@@ -93,7 +93,7 @@ describe.concurrent("removals from a nodes file", () => {
     )
   }
 
-  it.scoped("a file that is written a few characters at a time: no partial address is taken for a node", () =>
+  it.effect("a file that is written a few characters at a time: no partial address is taken for a node", () =>
     Effect.gen(function* () {
       const { lists, write } = yield* scripted
       const names = ["10.0.0.2", "10.0.0.23:7991", "10.0.0.234", "cache-1.internal"]
@@ -114,7 +114,7 @@ describe.concurrent("removals from a nodes file", () => {
     })
   )
 
-  it.scoped("adds 10.0.0.1 beside 10.0.0.12 at once, unless its line may be half written", () =>
+  it.effect("adds 10.0.0.1 beside 10.0.0.12 at once, unless its line may be half written", () =>
     Effect.gen(function* () {
       const { lists, write } = yield* scripted
       yield* write("10.0.0.12\n")
@@ -146,7 +146,7 @@ describe.concurrent("removals from a nodes file", () => {
     })
   )
 
-  it.scoped("if a shorter file becomes unreadable meanwhile, it is read again before a node goes", () =>
+  it.effect("if a shorter file becomes unreadable meanwhile, it is read again before a node goes", () =>
     Effect.gen(function* () {
       const { lists, write } = yield* scripted
       yield* write("10.0.0.0")
@@ -164,7 +164,7 @@ describe.concurrent("removals from a nodes file", () => {
     })
   )
 
-  it.scoped("events of other files in the directory neither hasten nor delay a removal", () =>
+  it.effect("events of other files in the directory neither hasten nor delay a removal", () =>
     Effect.gen(function* () {
       const { lists, write } = yield* scripted
       const short = all.slice(1).join("\n")
@@ -178,7 +178,7 @@ describe.concurrent("removals from a nodes file", () => {
     })
   )
 
-  it.scoped("in a file that keeps changing, a node goes 30 seconds after it was last there", () =>
+  it.effect("in a file that keeps changing, a node goes 30 seconds after it was last there", () =>
     Effect.gen(function* () {
       const { lists, write } = yield* scripted
       const change = (i: number) =>

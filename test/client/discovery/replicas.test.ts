@@ -4,13 +4,13 @@ import { join } from "node:path"
 import { describe, expect, it } from "@effect/vitest"
 import { Config, Effect, Layer } from "effect"
 import { Client, GhostDB, GhostDBLive, NodeServer, NodesFile, Ring, SocketTransport } from "effect-ghostdb"
-import * as Lines from "../../../src/client/discovery/Lines.js"
-import * as NodeRemovals from "../../../src/client/discovery/NodeRemovals.js"
-import { fromEither } from "../../../src/core/model/fromEither.js"
-import { host } from "../../support/host.js"
-import { recorder } from "../../support/recorder.js"
-import { listen } from "./listen.js"
-import { logged, makeLogs } from "./observe.js"
+import * as Lines from "../../../src/client/discovery/Lines.ts"
+import * as NodeRemovals from "../../../src/client/discovery/NodeRemovals.ts"
+import { fromEither } from "../../../src/core/model/fromEither.ts"
+import { host } from "../../support/host.ts"
+import { recorder } from "../../support/recorder.ts"
+import { listen } from "./listen.ts"
+import { logged, makeLogs } from "./observe.ts"
 
 const listIn = (content: string) => {
   const result = Lines.ofContent(content)
@@ -120,7 +120,7 @@ const scene = Effect.gen(function* () {
 const patient = { attemptTimeout: "1 minute", deadline: "1 minute" } as const
 
 describe("a program", () => {
-  it.scopedLive("takes replicas from a file, a URL, and the nodes that it has read itself", () =>
+  it.live("takes replicas from a file, a URL, and the nodes that it has read itself", () =>
     Effect.gen(function* () {
       const { file, placesBy, text, write } = yield* scene
       write()
@@ -133,7 +133,7 @@ describe("a program", () => {
     })
   )
 
-  it.scopedLive("warns of a misspelled line, and keeps one point for each node", () =>
+  it.live("warns of a misspelled line, and keeps one point for each node", () =>
     Effect.gen(function* () {
       const { file, placesBy, write } = yield* scene
       const { layer, lines } = recorder()
@@ -143,7 +143,7 @@ describe("a program", () => {
     })
   )
 
-  it.scopedLive("keeps to its option, and warns once if the file has another number", () =>
+  it.live("keeps to its option, and warns once if the file has another number", () =>
     Effect.gen(function* () {
       const { file, placesBy, write } = yield* scene
       const { layer, lines } = recorder()
@@ -154,7 +154,7 @@ describe("a program", () => {
     })
   )
 
-  it.scopedLive("follows a file that comes late, gets a malformed line, and loses the line", () =>
+  it.live("follows a file that comes late, gets a malformed line, and loses the line", () =>
     Effect.gen(function* () {
       const { file, placesBy, write } = yield* scene
       const { layer, lines } = yield* makeLogs

@@ -2,13 +2,13 @@ import { existsSync, mkdtempSync, renameSync, rmSync, truncateSync, writeFileSyn
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as NodeServices from "@effect/platform-node/NodeServices"
-import { FileSystem, Effect, Layer, Schedule, Stream } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Effect, FileSystem, Layer, Schedule, Stream } from "effect"
 import { GhostDBLive, NodesFile } from "effect-ghostdb"
-import { watchLocal } from "../../../src/client/discovery/LocalFile.js"
-import { maxFileBytes } from "../../../src/client/discovery/SizeLimit.js"
-import { recorder } from "../../support/recorder.js"
-import { until } from "../../support/until.js"
+import { watchLocal } from "../../../src/client/discovery/LocalFile.ts"
+import { maxFileBytes } from "../../../src/client/discovery/SizeLimit.ts"
+import { recorder } from "../../support/recorder.ts"
+import { until } from "../../support/until.ts"
 
 const refusal = "it is over 4 MiB, which is too large for a nodes file"
 
@@ -30,7 +30,7 @@ const expectRefusal = <A, E, R>(reading: Effect.Effect<A, E, R>) =>
   })
 
 describe("a nodes file that is too large", () => {
-  it.scopedLive("is refused by the layer and by NodesFile", () =>
+  it.live("is refused by the layer and by NodesFile", () =>
     Effect.gen(function* () {
       const file = yield* huge
       const { layer, lines } = recorder()
@@ -45,7 +45,7 @@ describe("a nodes file that is too large", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive.skipIf(!existsSync("/dev/zero"))("is refused if it has no size and no end", () =>
+  it.live.skipIf(!existsSync("/dev/zero"))("is refused if it has no size and no end", () =>
     expectRefusal(Layer.build(GhostDBLive("/dev/zero")))
   )
 
@@ -54,7 +54,7 @@ describe("a nodes file that is too large", () => {
     return expectRefusal(Effect.provide(NodesFile.readFile("gdb.conf"), files))
   })
 
-  it.scopedLive("begins one byte after the limit", () =>
+  it.live("begins one byte after the limit", () =>
     Effect.gen(function* () {
       const file = yield* temporary
       writeFileSync(file, "\na".padStart(maxFileBytes, "#"))
@@ -64,7 +64,7 @@ describe("a nodes file that is too large", () => {
     })
   )
 
-  it.scopedLive("is logged if it replaces a watched file, and the nodes stay", () =>
+  it.live("is logged if it replaces a watched file, and the nodes stay", () =>
     Effect.gen(function* () {
       const file = yield* temporary
       const { layer, lines } = recorder()

@@ -1,12 +1,25 @@
 import { execFileSync } from "node:child_process"
 import * as NodeServices from "@effect/platform-node/NodeServices"
-import * as TestClock from "../../support/TestClock.js"
-import { PlatformError, FileSystem, Path, Array as Arr, Cause, Deferred, Effect, Fiber, Option, Queue, Schedule, Stream } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import * as LocalFile from "../../../src/client/discovery/LocalFile.js"
-import * as PlatformFile from "../../../src/client/discovery/PlatformFile.js"
-import { hasMkfifo } from "../../support/tools.js"
-import { logged, makeLogs, never, observe, unconfirmed } from "./observe.js"
+import {
+  Array as Arr,
+  Cause,
+  Deferred,
+  Effect,
+  Fiber,
+  FileSystem,
+  Option,
+  Path,
+  PlatformError,
+  Queue,
+  Schedule,
+  Stream
+} from "effect"
+import * as LocalFile from "../../../src/client/discovery/LocalFile.ts"
+import * as PlatformFile from "../../../src/client/discovery/PlatformFile.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { hasMkfifo } from "../../support/tools.ts"
+import { logged, makeLogs, never, observe, unconfirmed } from "./observe.ts"
 
 describe.concurrent("watchFile", () => {
   const files = Effect.gen(function* () {
@@ -52,7 +65,7 @@ describe.concurrent("watchFile", () => {
     return { fs, path, directory, write, replace, file, seen, lines }
   })
 
-  it.scopedLive("sees the file rewritten in place", () =>
+  it.live("sees the file rewritten in place", () =>
     Effect.gen(function* () {
       const { seen, write } = yield* watching
       yield* write("10.0.0.1\n10.0.0.2")
@@ -62,7 +75,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("sees the file replaced by rename, repeatedly", () =>
+  it.live("sees the file replaced by rename, repeatedly", () =>
     Effect.gen(function* () {
       const { replace, seen } = yield* watching
       for (const node of ["a", "b", "c"]) {
@@ -72,7 +85,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("ignores changes that affect no address", () =>
+  it.live("ignores changes that affect no address", () =>
     Effect.gen(function* () {
       const { directory, fs, path, replace, seen } = yield* watching
       yield* replace("  start # with a comment")
@@ -83,7 +96,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("keeps the nodes of a file that vanishes, until it comes back", () =>
+  it.live("keeps the nodes of a file that vanishes, until it comes back", () =>
     Effect.gen(function* () {
       const { file, fs, lines, replace, seen } = yield* watching
       yield* fs.remove(file)
@@ -93,7 +106,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("keeps the nodes when the file does not parse, and says so once", () =>
+  it.live("keeps the nodes when the file does not parse, and says so once", () =>
     Effect.gen(function* () {
       const { directory, fs, lines, path, replace, seen } = yield* watching
       yield* replace("10.0.0.1\n10.0.0.256")
@@ -114,7 +127,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("logs duplicates", () =>
+  it.live("logs duplicates", () =>
     Effect.gen(function* () {
       const { lines, replace, seen } = yield* watching
       yield* replace("10.0.0.1\n10.0.0.1")
@@ -126,7 +139,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("ends a storm of rewrites with the last one", () =>
+  it.live("ends a storm of rewrites with the last one", () =>
     Effect.gen(function* () {
       const { replace, seen, write } = yield* watching
       for (let i = 1; i <= 50; i++) {
@@ -142,7 +155,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("sees a ConfigMap swapped", () =>
+  it.live("sees a ConfigMap swapped", () =>
     Effect.gen(function* () {
       const { directory, file, fs, path } = yield* files
       // gdb.conf -> ..data/gdb.conf and ..data -> ..1, like the kubelet's layout
@@ -172,7 +185,7 @@ describe.concurrent("watchFile", () => {
     ["a file in a switched folder", "folder"],
     ["a file in a folder that others take the place of", "replaced"]
   ] as const) {
-    it.scopedLive(`sees ${what} at each change, without a poll`, () =>
+    it.live(`sees ${what} at each change, without a poll`, () =>
       Effect.gen(function* () {
         const { directory, fs, path } = yield* files
         const outside = yield* files
@@ -207,7 +220,7 @@ describe.concurrent("watchFile", () => {
     )
   }
 
-  it.scopedLive("reads UTF-16 with a byte-order mark, as Windows writes it", () =>
+  it.live("reads UTF-16 with a byte-order mark, as Windows writes it", () =>
     Effect.gen(function* () {
       const { file, fs } = yield* files
       const little = Buffer.from("\ufeff[::1]:7991 # a name: 中Ċ\r\n10.0.0.2\r\n", "utf16le")
@@ -220,7 +233,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("one line of the log tells of any number of duplicates", () =>
+  it.live("one line of the log tells of any number of duplicates", () =>
     Effect.gen(function* () {
       const { file, write } = yield* files
       const logs = yield* makeLogs
@@ -235,7 +248,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive.skipIf(!hasMkfifo)(
+  it.live.skipIf(!hasMkfifo)(
     "a pipe that nobody writes ends after the timeout, and keeps no thread of the process",
     () =>
       Effect.gen(function* () {
@@ -253,7 +266,7 @@ describe.concurrent("watchFile", () => {
       }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("says in one line what to do about a path without a file, and shows no secret of a misspelt URL", () =>
+  it.live("says in one line what to do about a path without a file, and shows no secret of a misspelt URL", () =>
     Effect.gen(function* () {
       const pretty = (file: string) =>
         Effect.map(Effect.flip(Effect.sandbox(PlatformFile.readFile(file))), (cause) => Cause.pretty(cause))
@@ -283,7 +296,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("sees the file behind a symbolic link replaced", () =>
+  it.live("sees the file behind a symbolic link replaced", () =>
     Effect.gen(function* () {
       const link = yield* files
       const target = yield* files
@@ -298,7 +311,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("loses nothing between the call and the start of the stream", () =>
+  it.live("loses nothing between the call and the start of the stream", () =>
     Effect.gen(function* () {
       const { file, write } = yield* files
       yield* write("before")
@@ -315,7 +328,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("an event during a read causes another read", () =>
+  it.live("an event during a read causes another read", () =>
     Effect.gen(function* () {
       const { file, fs, write } = yield* files
       yield* write("old")
@@ -344,7 +357,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scoped("reads for events on the way to the file, and not for those of other files", () =>
+  it.effect("reads for events on the way to the file, and not for those of other files", () =>
     Effect.gen(function* () {
       const real = yield* FileSystem.FileSystem
       const missing = PlatformError.systemError({ _tag: "NotFound", module: "FileSystem", method: "readLink" })
@@ -396,7 +409,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("drops the events of other files without a FileSystem too", () =>
+  it.live("drops the events of other files without a FileSystem too", () =>
     Effect.gen(function* () {
       const { directory, fs, path } = yield* files
       const names = new Set<string>()
@@ -410,7 +423,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scoped("logs a failed watch, restarts it, and reads without events meanwhile", () =>
+  it.effect("logs a failed watch, restarts it, and reads without events meanwhile", () =>
     Effect.gen(function* () {
       const { directory, file, fs, write } = yield* files
       yield* write("a")
@@ -444,7 +457,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("survives the removal of its directory", () =>
+  it.live("survives the removal of its directory", () =>
     Effect.gen(function* () {
       const { directory, file, fs, lines, seen, write } = yield* Effect.gen(function* () {
         const all = yield* files
@@ -463,7 +476,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("fails if the file initially is missing, is not a file, or does not parse", () =>
+  it.live("fails if the file initially is missing, is not a file, or does not parse", () =>
     Effect.gen(function* () {
       const { directory, file, write } = yield* files
       for (const read of [Effect.asVoid(PlatformFile.watchFile(file)), Effect.asVoid(PlatformFile.readFile(file))]) {
@@ -480,7 +493,7 @@ describe.concurrent("watchFile", () => {
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
-  it.scopedLive("reads once", () =>
+  it.live("reads once", () =>
     Effect.gen(function* () {
       const { file, write } = yield* files
       const logs = yield* makeLogs

@@ -1,14 +1,14 @@
 import type { IncomingMessage, ServerResponse } from "node:http"
 import { inspect } from "node:util"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import * as TestClock from "../../support/TestClock.js"
-import { FetchHttpClient, HttpClient, HttpClientResponse } from "effect/http"
-import { Array as Arr, Effect, Fiber, Option, Queue } from "effect"
 import { assert, describe, it } from "@effect/vitest"
-import { isUrl, redact } from "../../../src/client/discovery/PathOrUrl.js"
-import * as UrlWatch from "../../../src/client/discovery/UrlWatch.js"
-import { listen } from "./listen.js"
-import { observe, unconfirmed } from "./observe.js"
+import { Array as Arr, Effect, Fiber, Option, Queue } from "effect"
+import { FetchHttpClient, HttpClient, HttpClientResponse } from "effect/http"
+import { isUrl, redact } from "../../../src/client/discovery/PathOrUrl.ts"
+import * as UrlWatch from "../../../src/client/discovery/UrlWatch.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { listen } from "./listen.ts"
+import { observe, unconfirmed } from "./observe.ts"
 
 describe.concurrent("watchUrl", () => {
   type Reply = (response: ServerResponse, request: IncomingMessage) => void
@@ -58,7 +58,7 @@ describe.concurrent("watchUrl", () => {
     ["fetch", FetchHttpClient.layer]
   ] as const) {
     describe(client, () => {
-      it.scoped("polls, and honours the ETag", () =>
+      it.effect("polls, and honours the ETag", () =>
         Effect.gen(function* () {
           const { requests, state, url } = yield* server
           const tag = Effect.map(Queue.take(requests), ({ headers }) => headers["if-none-match"])
@@ -83,7 +83,7 @@ describe.concurrent("watchUrl", () => {
         }).pipe(Effect.provide(layer))
       )
 
-      it.scoped("polls every 30 seconds", () =>
+      it.effect("polls every 30 seconds", () =>
         Effect.gen(function* () {
           const { requests, url } = yield* server
           yield* observe(UrlWatch.watchUrl(url))
@@ -95,7 +95,7 @@ describe.concurrent("watchUrl", () => {
         }).pipe(Effect.provide(layer))
       )
 
-      it.scoped("a node that is missing from a reply goes if it is still missing 2 seconds later", () =>
+      it.effect("a node that is missing from a reply goes if it is still missing 2 seconds later", () =>
         Effect.gen(function* () {
           const { closed, requests, seen, state } = yield* Effect.gen(function* () {
             const all = yield* server
@@ -137,7 +137,7 @@ describe.concurrent("watchUrl", () => {
         ["no node", text("\n"), /no node in it/]
       ]
       for (const [what, reply, reason] of troubles) {
-        it.scoped(`keeps the nodes on ${what}`, () =>
+        it.effect(`keeps the nodes on ${what}`, () =>
           Effect.gen(function* () {
             const { closed, lines, requests, seen, state, url } = yield* Effect.gen(function* () {
               const all = yield* server
@@ -163,7 +163,7 @@ describe.concurrent("watchUrl", () => {
         )
       }
 
-      it.scoped("abandons a request that takes too long", () =>
+      it.effect("abandons a request that takes too long", () =>
         Effect.gen(function* () {
           const { closed, requests, state, url } = yield* server
           for (const reply of [() => {}, (response: ServerResponse) => response.write("10.0.0.1")]) {
@@ -179,7 +179,7 @@ describe.concurrent("watchUrl", () => {
         }).pipe(Effect.provide(layer))
       )
 
-      it.scoped("shows neither credentials nor the query", () =>
+      it.effect("shows neither credentials nor the query", () =>
         Effect.gen(function* () {
           const { host, lines, requests, seen, state, url } = yield* Effect.gen(function* () {
             const all = yield* server
@@ -222,7 +222,7 @@ describe.concurrent("watchUrl", () => {
         ["10.0.0.1", '["10.0.0.2"]'],
         ["10.0.0.1", "<!doctype html>\n<title>Log in</title>"]
       ] as const) {
-        it.scoped(`keeps ${JSON.stringify(present)} on the page ${JSON.stringify(page)}`, () =>
+        it.effect(`keeps ${JSON.stringify(present)} on the page ${JSON.stringify(page)}`, () =>
           Effect.gen(function* () {
             const { lines, seen, state } = yield* Effect.gen(function* () {
               const all = yield* server
@@ -237,7 +237,7 @@ describe.concurrent("watchUrl", () => {
         )
       }
 
-      it.scoped("warns of a web page of one word at the start, and takes the nodes when they are there", () =>
+      it.effect("warns of a web page of one word at the start, and takes the nodes when they are there", () =>
         Effect.gen(function* () {
           const { lines, nodes, seen, state } = yield* Effect.gen(function* () {
             const all = yield* server
@@ -251,7 +251,7 @@ describe.concurrent("watchUrl", () => {
         }).pipe(Effect.provide(layer))
       )
 
-      it.scoped("a list with IP addresses, names with a digit, or a current node is not taken for an error page", () =>
+      it.effect("a list with IP addresses, names with a digit, or a current node is not taken for an error page", () =>
         Effect.gen(function* () {
           const { seen, state } = yield* Effect.gen(function* () {
             const all = yield* server
@@ -264,7 +264,7 @@ describe.concurrent("watchUrl", () => {
         }).pipe(Effect.provide(layer))
       )
 
-      it.scoped("follows redirections, and sends credentials to the same server alone", () =>
+      it.effect("follows redirections, and sends credentials to the same server alone", () =>
         Effect.gen(function* () {
           const first = yield* server
           const second = yield* server
@@ -291,7 +291,7 @@ describe.concurrent("watchUrl", () => {
         }).pipe(Effect.provide(layer))
       )
 
-      it.scoped("reads a URL in blanks and quotes, and a page in UTF-16", () =>
+      it.effect("reads a URL in blanks and quotes, and a page in UTF-16", () =>
         Effect.gen(function* () {
           const { state, url } = yield* server
           state.reply = (response) => response.end(Buffer.from("\ufeff10.0.0.1\r\n", "utf16le"))
@@ -302,7 +302,7 @@ describe.concurrent("watchUrl", () => {
         }).pipe(Effect.provide(layer))
       )
 
-      it.scoped("says why it could not connect", () =>
+      it.effect("says why it could not connect", () =>
         Effect.gen(function* () {
           const { url } = yield* Effect.scoped(server)
           assert.strictEqual(

@@ -1,14 +1,16 @@
 import { EventEmitter } from "node:events"
 import type * as Net from "node:net"
 import { assert, describe, it } from "@effect/vitest"
-import { Dialing } from "../../../src/client/http/Dialing.js"
+import { Dialing } from "../../../src/client/http/Dialing.ts"
 
 /** A socket that does what the test says. */
 class Socket extends EventEmitter {
+  readonly address: string
   destroyed = false
 
-  constructor(readonly address: string) {
+  constructor(address: string) {
     super()
+    this.address = address
   }
 
   destroy() {

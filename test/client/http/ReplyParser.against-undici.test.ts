@@ -1,9 +1,9 @@
 import type { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import * as Undici from "@effect/platform-node/Undici"
-import { Effect } from "effect"
 import { describe, expect, it } from "@effect/vitest"
-import { invalidCases, maxBodyBytes, recorded, validCases } from "./reply-cases.js"
+import { Effect } from "effect"
+import { invalidCases, maxBodyBytes, recorded, validCases } from "./reply-cases.ts"
 
 describe("against undici", () => {
   type Answer = { readonly status: number; readonly body: string } | { readonly refused: string }

@@ -4,7 +4,7 @@ import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { describe, expect, it } from "@effect/vitest"
 import * as FastCheck from "fast-check"
-import { ReplyParser } from "../../../src/client/http/ReplyParser.js"
+import { ReplyParser } from "../../../src/client/http/ReplyParser.ts"
 import {
   chunk,
   chunkedHead,
@@ -17,7 +17,7 @@ import {
   split,
   validCases,
   withLength
-} from "./reply-cases.js"
+} from "./reply-cases.ts"
 
 describe("streams of replies", () => {
   const reply = FastCheck.oneof(

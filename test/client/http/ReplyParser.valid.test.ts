@@ -1,7 +1,7 @@
 import assert from "node:assert"
 import { Buffer } from "node:buffer"
 import { describe, expect, it } from "@effect/vitest"
-import { lines, maxBodyBytes, parse, type Reply, recorded, split, validCases } from "./reply-cases.js"
+import { lines, maxBodyBytes, parse, type Reply, recorded, split, validCases } from "./reply-cases.ts"
 
 describe("valid replies", () => {
   it.each(validCases)("$name", ({ bytes, end, outcome }) => {

@@ -1,7 +1,7 @@
 import assert from "node:assert"
 import { Buffer } from "node:buffer"
 import { describe, expect, it } from "@effect/vitest"
-import { chunkedHead, invalidCases, lines, type Outcome, parse, split, withLength } from "./reply-cases.js"
+import { chunkedHead, invalidCases, lines, type Outcome, parse, split, withLength } from "./reply-cases.ts"
 
 describe("violations", () => {
   it.each(invalidCases)("$name", ({ awaiting, bytes, replies, violation }) => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Deque } from "../../../src/client/http/Deque.js"
-import { LaterRequest, PendingRequest, RequestQueue } from "../../../src/client/http/RequestQueue.js"
+import { Deque } from "../../../src/client/http/Deque.ts"
+import { LaterRequest, PendingRequest, RequestQueue } from "../../../src/client/http/RequestQueue.ts"
 
 const unblocked = Number.POSITIVE_INFINITY
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert"
 import { Buffer } from "node:buffer"
-import { ReplyParser } from "../../../src/client/http/ReplyParser.js"
+import { ReplyParser } from "../../../src/client/http/ReplyParser.ts"
 import wireRaft from "../../fixtures/wire-raft.json" with { type: "json" }
 import wireV1 from "../../fixtures/wire-v1.json" with { type: "json" }
 import wireV2 from "../../fixtures/wire-v2.json" with { type: "json" }

@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
 import { Ring, RingPlan } from "effect-ghostdb"
+import * as FastCheck from "fast-check"
 
 const nodes = FastCheck.uniqueArray(FastCheck.ipV4(), { minLength: 2, maxLength: 8 })
 const replicas = FastCheck.integer({ min: 1, max: 12 })

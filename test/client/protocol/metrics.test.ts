@@ -1,10 +1,10 @@
 import { describe, it } from "@effect/vitest"
 import { assertInstanceOf, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import * as Dialects from "../../../src/client/protocol/Dialects.js"
-import type { Decoded } from "../../../src/client/protocol/Protocol.js"
-import type { Dialect } from "../../../src/core/model/Dialect.js"
-import { SnitchMetrics, WatchdogMetrics } from "../../../src/core/model/Metrics.js"
-import { dialects, reply, rowsIn } from "./wire.js"
+import * as Dialects from "../../../src/client/protocol/Dialects.ts"
+import type { Decoded } from "../../../src/client/protocol/Protocol.ts"
+import type { Dialect } from "../../../src/core/model/Dialect.ts"
+import { SnitchMetrics, WatchdogMetrics } from "../../../src/core/model/Metrics.ts"
+import { dialects, reply, rowsIn } from "./wire.ts"
 
 const answerOf = <A>(decoded: Decoded<A>) => (decoded.ok ? decoded.answer : undefined)
 

@@ -1,11 +1,11 @@
 import { describe, it } from "@effect/vitest"
 import { deepStrictEqual, strictEqual } from "@effect/vitest/utils"
 import { Option } from "effect"
-import * as Dialects from "../../../src/client/protocol/Dialects.js"
-import type * as Protocol from "../../../src/client/protocol/Protocol.js"
-import { stringOf } from "../../../src/core/model/JsonCodec.js"
-import { SnitchMetrics, WatchdogMetrics } from "../../../src/core/model/Metrics.js"
-import { type AnyRequest, dialects, every, parsed, read, reply, rowsIn, v1Metrics, wire } from "./wire.js"
+import * as Dialects from "../../../src/client/protocol/Dialects.ts"
+import type * as Protocol from "../../../src/client/protocol/Protocol.ts"
+import { stringOf } from "../../../src/core/model/JsonCodec.ts"
+import { SnitchMetrics, WatchdogMetrics } from "../../../src/core/model/Metrics.ts"
+import { type AnyRequest, dialects, every, parsed, read, reply, rowsIn, v1Metrics, wire } from "./wire.ts"
 
 // The recorded exchanges, each with its expected result, written by hand
 

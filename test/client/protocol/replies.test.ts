@@ -1,12 +1,12 @@
 import { describe, it } from "@effect/vitest"
 import { assertMatch, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import * as FastCheck from "fast-check"
 import { Option, Predicate } from "effect"
-import * as Dialects from "../../../src/client/protocol/Dialects.js"
-import { Hit } from "../../../src/core/model/Answer.js"
-import type { Dialect } from "../../../src/core/model/Dialect.js"
-import { SnitchMetrics, WatchdogMetrics } from "../../../src/core/model/Metrics.js"
-import type { Reply } from "../../../src/core/model/Wire.js"
+import * as FastCheck from "fast-check"
+import * as Dialects from "../../../src/client/protocol/Dialects.ts"
+import { Hit } from "../../../src/core/model/Answer.ts"
+import type { Dialect } from "../../../src/core/model/Dialect.ts"
+import { SnitchMetrics, WatchdogMetrics } from "../../../src/core/model/Metrics.ts"
+import type { Reply } from "../../../src/core/model/Wire.ts"
 import {
   type AnyRequest,
   type Command,
@@ -19,7 +19,7 @@ import {
   v1Metrics,
   wire,
   words
-} from "./wire.js"
+} from "./wire.ts"
 
 // A second implementation of the specification, to compare the decoders with
 

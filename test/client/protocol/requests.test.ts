@@ -1,10 +1,10 @@
 import { describe, it } from "@effect/vitest"
 import { deepStrictEqual, strictEqual } from "@effect/vitest/utils"
 import * as FastCheck from "fast-check"
-import * as Dialects from "../../../src/client/protocol/Dialects.js"
-import { miss } from "../../../src/core/model/Answer.js"
-import { stringOf } from "../../../src/core/model/JsonCodec.js"
-import { dialects, words } from "./wire.js"
+import * as Dialects from "../../../src/client/protocol/Dialects.ts"
+import { miss } from "../../../src/core/model/Answer.ts"
+import { stringOf } from "../../../src/core/model/JsonCodec.ts"
+import { dialects, words } from "./wire.ts"
 
 for (const dialect of dialects) {
   const protocol = Dialects.protocols[dialect]

@@ -1,9 +1,9 @@
 /** A reply means what its JSON means, however a server or a proxy has written it. */
 import { describe, expect, it } from "@effect/vitest"
-import * as Dialects from "../../../src/client/protocol/Dialects.js"
-import { count } from "../../../src/client/protocol/RateLimitRequest.js"
-import { Hit, Miss, miss } from "../../../src/core/model/Answer.js"
-import { dialects, reply } from "./wire.js"
+import * as Dialects from "../../../src/client/protocol/Dialects.ts"
+import { count } from "../../../src/client/protocol/RateLimitRequest.ts"
+import { Hit, Miss, miss } from "../../../src/core/model/Answer.ts"
+import { dialects, reply } from "./wire.ts"
 
 const spellings: Record<string, (document: object) => string> = {
   "as nodes write it": (document) => `${JSON.stringify(document)}\n`,

@@ -1,13 +1,13 @@
 import { describe, it } from "@effect/vitest"
 import { assertTrue, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import * as FastCheck from "fast-check"
 import { Option, Predicate } from "effect"
-import * as Dialects from "../../../src/client/protocol/Dialects.js"
-import type * as Protocol from "../../../src/client/protocol/Protocol.js"
-import { Hit, toOption } from "../../../src/core/model/Answer.js"
-import type { Dialect } from "../../../src/core/model/Dialect.js"
-import { jsonText, stringOf } from "../../../src/core/model/JsonCodec.js"
-import { dialects, every, read, reply } from "./wire.js"
+import * as FastCheck from "fast-check"
+import * as Dialects from "../../../src/client/protocol/Dialects.ts"
+import type * as Protocol from "../../../src/client/protocol/Protocol.ts"
+import { Hit, toOption } from "../../../src/core/model/Answer.ts"
+import type { Dialect } from "../../../src/core/model/Dialect.ts"
+import { jsonText, stringOf } from "../../../src/core/model/JsonCodec.ts"
+import { dialects, every, read, reply } from "./wire.ts"
 
 // How a server treats a value
 

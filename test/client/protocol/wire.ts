@@ -1,11 +1,11 @@
 import { readFileSync } from "node:fs"
-import * as FastCheck from "fast-check"
 import { Schema } from "effect"
-import * as Dialects from "../../../src/client/protocol/Dialects.js"
-import type * as Protocol from "../../../src/client/protocol/Protocol.js"
-import { Hit, Miss, toOption } from "../../../src/core/model/Answer.js"
-import { Dialect } from "../../../src/core/model/Dialect.js"
-import type { Reply } from "../../../src/core/model/Wire.js"
+import * as FastCheck from "fast-check"
+import * as Dialects from "../../../src/client/protocol/Dialects.ts"
+import type * as Protocol from "../../../src/client/protocol/Protocol.ts"
+import { Hit, Miss, toOption } from "../../../src/core/model/Answer.ts"
+import { Dialect } from "../../../src/core/model/Dialect.ts"
+import type { Reply } from "../../../src/core/model/Wire.ts"
 
 const Exchange = Schema.Struct({
   command: Schema.String,
@@ -51,7 +51,9 @@ export type Command = keyof ReturnType<typeof every>
 
 /** The rows of a recorded reply, unread. */
 export const rowsIn = (dialect: "v2" | "raft", command: string): ReadonlyArray<object> => {
-  const Rows = Schema.fromJsonString(Schema.Struct({ Gobj: Schema.Struct({ Value: Schema.Array(Schema.ObjectKeyword) }) }))
+  const Rows = Schema.fromJsonString(
+    Schema.Struct({ Gobj: Schema.Struct({ Value: Schema.Array(Schema.ObjectKeyword) }) })
+  )
   return Schema.decodeSync(Rows)(wire[dialect].find((exchange) => exchange.command === command)?.body ?? "").Gobj.Value
 }
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Fiber, Option } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { topologyNow } from "../../support/clients.js"
-import { counted, inMemory, keys, stopLeader, sum } from "../../support/raft.js"
+import { topologyNow } from "../../support/clients.ts"
+import { counted, inMemory, keys, stopLeader, sum } from "../../support/raft.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 describe.concurrent("a raft cluster", () => {
   it.effect("needs no configuration: writes go to the leader, whichever node owns the key", () =>

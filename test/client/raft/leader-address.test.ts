@@ -1,10 +1,10 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Fiber, Layer, Option } from "effect"
 import { Client, GhostDB, NodeServer, Ring, SocketTransport, TestCluster } from "effect-ghostdb"
-import * as RaftGroup from "../../../src/server/RaftGroup.js"
-import * as HostileServer from "../../support/HostileServer.js"
-import { clients, keys, replicas } from "../../support/raft.js"
+import * as RaftGroup from "../../../src/server/RaftGroup.ts"
+import * as HostileServer from "../../support/HostileServer.ts"
+import { clients, keys, replicas } from "../../support/raft.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 describe.concurrent("the leader's address", () => {
   /** Runs a few commands, and returns the node that the client takes for the leader. */
@@ -16,7 +16,7 @@ describe.concurrent("the leader's address", () => {
     return yield* Effect.map(GhostDB.leader, Option.getOrThrow)
   })
 
-  it.scopedLive("several members on one host: the leader is distinguished from the others", () =>
+  it.live("several members on one host: the leader is distinguished from the others", () =>
     Effect.gen(function* () {
       const raftGroup = yield* RaftGroup.make({ electionTime: "0 millis" })
       const servers = yield* NodeServer.cluster({ nodes: 5, dialect: "raft", raftGroup })
@@ -29,7 +29,7 @@ describe.concurrent("the leader's address", () => {
     })
   )
 
-  it.scopedLive("a host that is not in the nodes file: every member is tried", () =>
+  it.live("a host that is not in the nodes file: every member is tried", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ dialect: "raft", raftHost: "raft.internal" })
       const nodes = servers.map(({ port }) => `localhost:${port}`)
@@ -38,7 +38,7 @@ describe.concurrent("the leader's address", () => {
     })
   )
 
-  it.scopedLive("a host that is another member's in the nodes file: every member is tried", () =>
+  it.live("a host that is another member's in the nodes file: every member is tried", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ dialect: "raft" })
       const nodes = servers.map(({ port }, i) => (i === 0 ? `localhost:${port}` : `127.0.0.1:${port}`))
@@ -65,7 +65,7 @@ describe.concurrent("the leader's address", () => {
     }).pipe(Effect.provide(TestCluster.layer({ nodes: 3, dialect: "raft" })))
   )
 
-  it.scopedLive("is found even if another node never answers", () =>
+  it.live("is found even if another node never answers", () =>
     Effect.gen(function* () {
       const hostile = yield* HostileServer.make()
       yield* hostile.behave("accepts and never answers", "badly")

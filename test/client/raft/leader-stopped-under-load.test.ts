@@ -1,9 +1,9 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Result, Fiber, Option, Schedule } from "effect"
+import { Effect, Fiber, Option, Result, Schedule } from "effect"
 import { type CacheNode, GhostDB, NodeServer, NoMoreServers, TestCluster } from "effect-ghostdb"
-import { clientOf } from "../../support/clients.js"
-import { host } from "../../support/host.js"
-import { inMemory, replicas } from "../../support/raft.js"
+import { clientOf } from "../../support/clients.ts"
+import { host } from "../../support/host.ts"
+import { inMemory, replicas } from "../../support/raft.ts"
 
 describe("the leader stopped under 1,000 concurrent mixed commands", () => {
   const deadline = "1 minute"
@@ -74,7 +74,7 @@ describe("the leader stopped under 1,000 concurrent mixed commands", () => {
 
   const timing = { replicationDelay: "20 millis", electionTime: "300 millis" } as const
 
-  it.scopedLive("over HTTP: no acknowledged write is lost, and each command ends with a value or a typed failure", () =>
+  it.live("over HTTP: no acknowledged write is lost, and each command ends with a value or a typed failure", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ host, dialect: "raft", ...timing })
       const [leader, ...survivors] = servers

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { type Context, Effect, Result, Fiber, Option, Schedule } from "effect"
+import { type Context, Effect, Fiber, Option, Result, Schedule } from "effect"
 import { Client, GhostDB, type Json, NoMoreServers, TestCluster, Transport } from "effect-ghostdb"
-import { topologyNow } from "../../support/clients.js"
-import { counted, inMemory, keys, ruling, stopLeader, sum } from "../../support/raft.js"
+import { topologyNow } from "../../support/clients.ts"
+import { counted, inMemory, keys, ruling, stopLeader, sum } from "../../support/raft.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 describe.concurrent("a client of a raft cluster", () => {
   it.effect("remembers the leader, until it refuses", () =>
@@ -90,7 +90,9 @@ describe.concurrent("a client of a raft cluster", () => {
       expect(failures.map(Object.keys)).toEqual(Array(3).fill(["node", "reason", "detail"]))
     }).pipe(
       Effect.provide(
-        inMemory({ client: { election: Schedule.spaced("100 millis").pipe((self) => Schedule.max([self, Schedule.recurs(3)])) } })
+        inMemory({
+          client: { election: Schedule.spaced("100 millis").pipe((self) => Schedule.max([self, Schedule.recurs(3)])) }
+        })
       )
     )
   )

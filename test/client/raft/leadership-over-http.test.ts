@@ -3,12 +3,12 @@
  * the client is a step of the test's clock. Each member has its own host, as in production.
  */
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Array as Arr, Clock, Effect, Fiber, Option, Schedule, Stream } from "effect"
 import { Client, type ClientOptions, type GhostDBService, NodeServer, SocketTransport } from "effect-ghostdb"
-import * as RaftGroup from "../../../src/server/RaftGroup.js"
-import { inTime } from "../../support/inTime.js"
-import * as Link from "../../support/Link.js"
+import * as RaftGroup from "../../../src/server/RaftGroup.ts"
+import { inTime } from "../../support/inTime.ts"
+import * as Link from "../../support/Link.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const keys = Arr.makeBy(40, (i) => `key:${i}`)
 const putAll = (db: GhostDBService, value: string) =>
@@ -40,7 +40,7 @@ const leaderIs = (db: GhostDBService, expected: Option.Option<string>) =>
 
 describe.concurrent("over HTTP, a leader that is killed and restarted at once, empty", () => {
   for (const readFrom of ["leaderPreferred", "leader"] as const) {
-    it.scoped(`and leads alone for a while: a client that only reads finds everything ("${readFrom}")`, () =>
+    it.effect(`and leads alone for a while: a client that only reads finds everything ("${readFrom}")`, () =>
       Effect.gen(function* () {
         // The others notice after 2.5 seconds, the most that real servers take.
         const { leader, nodes, others, raftGroup } = yield* group({ electionTime: "2500 millis" })
@@ -68,7 +68,7 @@ describe.concurrent("over HTTP, a leader that is killed and restarted at once, e
 
 describe.concurrent("over HTTP, a leader that is cut off from the others but not from the client", () => {
   for (const readFrom of ["leaderPreferred", "leader"] as const) {
-    it.scoped(`is read for at most its lease ("${readFrom}")`, () =>
+    it.effect(`is read for at most its lease ("${readFrom}")`, () =>
       Effect.gen(function* () {
         const { leader, nodes, others, raftGroup } = yield* group({ leaseTime: "1 hour" })
         const reader = yield* clientOf(nodes, { readFrom, leaderLease: "4 seconds", ...patient })
@@ -103,7 +103,7 @@ describe.concurrent("over HTTP, while there is no leader", () => {
     })
 
   for (const readFrom of ["leaderPreferred", "any"] as const) {
-    it.scoped(`readFrom "${readFrom}" reads what any live member holds`, () =>
+    it.effect(`readFrom "${readFrom}" reads what any live member holds`, () =>
       Effect.gen(function* () {
         const { raftGroup, reads } = yield* waiting(readFrom)
         assert.deepStrictEqual(yield* Fiber.join(reads), all("value"))
@@ -112,7 +112,7 @@ describe.concurrent("over HTTP, while there is no leader", () => {
     )
   }
 
-  it.scoped(`readFrom "leader" waits for one`, () =>
+  it.effect(`readFrom "leader" waits for one`, () =>
     Effect.gen(function* () {
       const { db, raftGroup, reads } = yield* waiting("leader")
       yield* leaderIs(db, Option.none())
@@ -126,7 +126,7 @@ describe.concurrent("over HTTP, while there is no leader", () => {
 })
 
 describe.concurrent("over HTTP, a leader that is frozen", () => {
-  it.scoped("waiting writes succeed within a second of a new leader's election", () =>
+  it.effect("waiting writes succeed within a second of a new leader's election", () =>
     Effect.gen(function* () {
       const raftGroup = yield* RaftGroup.make({ electionTime: "3 seconds" })
       const members = yield* Effect.forEach(["127.0.0.2", "127.0.0.3", "127.0.0.4"], (raftHost) =>
@@ -157,7 +157,7 @@ describe.concurrent("over HTTP, a leader that is frozen", () => {
 })
 
 describe.concurrent("over HTTP, a leader that is not among the client's nodes", () => {
-  it.scoped("is not contacted: its followers serve reads, and commands that need a leader fail at their deadline", () =>
+  it.effect("is not contacted: its followers serve reads, and commands that need a leader fail at their deadline", () =>
     Effect.gen(function* () {
       const { nodes, others } = yield* group({})
       const all = yield* clientOf(nodes, patient)

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Fiber, Option, Schedule } from "effect"
 import { GhostDB, NodeServer, TestCluster } from "effect-ghostdb"
-import { clientOf, topologyNow } from "../../support/clients.js"
-import { host } from "../../support/host.js"
-import { inTime } from "../../support/inTime.js"
-import { counted, inMemory, keys, replicas, ruling, sum } from "../../support/raft.js"
+import { clientOf, topologyNow } from "../../support/clients.ts"
+import { host } from "../../support/host.ts"
+import { inTime } from "../../support/inTime.ts"
+import { counted, inMemory, keys, replicas, ruling, sum } from "../../support/raft.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const getAll = Effect.forEach(keys, GhostDB.get)
 const putAll = (value: string) => Effect.forEach(keys, (key) => GhostDB.put(key, value), { discard: true })
@@ -33,7 +33,7 @@ describe.concurrent("leadership is a lease", () => {
   )
 
   for (const readFrom of ["leaderPreferred", "leader"] as const) {
-    it.scoped(
+    it.effect(
       `one that leads alone is not believed, even if the others name it and it acts as a leader ("${readFrom}")`,
       () =>
         Effect.gen(function* () {
@@ -46,7 +46,9 @@ describe.concurrent("leadership is a lease", () => {
           yield* TestClock.adjust("1 second")
           yield* cluster.bootstrap("node-1", "1500 millis")
           const asked = (yield* counted("nodeSize"))[0] ?? 0
-          const reads = yield* Effect.forkChild(Effect.forEach(keys, (key) => Effect.delay(GhostDB.get(key), "40 millis")))
+          const reads = yield* Effect.forkChild(
+            Effect.forEach(keys, (key) => Effect.delay(GhostDB.get(key), "40 millis"))
+          )
           yield* TestClock.adjust("1500 millis")
           // It was asked, and answered.
           expect((yield* counted("nodeSize"))[0]).toBeGreaterThan(asked)
@@ -89,7 +91,7 @@ describe.concurrent("leadership is a lease", () => {
     }).pipe(Effect.provide(inMemory()))
   )
 
-  it.scoped("the same holds over HTTP", () =>
+  it.effect("the same holds over HTTP", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ host, dialect: "raft", electionTime: "1 second" })
       yield* Effect.gen(function* () {
@@ -109,7 +111,7 @@ describe.concurrent("leadership is a lease", () => {
     })
   )
 
-  it.scoped("a leader that the others have replaced is read for at most its lease", () =>
+  it.effect("a leader that the others have replaced is read for at most its lease", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       yield* putAll("old")

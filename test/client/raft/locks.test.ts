@@ -1,8 +1,8 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { inMemory, keys, ruling } from "../../support/raft.js"
+import { inMemory, keys, ruling } from "../../support/raft.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 describe('locks with readFrom: "any", while followers lag', () => {
   it.effect("are released at once, and later callers find the value", () =>

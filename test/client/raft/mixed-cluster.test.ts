@@ -1,12 +1,12 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Effect, Result, Exit, Fiber, Option, Schedule, Stream } from "effect"
+import { Effect, Exit, Fiber, Option, Result, Schedule, Stream } from "effect"
 import { type Dialect, GhostDB, type KeyError, NodeServer, NoMoreServers, Ring, TestCluster } from "effect-ghostdb"
-import * as RaftGroup from "../../../src/server/RaftGroup.js"
-import { clientOf, topologyNow } from "../../support/clients.js"
-import { host } from "../../support/host.js"
-import { counted, inMemory, keys, logLines, replicas } from "../../support/raft.js"
-import { until } from "../../support/until.js"
+import * as RaftGroup from "../../../src/server/RaftGroup.ts"
+import { clientOf, topologyNow } from "../../support/clients.ts"
+import { host } from "../../support/host.ts"
+import { counted, inMemory, keys, logLines, replicas } from "../../support/raft.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 describe.concurrent("a mixed cluster", () => {
   const addresses = ["node-1", "node-2", "node-3", "node-4"]
@@ -137,11 +137,13 @@ describe.concurrent("a mixed cluster", () => {
       yield* TestClock.adjust("40 seconds")
       const put = yield* Effect.forkChild(GhostDB.put(key, 1))
       yield* TestClock.adjust("1 millis")
-      expect(yield* Effect.sync(() => Option.fromNullishOr(put.pollUnsafe()))).toEqual(Option.some(Exit.succeed("STORED")))
+      expect(yield* Effect.sync(() => Option.fromNullishOr(put.pollUnsafe()))).toEqual(
+        Option.some(Exit.succeed("STORED"))
+      )
     }).pipe(Effect.provide(inMemory({ dialect: "v2", nodes: addresses, client: { failover: "none" } })))
   )
 
-  it.scopedLive("a node that is replaced unnoticed under many concurrent commands is not considered failing", () =>
+  it.live("a node that is replaced unnoticed under many concurrent commands is not considered failing", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ host, nodes: 1 })
       const [server] = servers
@@ -158,7 +160,7 @@ describe.concurrent("a mixed cluster", () => {
     })
   )
 
-  it.scopedLive("an upgrade over HTTP under load: every command ends with a value or a typed failure", () =>
+  it.live("an upgrade over HTTP under load: every command ends with a value or a typed failure", () =>
     Effect.gen(function* () {
       const raftGroup = yield* RaftGroup.make({ electionTime: "100 millis" })
       const servers = yield* NodeServer.cluster({ host, nodes: 3 })

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Layer, Option } from "effect"
 import { GhostDB, type GhostDBService, NodeServer, Ring, TestCluster } from "effect-ghostdb"
-import { clientOf } from "../../support/clients.js"
-import { host } from "../../support/host.js"
-import { clients, counted, inMemory, keys, replicas } from "../../support/raft.js"
+import { clientOf } from "../../support/clients.ts"
+import { host } from "../../support/host.ts"
+import { clients, counted, inMemory, keys, replicas } from "../../support/raft.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 describe.concurrent("with a replication delay of 200 ms", () => {
   const check = (db: GhostDBService, keys: ReadonlyArray<string>) =>
@@ -39,7 +39,7 @@ describe.concurrent("with a replication delay of 200 ms", () => {
     }).pipe(Effect.provide(inMemory({ replicationDelay: "200 millis", client: { readFrom: "any" } })))
   )
 
-  it.scoped("over HTTP: the same", () =>
+  it.effect("over HTTP: the same", () =>
     Effect.gen(function* () {
       // The servers follow the test's clock, so that replication does not finish early on a slow machine.
       const servers = yield* NodeServer.cluster({ host, dialect: "raft", replicationDelay: "200 millis" })
@@ -74,7 +74,7 @@ describe.concurrent("with a replication delay of 200 ms", () => {
 })
 
 describe.concurrent("a group of servers", () => {
-  it.scoped("one that is restarted catches up; one that cannot listen again stays out", () =>
+  it.effect("one that is restarted catches up; one that cannot listen again stays out", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ host, dialect: "raft", nodes: 2 })
       const [leader, follower] = servers

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Cause, Clock, Effect, Exit, Fiber, Layer } from "effect"
 import { Client, type Fault, FetchTransport, GhostDB, GhostDBConfig, NodeServer, Transport } from "effect-ghostdb"
-import { block } from "../../support/blocked.js"
-import * as Clocks from "../../support/Clocks.js"
-import { echo, http, listen, silent } from "../../support/RawServer.js"
-import { until } from "../../support/until.js"
+import { block } from "../../support/blocked.ts"
+import * as Clocks from "../../support/Clocks.ts"
+import { echo, http, listen, silent } from "../../support/RawServer.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 const attemptTimeout = 1000
 
@@ -20,7 +20,7 @@ const connect = (
 const inMillis = (millis: number) => Effect.map(Clock.monotonicTimeNanos, (now) => Number(now) / 1e6 + millis)
 
 describe("FetchTransport", () => {
-  it.scoped("sends `concurrency` requests at once; the others wait in order, and are not encoded yet", () =>
+  it.effect("sends `concurrency` requests at once; the others wait in order, and are not encoded yet", () =>
     Effect.gen(function* () {
       const held: Array<() => void> = []
       const server = yield* listen((request, socket) => void held.push(() => socket.write(http(request.body))))
@@ -52,7 +52,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped("a ping does not wait for earlier requests", () =>
+  it.effect("a ping does not wait for earlier requests", () =>
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const { post } = yield* connect({ concurrency: 1 })
@@ -64,7 +64,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped.each<[options: object, message: string]>([
+  it.effect.each<[options: object, message: string]>([
     [{ concurrency: 0 }, "concurrency must be a whole number, 1 or more, not 0"],
     [{ concurrency: "6" }, 'concurrency must be a whole number, 1 or more, not "6"'],
     [{ fetch: "https://example.com" }, 'fetch must be a function, not "https://example.com"'],
@@ -77,7 +77,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped("a request that has waited until its deadline is not sent, even if the one before it ends just then", () =>
+  it.effect("a request that has waited until its deadline is not sent, even if the one before it ends just then", () =>
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const { post } = yield* connect({ concurrency: 1 }, { attemptTimeout: 60_000 })
@@ -102,7 +102,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped("the deadline ends a request that cannot be interrupted, and frees its turn", () =>
+  it.effect("the deadline ends a request that cannot be interrupted, and frees its turn", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (request.body !== "lost") socket.write(http(request.body))
@@ -117,7 +117,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped("an interrupted request gives its turn to the next, even if it was still waiting", () =>
+  it.effect("an interrupted request gives its turn to the next, even if it was still waiting", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (request.body !== "lost") socket.write(http(request.body))
@@ -135,7 +135,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped("a body that throws is a defect, and a withheld one is not sent; both free their turn", () =>
+  it.effect("a body that throws is a defect, and a withheld one is not sent; both free their turn", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const { post } = yield* connect({ concurrency: 1 })
@@ -150,7 +150,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped("releasing a node fails its requests in flight or waiting with Reset; later requests are served", () =>
+  it.effect("releasing a node fails its requests in flight or waiting with Reset; later requests are served", () =>
     Effect.gen(function* () {
       let isClosed = false
       const server = yield* listen((request, socket) => {
@@ -183,7 +183,7 @@ describe("FetchTransport", () => {
     }).pipe(Effect.scoped)
   )
 
-  it.scoped("a custom fetch is used for every request", () =>
+  it.effect("a custom fetch is used for every request", () =>
     Effect.gen(function* () {
       const urls: Array<string> = []
       const { post } = yield* connect({
@@ -197,7 +197,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped.each<[message: string, fault: Fault]>([
+  it.effect.each<[message: string, fault: Fault]>([
     ["tcp connect error: Connection refused (os error 111)", { reason: "Refused", detail: "Connection refused" }],
     ["dns error: no such name", { reason: "UnknownHost", detail: "dns error" }],
     ["tcp connect error: No route to host", { reason: "Unreachable", detail: "No route to host" }],
@@ -211,7 +211,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped.each<[what: string, opened: () => Promise<unknown>, reason: Fault["reason"]]>([
+  it.effect.each<[what: string, opened: () => Promise<unknown>, reason: Fault["reason"]]>([
     ["there is none", () => Promise.reject(new Error("cannot connect to the specified address")), "Unreachable"],
     ["it is refused", () => Promise.reject(new Error("connection refused")), "Refused"],
     ["there is one", () => Promise.resolve({}), "Reset"]
@@ -230,7 +230,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scoped("isolated callers: one that has gone leaves its turn to others", () =>
+  it.effect("isolated callers: one that has gone leaves its turn to others", () =>
     Effect.gen(function* () {
       let now = 0
       const clock = yield* Clock.Clock
@@ -242,7 +242,11 @@ describe("FetchTransport", () => {
       })
       const fetch: typeof globalThis.fetch = async (_, init) =>
         init?.body === "lost" ? new Promise(() => {}) : new Response("served")
-      const { post } = yield* Effect.provideService(connect({ fetch, concurrency: 1, isolatesCallers: true }, { attemptTimeout }), Clock.Clock, stopped)
+      const { post } = yield* Effect.provideService(
+        connect({ fetch, concurrency: 1, isolatesCallers: true }, { attemptTimeout }),
+        Clock.Clock,
+        stopped
+      )
       yield* Effect.forkChild(post("node", "get", "lost", 5000))
       yield* Effect.yieldNow
       const waiting = yield* Effect.forkChild(post("node", "get", "waits", 60_000))
@@ -253,7 +257,7 @@ describe("FetchTransport", () => {
     })
   )
 
-  it.scopedLive("many more commands than may be in flight: all are served", () =>
+  it.live("many more commands than may be in flight: all are served", () =>
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 3 })
       const nodes = servers.map(({ address }) => address)

@@ -1,10 +1,10 @@
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
-import { FetchHttpClient, HttpClient } from "effect/http"
-import { Cause, Effect, Exit, Fiber, Layer } from "effect"
 import { describe, expect, it } from "@effect/vitest"
+import { Cause, Effect, Exit, Fiber, Layer } from "effect"
+import { FetchHttpClient, HttpClient } from "effect/http"
 import { GhostDBConfig, HttpClientTransport, Transport } from "effect-ghostdb"
-import { echo, http, listen } from "../../support/RawServer.js"
-import { until } from "../../support/until.js"
+import { echo, http, listen } from "../../support/RawServer.ts"
+import { until } from "../../support/until.ts"
 
 const clients = {
   fetch: FetchHttpClient.layer,
@@ -19,7 +19,7 @@ const connect = Effect.flatMap(Transport.Transport, ({ connect }) =>
 describe.each(Object.entries(clients))("HttpClientTransport over %s", (_, client) => {
   const layer = HttpClientTransport.layer.pipe(Layer.provide(client))
 
-  it.scoped("the rest of an oversized reply is not awaited", () =>
+  it.effect("the rest of an oversized reply is not awaited", () =>
     Effect.gen(function* () {
       const server = yield* listen((_, socket) => void socket.write(http("x".repeat(1_000_000)).slice(0, -1)))
       const { post } = yield* connect
@@ -30,7 +30,7 @@ describe.each(Object.entries(clients))("HttpClientTransport over %s", (_, client
     }).pipe(Effect.provide(layer))
   )
 
-  it.scoped("an interrupted post ends its request and no other", () =>
+  it.effect("an interrupted post ends its request and no other", () =>
     Effect.gen(function* () {
       const held: Array<() => void> = []
       const closed: Array<string> = []
@@ -52,7 +52,7 @@ describe.each(Object.entries(clients))("HttpClientTransport over %s", (_, client
     }).pipe(Effect.provide(layer))
   )
 
-  it.scoped("a post that is abandoned in an uninterruptible region still ends its request", () =>
+  it.effect("a post that is abandoned in an uninterruptible region still ends its request", () =>
     Effect.gen(function* () {
       const closed: Array<string> = []
       const server = yield* listen((request, socket) => void socket.on("close", () => closed.push(request.body)))
@@ -65,7 +65,7 @@ describe.each(Object.entries(clients))("HttpClientTransport over %s", (_, client
     }).pipe(Effect.provide(layer))
   )
 
-  it.scoped("works with a client that refuses replies by their status", () =>
+  it.effect("works with a client that refuses replies by their status", () =>
     Effect.gen(function* () {
       const strict = Layer.effect(HttpClient.HttpClient, Effect.map(HttpClient.HttpClient, HttpClient.filterStatusOk))
       const server = yield* listen((_, socket) => {
@@ -79,7 +79,7 @@ describe.each(Object.entries(clients))("HttpClientTransport over %s", (_, client
   )
 })
 
-it.scoped("fetch options given to the layer are kept", () =>
+it.effect("fetch options given to the layer are kept", () =>
   Effect.gen(function* () {
     const server = yield* listen(echo)
     const init = Layer.succeed(FetchHttpClient.RequestInit, { headers: { "x-init": "kept" } })
@@ -91,7 +91,7 @@ it.scoped("fetch options given to the layer are kept", () =>
   })
 )
 
-it.scoped("an invalid concurrency is a defect", () =>
+it.effect("an invalid concurrency is a defect", () =>
   Effect.gen(function* () {
     const layer = HttpClientTransport.layerWith({ concurrency: 0 }).pipe(Layer.provide(FetchHttpClient.layer))
     const transport = yield* Effect.provide(Transport.Transport, layer)

@@ -1,9 +1,9 @@
 import type * as Net from "node:net"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import { all, bodiesOf, closing, connect, numbers } from "../../support/posts.js"
-import { echo, http, listen } from "../../support/RawServer.js"
-import { until } from "../../support/until.js"
+import { all, bodiesOf, closing, connect, numbers } from "../../support/posts.ts"
+import { echo, http, listen } from "../../support/RawServer.ts"
+import { until } from "../../support/until.ts"
 
 describe("a node that closes its connections", () => {
   const lastReplies = {
@@ -13,7 +13,7 @@ describe("a node that closes its connections", () => {
     "to end a body": "HTTP/1.1 200 OK\r\n\r\nlast"
   }
 
-  it.scoped.each(Object.entries(lastReplies))("%s: the requests behind are sent again, once and in order", ([, last]) =>
+  it.effect.each(Object.entries(lastReplies))("%s: the requests behind are sent again, once and in order", ([, last]) =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (request.connection > 1 || Number(request.body) < 3) echo(request, socket)
@@ -29,7 +29,7 @@ describe("a node that closes its connections", () => {
     })
   )
 
-  it.scoped("while another connection is idle: the requests behind go there at once", () =>
+  it.effect("while another connection is idle: the requests behind go there at once", () =>
     Effect.gen(function* () {
       let closes: Net.Socket | undefined
       const server = yield* listen((request, socket) => {
@@ -50,7 +50,7 @@ describe("a node that closes its connections", () => {
     })
   )
 
-  it.scoped("after each reply: one request at a time, until a connection has served two", () =>
+  it.effect("after each reply: one request at a time, until a connection has served two", () =>
     Effect.gen(function* () {
       let keep = false
       const held: Array<() => void> = []
@@ -86,7 +86,7 @@ describe("a node that closes its connections", () => {
     })
   )
 
-  it.scoped("an idle connection: the next request opens a new one", () =>
+  it.effect("an idle connection: the next request opens a new one", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
@@ -105,7 +105,7 @@ describe("a node that closes its connections", () => {
     })
   )
 
-  it.scoped("unannounced: requests already sent fail, the others use another connection", () =>
+  it.effect("unannounced: requests already sent fail, the others use another connection", () =>
     Effect.gen(function* () {
       // The first reply closes, so that the second connection has one request in flight and the others wait.
       const server = yield* listen((request, socket) => {
@@ -120,7 +120,7 @@ describe("a node that closes its connections", () => {
     })
   )
 
-  it.scoped.each(["before a reply", "within a head", "within a body"] as const)("%s: all in flight fail", (when) =>
+  it.effect.each(["before a reply", "within a head", "within a body"] as const)("%s: all in flight fail", (when) =>
     Effect.gen(function* () {
       const bytes = {
         "before a reply": "",
@@ -140,7 +140,7 @@ describe("a node that closes its connections", () => {
     })
   )
 
-  it.scoped("before reading all requests: those in flight fail, the others use another connection", () =>
+  it.effect("before reading all requests: those in flight fail, the others use another connection", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (request.connection > 1) echo(request, socket)
@@ -156,7 +156,7 @@ describe("a node that closes its connections", () => {
     })
   )
 
-  it.scoped("by a reset: all in flight fail", () =>
+  it.effect("by a reset: all in flight fail", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (request.body === "5") socket.resetAndDestroy()

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Chunk, Effect, Fiber } from "effect"
 import { GhostDBConfig, SocketTransport, Transport } from "effect-ghostdb"
-import { all, numbers } from "../../support/posts.js"
-import { echo, http, listen } from "../../support/RawServer.js"
-import { until } from "../../support/until.js"
+import { all, numbers } from "../../support/posts.ts"
+import { echo, http, listen } from "../../support/RawServer.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 /** After `attemptTimeout` and the delay of the check. */
 const late = 1100
@@ -22,7 +22,7 @@ describe("idleTimeout", () => {
       return { connections, lost }
     })
 
-  it.scoped("closes connections unused for that long; the next request opens a new one, and succeeds", () =>
+  it.effect("closes connections unused for that long; the next request opens a new one, and succeeds", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const { connections, lost } = yield* watched({ connections: 2 })
@@ -43,7 +43,7 @@ describe("idleTimeout", () => {
     })
   )
 
-  it.scoped("occasional requests keep only the connection that they use", () =>
+  it.effect("occasional requests keep only the connection that they use", () =>
     Effect.gen(function* () {
       const [one, other] = [yield* listen(echo), yield* listen(echo)]
       const { connections, lost } = yield* watched()
@@ -59,7 +59,7 @@ describe("idleTimeout", () => {
     })
   )
 
-  it.scoped("a connection that waits for a reply counts as used, however long that takes", () =>
+  it.effect("a connection that waits for a reply counts as used, however long that takes", () =>
     Effect.gen(function* () {
       const held: Array<() => void> = []
       const server = yield* listen((request, socket) => {
@@ -77,7 +77,7 @@ describe("idleTimeout", () => {
     })
   )
 
-  it.scoped("one timer for all connections, and no timer without connections", () =>
+  it.effect("one timer for all connections, and no timer without connections", () =>
     Effect.gen(function* () {
       const servers = [yield* listen(echo), yield* listen(echo), yield* listen(echo)]
       const { connections } = yield* watched()
@@ -93,7 +93,7 @@ describe("idleTimeout", () => {
     })
   )
 
-  it.scoped("infinite: connections stay open", () =>
+  it.effect("infinite: connections stay open", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const { connections, lost } = yield* watched({ idleTimeout: Number.POSITIVE_INFINITY })

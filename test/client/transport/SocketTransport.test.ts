@@ -1,12 +1,12 @@
 import { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import { describe, expect, it, vi } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Chunk, Effect, Exit, Fiber, Redacted, Scope } from "effect"
-import { mockedResolver } from "../../support/mockResolver.js"
-import { all, bodiesOf, closing, connect, numbers, outcome } from "../../support/posts.js"
-import { echo, http, listen } from "../../support/RawServer.js"
-import { until } from "../../support/until.js"
+import { mockedResolver } from "../../support/mockResolver.ts"
+import { all, bodiesOf, closing, connect, numbers, outcome } from "../../support/posts.ts"
+import { echo, http, listen } from "../../support/RawServer.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 /** The writes to a port while the scope is open, and the most bytes that a socket to it has buffered after one. */
 const writesTo = (port: number) =>
@@ -33,7 +33,7 @@ const writesTo = (port: number) =>
 const attemptTimeout = 1000
 
 describe("requests and replies", () => {
-  it.scoped("the request as sent", () =>
+  it.effect("the request as sent", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect({
@@ -57,7 +57,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped("a status other than 200 and an empty body are replies", () =>
+  it.effect("a status other than 200 and an empty body are replies", () =>
     Effect.gen(function* () {
       const server = yield* listen(
         (_, socket) => void socket.write("HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
@@ -67,7 +67,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped("a thousand at once over one connection: each gets its own reply, in order", () =>
+  it.effect("a thousand at once over one connection: each gets its own reply, in order", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
@@ -79,7 +79,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped("the requests of one tick are one write, or two if they are many", () =>
+  it.effect("the requests of one tick are one write, or two if they are many", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
@@ -93,7 +93,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped("the requests made while connecting are written together", () =>
+  it.effect("the requests made while connecting are written together", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
@@ -103,7 +103,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped.each([1, 3])("%i connections to a node, opened when needed", (size) =>
+  it.effect.each([1, 3])("%i connections to a node, opened when needed", (size) =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect({ connections: size })
@@ -119,7 +119,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped("two nodes have separate connections", () =>
+  it.effect("two nodes have separate connections", () =>
     Effect.gen(function* () {
       const one = yield* listen((_, socket) => void socket.write(http("one")))
       const two = yield* listen((_, socket) => void socket.write(http("two")))
@@ -132,7 +132,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped.each(["[::1]", "localhost"])("the node %s", (host) =>
+  it.effect.each(["[::1]", "localhost"])("the node %s", (host) =>
     Effect.gen(function* () {
       const server = yield* listen(echo, { host: host === "[::1]" ? "::1" : host })
       const connections = yield* connect({ port: server.port })
@@ -143,7 +143,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped("replies in many small pieces, and many replies in one", () =>
+  it.effect("replies in many small pieces, and many replies in one", () =>
     Effect.gen(function* () {
       const pending: Array<string> = []
       const server = yield* listen((request, socket) => {
@@ -163,7 +163,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped("a reply over maxReplyBytes fails its own command only", () =>
+  it.effect("a reply over maxReplyBytes fails its own command only", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect({ maxReplyBytes: 100 })
@@ -187,7 +187,7 @@ describe("requests and replies", () => {
     })
   )
 
-  it.scoped.each([
+  it.effect.each([
     "Content-Length: 1000000000000\r\n\r\nx",
     `Transfer-Encoding: chunked\r\n\r\n65\r\n${"x".repeat(101)}\r\n`,
     `\r\n${"x".repeat(101)}`
@@ -208,7 +208,7 @@ describe("requests and replies", () => {
 })
 
 describe("large requests", () => {
-  it.scoped("a node that does not read for a while: writes are bounded, and everything arrives", () =>
+  it.effect("a node that does not read for a while: writes are bounded, and everything arrives", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
@@ -225,7 +225,7 @@ describe("large requests", () => {
     })
   )
 
-  it.scoped("tens of thousands of small requests are written in pieces", () =>
+  it.effect("tens of thousands of small requests are written in pieces", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
@@ -238,7 +238,7 @@ describe("large requests", () => {
     })
   )
 
-  it.scoped("replies of many megabytes behind small ones", () =>
+  it.effect("replies of many megabytes behind small ones", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => void socket.write(http("é".repeat(Number(request.body)))))
       const connections = yield* connect()
@@ -251,7 +251,7 @@ describe("large requests", () => {
 })
 
 describe("malformed replies", () => {
-  it.scoped("the request fails with BadReply, those behind it with Reset, and the next uses a new connection", () =>
+  it.effect("the request fails with BadReply, those behind it with Reset, and the next uses a new connection", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (request.body === "2") socket.write("HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\n2")
@@ -264,7 +264,7 @@ describe("malformed replies", () => {
     })
   )
 
-  it.scoped("a surplus reply is ignored", () =>
+  it.effect("a surplus reply is ignored", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         socket.write(request.body === "twice" ? http("twice").repeat(2) : http(request.body))
@@ -279,7 +279,7 @@ describe("malformed replies", () => {
 })
 
 describe("interruption", () => {
-  it.scoped("an interrupted post affects neither the other replies nor the connection", () =>
+  it.effect("an interrupted post affects neither the other replies nor the connection", () =>
     Effect.gen(function* () {
       const held: Array<() => void> = []
       const server = yield* listen((request, socket) => {
@@ -291,7 +291,14 @@ describe("interruption", () => {
         Effect.forkChild(connections.post(server.address, "get", body))
       )
       yield* until(() => held.length === 9)
-      for (const i of [0, 3, 4, 8]) expect(Exit.hasInterrupts(yield* Effect.flatMap(Effect.succeed(fibers[i]!), (fiber) => Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))).toBe(true)
+      for (const i of [0, 3, 4, 8])
+        expect(
+          Exit.hasInterrupts(
+            yield* Effect.flatMap(Effect.succeed(fibers[i]!), (fiber) =>
+              Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
+            )
+          )
+        ).toBe(true)
       for (const answer of held) answer()
       for (const i of [1, 2, 5, 6, 7]) {
         expect(yield* Fiber.join(fibers[i]!)).toEqual({ status: 200, body: String(i + 1) })
@@ -301,7 +308,7 @@ describe("interruption", () => {
     })
   )
 
-  it.scoped("a post interrupted while it connects", () =>
+  it.effect("a post interrupted while it connects", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
@@ -315,7 +322,7 @@ describe("interruption", () => {
 })
 
 describe("release and close", () => {
-  it.scoped("release closes the connections to one node and fails what is in flight on them", () =>
+  it.effect("release closes the connections to one node and fails what is in flight on them", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (!request.body.startsWith("held")) echo(request, socket)
@@ -335,7 +342,7 @@ describe("release and close", () => {
     })
   )
 
-  it.scoped("release also fails requests that wait for their turn", () =>
+  it.effect("release also fails requests that wait for their turn", () =>
     Effect.gen(function* () {
       // The first reply closes, so that the second connection has one request in flight and the others wait.
       const server = yield* listen((request, socket) => {
@@ -352,7 +359,7 @@ describe("release and close", () => {
     })
   )
 
-  it.scoped("release of a node without connections, and while it connects", () =>
+  it.effect("release of a node without connections, and while it connects", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
@@ -365,7 +372,7 @@ describe("release and close", () => {
     })
   )
 
-  it.scoped("the end of the scope closes all connections, fails requests in flight, and refuses new ones", () =>
+  it.effect("the end of the scope closes all connections, fails requests in flight, and refuses new ones", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (!request.body.startsWith("held")) echo(request, socket)
@@ -388,7 +395,7 @@ describe("release and close", () => {
 })
 
 describe("no connection", () => {
-  it.scoped("a port where no server listens", () =>
+  it.effect("a port where no server listens", () =>
     Effect.gen(function* () {
       const port = yield* Effect.scoped(Effect.map(listen(echo), ({ port }) => port))
       const connections = yield* connect()
@@ -401,7 +408,7 @@ describe("no connection", () => {
     })
   )
 
-  it.scoped("an unknown host name", () =>
+  it.effect("an unknown host name", () =>
     Effect.gen(function* () {
       yield* mockedResolver
       const connections = yield* connect()
@@ -410,7 +417,7 @@ describe("no connection", () => {
     })
   )
 
-  it.scoped("a node that comes back", () =>
+  it.effect("a node that comes back", () =>
     Effect.gen(function* () {
       const scope = yield* Scope.make()
       const server = yield* Scope.provide(listen(echo), scope)
@@ -431,7 +438,7 @@ describe("no connection", () => {
 })
 
 describe("everything at once", () => {
-  it.scopedLive.each([1, 3])("replies over %i connections are never mixed up, whatever happens to them", (size) =>
+  it.live.each([1, 3])("replies over %i connections are never mixed up, whatever happens to them", (size) =>
     Effect.gen(function* () {
       let count = 0
       // Each write waits for the previous one: every connection answers in order.

@@ -1,11 +1,11 @@
 import * as Net from "node:net"
 import { describe, expect, it, vi } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Chunk, Effect, Fiber, Option } from "effect"
-import { all, bodiesOf, closing, connect } from "../../support/posts.js"
-import { echo, http, listen, silent } from "../../support/RawServer.js"
-import { pem } from "../../support/tls.js"
-import { until } from "../../support/until.js"
+import { all, bodiesOf, closing, connect } from "../../support/posts.ts"
+import { echo, http, listen, silent } from "../../support/RawServer.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { pem } from "../../support/tls.ts"
+import { until } from "../../support/until.ts"
 
 const attemptTimeout = 1000
 
@@ -13,7 +13,7 @@ const attemptTimeout = 1000
 const late = 1100
 
 describe("time limits", () => {
-  it.scoped("no reply: the attempt ends, and the connection takes no more requests", () =>
+  it.effect("no reply: the attempt ends, and the connection takes no more requests", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (request.body !== "slow") echo(request, socket)
@@ -31,7 +31,7 @@ describe("time limits", () => {
     })
   )
 
-  it.scoped("no reply, with a test clock that runs ahead of the event loop", () =>
+  it.effect("no reply, with a test clock that runs ahead of the event loop", () =>
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout })
@@ -48,7 +48,7 @@ describe("time limits", () => {
     })
   )
 
-  it.scoped("a late reply is ignored, and those behind it reach the right requests", () =>
+  it.effect("a late reply is ignored, and those behind it reach the right requests", () =>
     Effect.gen(function* () {
       const held: Array<() => void> = []
       const server = yield* listen((request, socket) => {
@@ -77,7 +77,7 @@ describe("time limits", () => {
     })
   )
 
-  it.scoped("requests behind a late one have their own time limits", () =>
+  it.effect("requests behind a late one have their own time limits", () =>
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout })
@@ -97,7 +97,7 @@ describe("time limits", () => {
     })
   )
 
-  it.scoped("a late last reply: the requests behind it are sent again", () =>
+  it.effect("a late last reply: the requests behind it are sent again", () =>
     Effect.gen(function* () {
       const held: Array<() => void> = []
       const server = yield* listen((request, socket) => {
@@ -118,7 +118,7 @@ describe("time limits", () => {
     })
   )
 
-  it.scoped("a request that was not sent in time is never sent", () =>
+  it.effect("a request that was not sent in time is never sent", () =>
     Effect.gen(function* () {
       // The first reply closes, so that the second connection has one request in flight and the others wait.
       const server = yield* listen((request, socket) => {
@@ -138,7 +138,7 @@ describe("time limits", () => {
     })
   )
 
-  it.scoped("a connection that is not established in time", () =>
+  it.effect("a connection that is not established in time", () =>
     Effect.gen(function* () {
       // It accepts, but never starts the TLS handshake.
       const server = yield* listen(silent)
@@ -155,7 +155,7 @@ describe("time limits", () => {
     })
   )
 
-  it.scoped("a connection opened for a request that has already waited has its own time limit", () =>
+  it.effect("a connection opened for a request that has already waited has its own time limit", () =>
     Effect.gen(function* () {
       const held: Array<() => void> = []
       const node = yield* listen(
@@ -197,7 +197,7 @@ describe("time limits", () => {
     })
   )
 
-  it.scoped("no timer while nothing is in flight", () =>
+  it.effect("no timer while nothing is in flight", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (request.body !== "slow") echo(request, socket)

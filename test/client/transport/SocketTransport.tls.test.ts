@@ -2,16 +2,16 @@ import * as Tls from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Redacted } from "effect"
 import type { Transport } from "effect-ghostdb"
-import { defectOf } from "../../support/exits.js"
-import { all, connect, numbers } from "../../support/posts.js"
-import { echo, listen, type Server } from "../../support/RawServer.js"
-import { pem } from "../../support/tls.js"
+import { defectOf } from "../../support/exits.ts"
+import { all, connect, numbers } from "../../support/posts.ts"
+import { echo, listen, type Server } from "../../support/RawServer.ts"
+import { pem } from "../../support/tls.ts"
 
 describe("TLS", () => {
   const server = { cert: pem("server.crt"), key: pem("server.key") }
   const ca = pem("ca.crt")
 
-  it.scoped("pipelined, verified by a given authority", () =>
+  it.effect("pipelined, verified by a given authority", () =>
     Effect.gen(function* () {
       const node = yield* listen(echo, { tls: server })
       for (const tls of [{ ca }, { ca: [ca] }, { rejectUnauthorized: false }, { ca, servername: "ghostdb.test" }]) {
@@ -23,7 +23,7 @@ describe("TLS", () => {
     })
   )
 
-  it.scoped("a host name must match the certificate, and is sent to the server", () =>
+  it.effect("a host name must match the certificate, and is sent to the server", () =>
     Effect.gen(function* () {
       const names: Array<string | boolean | null> = []
       const node = yield* listen(echo, {
@@ -40,7 +40,7 @@ describe("TLS", () => {
     })
   )
 
-  it.scoped("a client certificate", () =>
+  it.effect("a client certificate", () =>
     Effect.gen(function* () {
       const node = yield* listen(echo, { tls: { ...server, ca, requestCert: true, rejectUnauthorized: true } })
       const key = Redacted.make(pem("client.key"))
@@ -49,7 +49,7 @@ describe("TLS", () => {
     })
   )
 
-  it.scoped("a certificate that cannot be verified, one for another name, and a server without TLS", () =>
+  it.effect("a certificate that cannot be verified, one for another name, and a server without TLS", () =>
     Effect.gen(function* () {
       const node = yield* listen(echo, { tls: server })
       const plain = yield* listen(echo, {
@@ -68,7 +68,7 @@ describe("TLS", () => {
     })
   )
 
-  it.scoped("an invalid key is a defect before anything is sent", () =>
+  it.effect("an invalid key is a defect before anything is sent", () =>
     Effect.gen(function* () {
       const exit = yield* Effect.exit(connect({ protocol: "https", tls: { key: Redacted.make("no key") } }))
       expect(defectOf(exit)).not.toBe("")

@@ -2,15 +2,15 @@ import { execFile } from "node:child_process"
 import * as Net from "node:net"
 import { promisify } from "node:util"
 import { describe, expect, it, vi } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Clock, Effect, Exit, Fiber, Option, Schedule } from "effect"
 import { GhostDBConfig } from "effect-ghostdb"
-import { withheld } from "../../../src/core/model/Wire.js"
-import { block, busy } from "../../support/blocked.js"
-import { all, closing, connect, numbers, outcome } from "../../support/posts.js"
-import { program } from "../../support/program.js"
-import { echo, http, listen, silent } from "../../support/RawServer.js"
-import { until } from "../../support/until.js"
+import { withheld } from "../../../src/core/model/Wire.ts"
+import { block, busy } from "../../support/blocked.ts"
+import { all, closing, connect, numbers, outcome } from "../../support/posts.ts"
+import { program } from "../../support/program.ts"
+import { echo, http, listen, silent } from "../../support/RawServer.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 /** Replies that the test releases one by one, in the order of the requests. */
 const byHand = () => {
@@ -31,7 +31,7 @@ const tally = (outcomes: ReadonlyArray<string>) => {
 }
 
 describe("more requests than a node takes at once", () => {
-  it.scoped("`pipelining` are in flight; the others wait in order, and are not encoded yet", () =>
+  it.effect("`pipelining` are in flight; the others wait in order, and are not encoded yet", () =>
     Effect.gen(function* () {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
@@ -65,7 +65,7 @@ describe("more requests than a node takes at once", () => {
     })
   )
 
-  it.scoped("an urgent one is written before waiting ones", () =>
+  it.effect("an urgent one is written before waiting ones", () =>
     Effect.gen(function* () {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
@@ -86,7 +86,7 @@ describe("more requests than a node takes at once", () => {
     })
   )
 
-  it.scopedLive("a server that is slower than its clients: all are answered, with one request each", () =>
+  it.live("a server that is slower than its clients: all are answered, with one request each", () =>
     Effect.gen(function* () {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
@@ -102,7 +102,7 @@ describe("more requests than a node takes at once", () => {
     })
   )
 
-  it.scoped("large and small requests do not starve each other", () =>
+  it.effect("large and small requests do not starve each other", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => void socket.write(http(String(request.body.length))))
       const connections = yield* connect({ pipelining: 4 })
@@ -112,7 +112,7 @@ describe("more requests than a node takes at once", () => {
     })
   )
 
-  it.scopedLive("a node that stops reading: every command ends at its deadline, and few are encoded", () =>
+  it.live("a node that stops reading: every command ends at its deadline, and few are encoded", () =>
     Effect.gen(function* () {
       const server = yield* listen(silent, { onConnection: (socket) => void socket.pause() })
       const connections = yield* connect({ attemptTimeout: 160 })
@@ -145,7 +145,7 @@ describe("more requests than a node takes at once", () => {
 })
 
 describe("the time limit of an attempt", () => {
-  it.scoped("starts when the request is written, and is extended while replies arrive", () =>
+  it.effect("starts when the request is written, and is extended while replies arrive", () =>
     Effect.gen(function* () {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
@@ -161,7 +161,7 @@ describe("the time limit of an attempt", () => {
     })
   )
 
-  it.scoped("a large reply that keeps arriving is not late, but one that trickles is", () =>
+  it.effect("a large reply that keeps arriving is not late, but one that trickles is", () =>
     Effect.gen(function* () {
       const parts: Array<() => void> = []
       const large = http("x".repeat(400_000))
@@ -194,7 +194,7 @@ describe("the time limit of an attempt", () => {
     })
   )
 
-  it.scopedLive("a blocked event loop is not blamed on the node", () =>
+  it.live("a blocked event loop is not blamed on the node", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect({ attemptTimeout: 200 })
@@ -212,7 +212,7 @@ describe("the time limit of an attempt", () => {
 })
 
 describe("a process that is short of CPU time", () => {
-  it.scopedLive("gives each attempt several turns of its event loop, however long they take", () =>
+  it.live("gives each attempt several turns of its event loop, however long they take", () =>
     Effect.gen(function* () {
       /** The server runs in the same process, and answers after this many turns. */
       const turns = 6
@@ -232,7 +232,7 @@ describe("a process that is short of CPU time", () => {
     })
   )
 
-  it.scopedLive("still finds a silent node late", () =>
+  it.live("still finds a silent node late", () =>
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout: 160 })
@@ -243,7 +243,7 @@ describe("a process that is short of CPU time", () => {
 })
 
 describe("deadlines", () => {
-  it.scoped("in flight it is Deadline, in the queue QueueTimeout, even in an uninterruptible region", () =>
+  it.effect("in flight it is Deadline, in the queue QueueTimeout, even in an uninterruptible region", () =>
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout: 60_000, pipelining: 2 })
@@ -256,7 +256,7 @@ describe("deadlines", () => {
     })
   )
 
-  it.scoped("a later request with the earliest deadline", () =>
+  it.effect("a later request with the earliest deadline", () =>
     Effect.gen(function* () {
       const server = yield* listen(silent)
       const connections = yield* connect({ attemptTimeout: 60_000 })
@@ -270,7 +270,7 @@ describe("deadlines", () => {
     })
   )
 
-  it.scoped("a request past its deadline is not written", () =>
+  it.effect("a request past its deadline is not written", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const connections = yield* connect()
@@ -283,7 +283,7 @@ describe("deadlines", () => {
 })
 
 describe("requests that are not sent", () => {
-  it.scoped("those whose caller has gone before they are written", () =>
+  it.effect("those whose caller has gone before they are written", () =>
     Effect.gen(function* () {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
@@ -307,7 +307,7 @@ describe("requests that are not sent", () => {
     })
   )
 
-  it.scoped("one whose caller was interrupted and still runs finalizers, whose own requests are sent", () =>
+  it.effect("one whose caller was interrupted and still runs finalizers, whose own requests are sent", () =>
     Effect.gen(function* () {
       const { held, serve } = byHand()
       const server = yield* listen(serve)
@@ -319,10 +319,14 @@ describe("requests that are not sent", () => {
         Effect.forkChild
       )
       yield* Effect.yieldNow
-      const interruption = yield* Effect.forkChild(Effect.andThen(Fiber.interrupt(interrupted), Fiber.await(interrupted)))
+      const interruption = yield* Effect.forkChild(
+        Effect.andThen(Fiber.interrupt(interrupted), Fiber.await(interrupted))
+      )
       const uninterruptible = yield* Effect.forkChild(Effect.uninterruptible(post(server.address, "put", "kept")))
       yield* Effect.yieldNow
-      const second = yield* Effect.forkChild(Effect.andThen(Fiber.interrupt(uninterruptible), Fiber.await(uninterruptible)))
+      const second = yield* Effect.forkChild(
+        Effect.andThen(Fiber.interrupt(uninterruptible), Fiber.await(uninterruptible))
+      )
       for (let i = 0; i < 3; i++) {
         yield* until(() => held.length > i)
         held[i]?.()
@@ -332,7 +336,7 @@ describe("requests that are not sent", () => {
     })
   )
 
-  it.scoped("a body that is withheld, and one that throws", () =>
+  it.effect("a body that is withheld, and one that throws", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const { post } = yield* connect()
@@ -351,7 +355,7 @@ describe("requests that are not sent", () => {
 })
 
 describe("a server that limits the requests of a connection", () => {
-  it.scoped("it announces the last reply: each request is processed once, and few are written twice", () =>
+  it.effect("it announces the last reply: each request is processed once, and few are written twice", () =>
     Effect.gen(function* () {
       const counts = new Map<number, number>()
       let processed = 0
@@ -371,7 +375,7 @@ describe("a server that limits the requests of a connection", () => {
     })
   )
 
-  it.scoped("it closes unannounced in mid-pipeline: the limit is learned from the first time", () =>
+  it.effect("it closes unannounced in mid-pipeline: the limit is learned from the first time", () =>
     Effect.gen(function* () {
       const counts = new Map<number, number>()
       const server = yield* listen(({ body, connection }, socket) => {
@@ -389,7 +393,7 @@ describe("a server that limits the requests of a connection", () => {
     })
   )
 
-  it.scopedLive("a limit inferred by coincidence is forgotten", () =>
+  it.live("a limit inferred by coincidence is forgotten", () =>
     Effect.gen(function* () {
       const server = yield* listen((request, socket) => {
         if (request.connection === 1 && server.requests.length === 3) socket.resetAndDestroy()
@@ -417,7 +421,7 @@ describe("the process and its system", () => {
     expect(stdout.trim()).toBe("Overloaded EMFILE, then answered")
   })
 
-  it.scoped("the system probes idle connections", () =>
+  it.effect("the system probes idle connections", () =>
     Effect.gen(function* () {
       const server = yield* listen(echo)
       const spy = yield* Effect.acquireRelease(

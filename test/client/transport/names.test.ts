@@ -1,12 +1,12 @@
 /** Trouble with the names of nodes stays the cache's own. `redis/names.test.ts` has the same for Redis. */
 import dns from "node:dns"
 import { describe, expect, it, vi } from "@effect/vitest"
-import { Effect, Layer, Schedule, References } from "effect"
+import { Effect, Layer, References, Schedule } from "effect"
 import { Client, NodeServer, SocketTransport } from "effect-ghostdb"
-import * as Lookups from "../../../src/client/transport/Lookups.js"
-import * as NameServer from "../../support/NameServer.js"
-import { isLinux } from "../../support/tools.js"
-import { until } from "../../support/until.js"
+import * as Lookups from "../../../src/client/transport/Lookups.ts"
+import * as NameServer from "../../support/NameServer.ts"
+import { isLinux } from "../../support/tools.ts"
+import { until } from "../../support/until.ts"
 
 const clientOf = (node: string, port: number) =>
   Layer.build(SocketTransport.layer).pipe(
@@ -26,7 +26,7 @@ const lookUp = (name: string) =>
   Effect.callback<string>((resume) => dns.lookup(name, (_, found) => resume(Effect.succeed(found))))
 
 describe("names that get no answer", () => {
-  it.scopedLive("take one thread together, and hold up neither the program's lookup nor that of another node", () =>
+  it.live("take one thread together, and hold up neither the program's lookup nor that of another node", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const { port } = yield* NodeServer.make()
@@ -43,7 +43,7 @@ describe("names that get no answer", () => {
     })
   )
 
-  it.scopedLive("connect when an answer comes long after its attempt", () =>
+  it.live("connect when an answer comes long after its attempt", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const { port } = yield* NodeServer.make()
@@ -58,7 +58,7 @@ describe("names that get no answer", () => {
     })
   )
 
-  it.scopedLive("are looked up once more if only one packet was lost", () =>
+  it.live("are looked up once more if only one packet was lost", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const { port } = yield* NodeServer.make()
@@ -70,7 +70,7 @@ describe("names that get no answer", () => {
     })
   )
 
-  it.scopedLive.skipIf(!isLinux)("lead to their last address, until a late answer names another", () =>
+  it.live.skipIf(!isLinux)("lead to their last address, until a late answer names another", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const { port } = yield* NodeServer.make()

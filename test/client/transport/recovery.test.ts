@@ -1,11 +1,11 @@
 /** What trouble takes from a connection comes back: see `src/recovery.md`. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Effect, Fiber, Clock } from "effect"
-import * as Clocks from "../../support/Clocks.js"
-import { all, connect, numbers } from "../../support/posts.js"
-import { echo, http, listen } from "../../support/RawServer.js"
-import { until } from "../../support/until.js"
+import { Clock, Effect, Fiber } from "effect"
+import * as Clocks from "../../support/Clocks.ts"
+import { all, connect, numbers } from "../../support/posts.ts"
+import { echo, http, listen } from "../../support/RawServer.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 const attemptTimeout = 1000
 const pipelining = 256
@@ -68,7 +68,7 @@ const narrowed = Effect.gen(function* () {
 })
 
 describe("the requests in flight on a connection", () => {
-  it.scoped("stay few while the node is slow, also when each is sent by itself", () =>
+  it.effect("stay few while the node is slow, also when each is sent by itself", () =>
     Effect.gen(function* () {
       const { post, serve } = yield* narrowed
       yield* post(1000)
@@ -76,7 +76,7 @@ describe("the requests in flight on a connection", () => {
     })
   )
 
-  it.scoped("double with each round trip once the node is fast again", () =>
+  it.effect("double with each round trip once the node is fast again", () =>
     Effect.gen(function* () {
       const { answer, inFlight, post } = yield* narrowed
       yield* post(2000)
@@ -94,7 +94,7 @@ describe("the requests in flight on a connection", () => {
     [2, 3],
     [9, pipelining]
   ] as const) {
-    it.scoped(`are ${expected} after ${seconds} seconds without any request`, () =>
+    it.effect(`are ${expected} after ${seconds} seconds without any request`, () =>
       Effect.gen(function* () {
         const { inFlight, post } = yield* narrowed
         yield* TestClock.adjust(seconds * 1000)
@@ -105,7 +105,7 @@ describe("the requests in flight on a connection", () => {
   }
 
   for (const first of ["replies", "timers"]) {
-    it.scoped(`are not fewer after a pause of this process, if ${first} come first`, () =>
+    it.effect(`are not fewer after a pause of this process, if ${first} come first`, () =>
       Effect.gen(function* () {
         const { answer, inFlight, pause, post, serve } = yield* scene
         const two = yield* post(2)
@@ -121,7 +121,7 @@ describe("the requests in flight on a connection", () => {
   }
 })
 
-it.scoped("a pause of this process does not lengthen the attempts that begin after it", () =>
+it.effect("a pause of this process does not lengthen the attempts that begin after it", () =>
   Effect.gen(function* () {
     const { answer, inFlight, pause, post } = yield* scene
     yield* post(1)
@@ -135,7 +135,7 @@ it.scoped("a pause of this process does not lengthen the attempts that begin aft
   })
 )
 
-it.scoped("after one connection breaks early, another that has served more requests is still used", () =>
+it.effect("after one connection breaks early, another that has served more requests is still used", () =>
   Effect.gen(function* () {
     const server = yield* listen((request, socket) => {
       if (request.body === "break") socket.destroy()

@@ -1,16 +1,16 @@
 /** Requests and replies that take long, or never end, and the requests behind them. */
 import * as Net from "node:net"
-import * as TestClock from "../../support/TestClock.js"
-import { FetchHttpClient } from "effect/http"
-import { Effect, Fiber, Layer } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { Effect, Fiber, Layer } from "effect"
+import { FetchHttpClient } from "effect/http"
 import { FetchTransport, GhostDBConfig, HttpClientTransport, Transport } from "effect-ghostdb"
-import { withCaller } from "../../../src/core/runtime/Fibers.js"
-import { inTime } from "../../support/inTime.js"
-import { listening } from "../../support/listening.js"
-import { all, connect, outcome } from "../../support/posts.js"
-import { echo, http, listen } from "../../support/RawServer.js"
-import { until } from "../../support/until.js"
+import { withCaller } from "../../../src/core/runtime/Fibers.ts"
+import { inTime } from "../../support/inTime.ts"
+import { listening } from "../../support/listening.ts"
+import { all, connect, outcome } from "../../support/posts.ts"
+import { echo, http, listen } from "../../support/RawServer.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 const attemptTimeout = 1000
 const part = "x".repeat(64 * 1024)
@@ -45,7 +45,7 @@ describe("over sockets", () => {
     return { server, connections, writes, arrive, post }
   })
 
-  it.scoped("a long one may take until its deadline", () =>
+  it.effect("a long one may take until its deadline", () =>
     Effect.gen(function* () {
       const { arrive, post, writes } = yield* scene
       const long = yield* Effect.forkChild(post("long", 60_000))
@@ -56,7 +56,7 @@ describe("over sockets", () => {
     })
   )
 
-  it.scoped("one that does not end by then has timed out, and frees the way for those behind it", () =>
+  it.effect("one that does not end by then has timed out, and frees the way for those behind it", () =>
     Effect.gen(function* () {
       const { arrive, connections, post, server, writes } = yield* scene
       const long = yield* Effect.forkChild(post("long", 3000))
@@ -70,7 +70,7 @@ describe("over sockets", () => {
     }).pipe(Effect.timeout("1 hour"))
   )
 
-  it.scoped("a long reply whose caller was interrupted delays the requests behind it by one attempt at most", () =>
+  it.effect("a long reply whose caller was interrupted delays the requests behind it by one attempt at most", () =>
     Effect.gen(function* () {
       const { arrive, connections, post, server, writes } = yield* scene
       const long = yield* Effect.forkChild(post("long"))
@@ -89,7 +89,7 @@ describe("over sockets", () => {
     })
   )
 
-  it.scoped.each([
+  it.effect.each([
     ["is not reported while it arrives", true, []],
     ["is reported if it stops", false, ["AttemptTimeout"]]
   ] as const)("a long reply whose caller was interrupted %s", ([, goesOn, expected]) =>
@@ -125,7 +125,7 @@ const partial = Effect.suspend(() => {
 })
 
 describe("a long request", () => {
-  it.scoped("may take longer than an attempt while the node reads it", () =>
+  it.effect("may take longer than an attempt while the node reads it", () =>
     Effect.gen(function* () {
       /** More than the buffers of both sides hold: each step has to be written while it is read. */
       const step = 16 * 1024 * 1024
@@ -158,7 +158,7 @@ describe("a long request", () => {
 })
 
 describe("a node that answers some requests and never others", () => {
-  it.scoped("after the first time, those without an answer hold up no others", () =>
+  it.effect("after the first time, those without an answer hold up no others", () =>
     Effect.gen(function* () {
       const server = yield* partial
       const connections = yield* connect({ attemptTimeout })
@@ -175,7 +175,7 @@ describe("a node that answers some requests and never others", () => {
     })
   )
 
-  it.scoped("later there is one connection again", () =>
+  it.effect("later there is one connection again", () =>
     Effect.gen(function* () {
       const server = yield* partial
       const connections = yield* connect({ attemptTimeout })
@@ -239,13 +239,13 @@ for (const [name, layerOf] of Object.entries(overFetch)) {
         return yield* outcome(post("10.0.0.1", "get", "{}", deadline))
       })
 
-    it.scoped("a long one may take until its deadline", () =>
+    it.effect("a long one may take until its deadline", () =>
       Effect.gen(function* () {
         assert.strictEqual((yield* post(10, 60_000)).length, 10 * part.length)
       })
     )
 
-    it.scoped("one that does not end by then has timed out", () =>
+    it.effect("one that does not end by then has timed out", () =>
       Effect.gen(function* () {
         assert.strictEqual(yield* post(1000, 5000), "AttemptTimeout")
       })

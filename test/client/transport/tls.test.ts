@@ -1,13 +1,13 @@
 import * as Net from "node:net"
 import { connect, type TlsOptions } from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
-import { Cause, Effect, Result, Exit, Layer, Option, Redacted, Schedule } from "effect"
+import { Cause, Effect, Exit, Layer, Option, Redacted, Result, Schedule } from "effect"
 import { type ClientOptions, GhostDB, NodeServer } from "effect-ghostdb"
-import { requireName } from "../../../src/client/transport/Certificates.js"
-import { topologyNow } from "../../support/clients.js"
-import * as HostileServer from "../../support/HostileServer.js"
-import { client, failureOf, reasonsOf } from "../../support/scene.js"
-import { inUtf16, pem, serverTls } from "../../support/tls.js"
+import { requireName } from "../../../src/client/transport/Certificates.ts"
+import { topologyNow } from "../../support/clients.ts"
+import * as HostileServer from "../../support/HostileServer.ts"
+import { client, failureOf, reasonsOf } from "../../support/scene.ts"
+import { inUtf16, pem, serverTls } from "../../support/tls.ts"
 
 type ClientTls = NonNullable<ClientOptions["tls"]>
 
@@ -21,7 +21,7 @@ describe.concurrent("over TLS", () => {
     return { node, result: yield* Effect.result(Effect.provide(roundTrip, context)), context }
   })
 
-  it.scopedLive("a node with a trusted certificate works, by address and by name", () =>
+  it.live("a node with a trusted certificate works, by address and by name", () =>
     Effect.gen(function* () {
       for (const host of ["127.0.0.1", "localhost"]) {
         const { node, result } = yield* served({ ca: pem("ca.crt") }, host)
@@ -31,7 +31,7 @@ describe.concurrent("over TLS", () => {
     })
   )
 
-  it.scopedLive("an untrusted node is down, and the detail says why", () =>
+  it.live("an untrusted node is down, and the detail says why", () =>
     Effect.gen(function* () {
       const { context, node, result } = yield* served({})
       const failure = Option.getOrThrow(Result.getFailure(result))
@@ -41,14 +41,14 @@ describe.concurrent("over TLS", () => {
     })
   )
 
-  it.scopedLive("an untrusted node works if rejectUnauthorized is off", () =>
+  it.live("an untrusted node works if rejectUnauthorized is off", () =>
     Effect.gen(function* () {
       const { result } = yield* served({ rejectUnauthorized: false })
       assert.deepStrictEqual(result, Result.succeed(Option.some("value")))
     })
   )
 
-  it.scopedLive("servername is the name that the certificate must match", () =>
+  it.live("servername is the name that the certificate must match", () =>
     Effect.gen(function* () {
       const good = yield* served({ ca: pem("ca.crt"), servername: "ghostdb.test" })
       assert.deepStrictEqual(good.result, Result.succeed(Option.some("value")))
@@ -58,7 +58,7 @@ describe.concurrent("over TLS", () => {
     })
   )
 
-  it.scopedLive("PEM texts in one line work, as environment variables hold them", () =>
+  it.live("PEM texts in one line work, as environment variables hold them", () =>
     Effect.gen(function* () {
       for (const inLine of [
         (text: string) => text.replaceAll("\n", "\\n"),
@@ -71,7 +71,7 @@ describe.concurrent("over TLS", () => {
     })
   )
 
-  it.scopedLive("a node and its client take files in UTF-16, of either byte order", () =>
+  it.live("a node and its client take files in UTF-16, of either byte order", () =>
     Effect.gen(function* () {
       for (const save of [inUtf16, (text: string) => inUtf16(text).swap16()]) {
         const ca = save(pem("ca.crt"))
@@ -98,10 +98,12 @@ describe.concurrent("over TLS", () => {
     ["the bytes of a key", { key: Redacted.make(Buffer.from("hunter2") as never) }, /^tls\.key must hold a string/],
     ["the path of a key", { key: Redacted.make("hunter2.key") }, /^tls\.key must be the PEM text of a private key/]
   ] satisfies ReadonlyArray<readonly [string, ClientTls, RegExp]>) {
-    it.scoped(`${what} is a defect of the layer, which says why and shows no secret`, () =>
+    it.effect(`${what} is a defect of the layer, which says why and shows no secret`, () =>
       Effect.gen(function* () {
         const exit = yield* Effect.exit(tlsClient("127.0.0.1:1", { tls }))
-        const defect = Exit.isFailure(exit) ? Option.getOrUndefined(Result.getSuccess(Cause.findDefect(exit.cause))) : undefined
+        const defect = Exit.isFailure(exit)
+          ? Option.getOrUndefined(Result.getSuccess(Cause.findDefect(exit.cause)))
+          : undefined
         assert.instanceOf(defect, Cause.IllegalArgumentError)
         assert.match(defect.message, problem)
         assert.notInclude(defect.message, "hunter2")
@@ -109,7 +111,7 @@ describe.concurrent("over TLS", () => {
     )
   }
 
-  it.scopedLive("a client certificate is presented to a server that asks for one", () =>
+  it.live("a client certificate is presented to a server that asks for one", () =>
     Effect.gen(function* () {
       const mutual = { ca: pem("ca.crt"), requestCert: true, rejectUnauthorized: true }
       const withIt = yield* served(
@@ -124,7 +126,7 @@ describe.concurrent("over TLS", () => {
     })
   )
 
-  it.scopedLive("a server that never completes the handshake is down after the attempt timeout", () =>
+  it.live("a server that never completes the handshake is down after the attempt timeout", () =>
     Effect.gen(function* () {
       const node = yield* HostileServer.make()
       const context = yield* tlsClient(node.address, { attemptTimeout: "200 millis", deadline: "1 hour" })
@@ -133,7 +135,7 @@ describe.concurrent("over TLS", () => {
     })
   )
 
-  it.scopedLive("a server that speaks no TLS is down", () =>
+  it.live("a server that speaks no TLS is down", () =>
     Effect.gen(function* () {
       const talk = yield* Effect.acquireRelease(
         Effect.callback<Net.Server>((resume) => {
@@ -155,7 +157,7 @@ describe.concurrent("over TLS", () => {
   )
 })
 
-it.scopedLive.each([
+it.live.each([
   ["127.0.0.1", false],
   ["other.example", true]
 ] as const)("on a Bun that skips the check of names, the client checks the name %s itself", ([name, isRefused]) =>

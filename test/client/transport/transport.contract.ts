@@ -1,15 +1,15 @@
 /** The behaviour of every transport. */
 import { Buffer } from "node:buffer"
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Cause, Clock, Effect, Exit, Fiber, type Layer, Option, Redacted, Result } from "effect"
 import { type Fault, GhostDBConfig, Transport } from "effect-ghostdb"
-import * as PostOnly from "../../../src/client/transport/PostOnly.js"
-import { withheld } from "../../../src/core/model/Wire.js"
-import * as Fibers from "../../../src/core/runtime/Fibers.js"
-import { mockedResolver } from "../../support/mockResolver.js"
-import { echo, http, listen, type Serve, silent } from "../../support/RawServer.js"
-import { until } from "../../support/until.js"
+import * as PostOnly from "../../../src/client/transport/PostOnly.ts"
+import { withheld } from "../../../src/core/model/Wire.ts"
+import * as Fibers from "../../../src/core/runtime/Fibers.ts"
+import { mockedResolver } from "../../support/mockResolver.ts"
+import { echo, http, listen, type Serve, silent } from "../../support/RawServer.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
 
 const attemptTimeout = 1000
 
@@ -38,7 +38,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
         return yield* Effect.flip(post(server.address, "get", "{}"))
       })
 
-    it.scoped("a reply, and the request as sent", () =>
+    it.effect("a reply, and the request as sent", () =>
       Effect.gen(function* () {
         const server = yield* listen(echo)
         const { post, release } = yield* connect({ headers: { "X-Token": Redacted.make("s3cret") } })
@@ -55,7 +55,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("many at once: each gets its own reply", () =>
+    it.effect("many at once: each gets its own reply", () =>
       Effect.gen(function* () {
         const server = yield* listen(echo)
         const { post } = yield* connect()
@@ -67,7 +67,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("counts the replies of each node, whatever their content, but no failures", () =>
+    it.effect("counts the replies of each node, whatever their content, but no failures", () =>
       Effect.gen(function* () {
         const [one, other] = [
           yield* listen(({ body }, socket) => void socket.write(status(body))),
@@ -82,7 +82,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("the default port, and IPv6", () =>
+    it.effect("the default port, and IPv6", () =>
       Effect.gen(function* () {
         const server = yield* listen(echo, { host: "::1" })
         const { post } = yield* connect({ port: server.port })
@@ -90,7 +90,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("characters split between chunks", () =>
+    it.effect("characters split between chunks", () =>
       Effect.gen(function* () {
         const bytes = Buffer.from("é日本語😀".repeat(100))
         const parts = Array.from({ length: Math.ceil(bytes.length / 7) }, (_, i) => bytes.subarray(i * 7, i * 7 + 7))
@@ -100,7 +100,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("replies without a body", () =>
+    it.effect("replies without a body", () =>
       Effect.gen(function* () {
         const replies = ["HTTP/1.1 204 No Content\r\n\r\n", "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n"]
         const server = yield* listen((_, socket) => void socket.write(replies.shift() ?? ""))
@@ -110,7 +110,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("a redirect is returned, not followed", () =>
+    it.effect("a redirect is returned, not followed", () =>
       Effect.gen(function* () {
         const server = yield* listen((_, socket) => {
           socket.write("HTTP/1.1 302 Found\r\nLocation: /elsewhere\r\nContent-Length: 4\r\n\r\nmove")
@@ -121,7 +121,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("a port where no server listens", () =>
+    it.effect("a port where no server listens", () =>
       Effect.gen(function* () {
         const port = yield* Effect.scoped(Effect.map(listen(echo), ({ port }) => port))
         const { post } = yield* connect()
@@ -130,7 +130,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("an unknown host name", () =>
+    it.effect("an unknown host name", () =>
       Effect.gen(function* () {
         yield* mockedResolver
         const { post } = yield* connect()
@@ -138,7 +138,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped.each([
+    it.effect.each([
       ["no reply at all", silent],
       ["half of one", (_, socket) => void socket.write(http("whole").slice(0, -2))]
     ] satisfies ReadonlyArray<readonly [string, Serve]>)("%s within attemptTimeout", ([, serve]) =>
@@ -153,7 +153,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("the deadline ends a post that cannot be interrupted", () =>
+    it.effect("the deadline ends a post that cannot be interrupted", () =>
       Effect.gen(function* () {
         const server = yield* listen(silent)
         const { post } = yield* connect({ attemptTimeout: 60_000 })
@@ -167,7 +167,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("a lazy body: sent, withheld, or a defect", () =>
+    it.effect("a lazy body: sent, withheld, or a defect", () =>
       Effect.gen(function* () {
         const server = yield* listen(echo)
         const { post } = yield* connect()
@@ -178,12 +178,14 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
             throw new RangeError("no body")
           })
         )
-        expect(Exit.isFailure(exit) && Result.getSuccess(Cause.findDefect(exit.cause))).toEqual(Option.some(new RangeError("no body")))
+        expect(Exit.isFailure(exit) && Result.getSuccess(Cause.findDefect(exit.cause))).toEqual(
+          Option.some(new RangeError("no body"))
+        )
         expect(server.requests.map(({ body }) => body)).toEqual(["made"])
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("an exchange continues with the effect made from its reply or failure", () =>
+    it.effect("an exchange continues with the effect made from its reply or failure", () =>
       Effect.gen(function* () {
         const server = yield* listen(echo)
         const connections = yield* connect()
@@ -218,7 +220,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("an interrupted exchange does not read its reply", () =>
+    it.effect("an interrupted exchange does not read its reply", () =>
       Effect.gen(function* () {
         const held: Array<() => void> = []
         const server = yield* listen((request, socket) => void held.push(() => socket.write(http(request.body))))
@@ -251,7 +253,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("bytes are sent unchanged", () =>
+    it.effect("bytes are sent unchanged", () =>
       Effect.gen(function* () {
         const server = yield* listen(echo)
         const { post } = yield* connect()
@@ -260,7 +262,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped(
+    it.effect(
       "interrupting or releasing a node fails its requests in flight with Reset; later requests are served",
       () =>
         Effect.gen(function* () {
@@ -282,7 +284,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
         }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("an interrupted post does not affect the others' replies", () =>
+    it.effect("an interrupted post does not affect the others' replies", () =>
       Effect.gen(function* () {
         const held: Array<() => void> = []
         const server = yield* listen((request, socket) => void held.push(() => socket.write(http(request.body))))
@@ -298,7 +300,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("a reply over maxReplyBytes, with a length and in chunks", () =>
+    it.effect("a reply over maxReplyBytes, with a length and in chunks", () =>
       Effect.gen(function* () {
         const expected: Fault = { reason: "ReplyTooLarge", detail: "a reply of more than 100 bytes" }
         const part = Buffer.alloc(60, "x")
@@ -314,7 +316,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("a connection that breaks before or within the reply", () =>
+    it.effect("a connection that breaks before or within the reply", () =>
       Effect.gen(function* () {
         expect((yield* fault((_, socket) => void socket.end())).reason).toBe("Reset")
         expect((yield* fault((_, socket) => void socket.resetAndDestroy())).reason).toBe("Reset")
@@ -322,7 +324,7 @@ export const contract = (name: string, layer: Layer.Layer<Transport.Transport>) 
       }).pipe(Effect.provide(layer))
     )
 
-    it.scoped("a reply that is not HTTP breaks the connection", () =>
+    it.effect("a reply that is not HTTP breaks the connection", () =>
       Effect.gen(function* () {
         const replies = ["SSH-2.0-OpenSSH_9.2\r\n", "HTTP/1.1 200 OK\r\nContent-Length: x\r\n\r\n"]
         for (const reply of replies) {

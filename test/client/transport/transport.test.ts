@@ -1,5 +1,5 @@
 /** The contract of a transport, once. `transport.more.test.ts` has the other transports. */
 import { SocketTransport } from "effect-ghostdb"
-import { contract } from "./transport.contract.js"
+import { contract } from "./transport.contract.ts"
 
 contract("SocketTransport", SocketTransport.layer)

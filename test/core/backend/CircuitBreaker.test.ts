@@ -1,8 +1,8 @@
 import { expect, it } from "@effect/vitest"
-import { Effect, Clock } from "effect"
-import * as CircuitBreaker from "../../../src/core/backend/CircuitBreaker.js"
-import * as Clocks from "../../support/Clocks.js"
-import { pass } from "../../support/logged.js"
+import { Clock, Effect } from "effect"
+import * as CircuitBreaker from "../../../src/core/backend/CircuitBreaker.ts"
+import * as Clocks from "../../support/Clocks.ts"
+import { pass } from "../../support/logged.ts"
 
 /** A breaker with a timeout of 320 ms, in a process that `block` stops for so many milliseconds. */
 const inBusyProcess = (servers: (block: (millis: number) => void) => CircuitBreaker.Servers<string>) =>

@@ -1,6 +1,6 @@
 /** Which traffic is shed, on simulated links. The read timeout is 500 ms, and a cost is the time on the link. */
 import { describe, expect, it } from "vitest"
-import { type Options, type Outcome, Traffic } from "./traffic.js"
+import { type Options, type Outcome, Traffic } from "./traffic.ts"
 
 /** The outcomes of the traffic that `plan` arranges. */
 const simulate = (options: Options, plan: (traffic: Traffic) => void) => {

@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Layer, Logger, Metric, Option } from "effect"
 import { ClientMetrics, GhostDB, TestCluster } from "effect-ghostdb"
+import * as TestClock from "../../support/TestClock.ts"
 
 const down = Effect.gen(function* () {
   const cluster = yield* TestCluster
@@ -40,9 +40,11 @@ it.effect("the option does so for the whole layer", () =>
 
 it.effect("each outage is counted, and one a minute is logged", () => {
   const logged: Array<unknown> = []
-  const logger = Logger.layer([Logger.make(({ message }) => {
+  const logger = Logger.layer([
+    Logger.make(({ message }) => {
       if (String(message).includes("going on without the cache")) logged.push(message)
-    })])
+    })
+  ])
   const outages = Effect.map(Metric.value(ClientMetrics.outages), ({ count }) => count)
   return Effect.gen(function* () {
     yield* down

@@ -1,7 +1,7 @@
 // Nothing here runs: the test is whether it compiles.
 import { describe, it } from "@effect/vitest"
-import type { Backend } from "../../../src/core/backend/Backend.js"
-import { withMiddleware } from "../../../src/core/backend/Middleware.js"
+import type { Backend } from "../../../src/core/backend/Backend.ts"
+import { withMiddleware } from "../../../src/core/backend/Middleware.ts"
 
 declare const backend: Backend
 

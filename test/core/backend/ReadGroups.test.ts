@@ -1,8 +1,8 @@
 /** What makes a read group begin afresh, although its fiber has waited only for its near cache. */
 import { expect, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import * as ReadGroups from "../../../src/core/backend/ReadGroups.js"
-import * as Fibers from "../../../src/core/runtime/Fibers.js"
+import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
+import * as Fibers from "../../../src/core/runtime/Fibers.ts"
 
 const since = Fibers.withCaller((fiber) => Effect.succeed(ReadGroups.sinceOf(fiber)))
 const write = Fibers.withCaller((fiber) => ReadGroups.writing(fiber, Effect.void))
@@ -11,7 +11,11 @@ const inFork = (effect: Effect.Effect<unknown>) => Effect.flatMap(Effect.forkChi
 
 /** Whether the caller's group begins afresh if this happens during one of its reads. */
 const restartsAfter = (event: Effect.Effect<unknown>) =>
-  Effect.zipWith(Effect.tap(since, () => ReadGroups.readingInForks(event)), since, (before, after) => after! > before!)
+  Effect.zipWith(
+    Effect.tap(since, () => ReadGroups.readingInForks(event)),
+    since,
+    (before, after) => after! > before!
+  )
 
 it.effect.each([
   ["a fork that only reads", inFork(ReadGroups.run(since)), false],
@@ -30,6 +34,7 @@ it.effect("the end of any of its forks, also of one that began after its first r
   Effect.gen(function* () {
     const fork = Effect.tap(Effect.forkChild(Effect.never), () => since)
     const { first, last, middle } = yield* Effect.all({ first: fork, middle: fork, last: fork })
-    for (const fiber of [middle, last, first]) expect(yield* restartsAfter(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))).toBe(true)
+    for (const fiber of [middle, last, first])
+      expect(yield* restartsAfter(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))).toBe(true)
   }).pipe(ReadGroups.run)
 )

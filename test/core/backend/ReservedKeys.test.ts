@@ -1,10 +1,11 @@
 /** Keys of users never meet those that the package adds to them. */
-import * as TestClock from "../../support/TestClock.js"
-import { KeyValueStore } from "effect/persistence"
-import { Effect, Layer, Option, Schema } from "effect"
+
 import { assert, describe, it } from "@effect/vitest"
+import { Effect, Layer, Option, Schema } from "effect"
+import { KeyValueStore } from "effect/persistence"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
+import * as TestClock from "../../support/TestClock.ts"
 
 const rights = GhostDB.forSchema(Schema.String, {
   prefix: "rights:",

@@ -2,8 +2,8 @@
 import { expect } from "@effect/vitest"
 import { Effect, Fiber, Option } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import { count, onFullLinks, pages, perSecond, survives, value } from "../../support/fullLink.js"
-import { takesTurn } from "../../support/inTime.js"
+import { count, onFullLinks, pages, perSecond, survives, value } from "../../support/fullLink.ts"
+import { takesTurn } from "../../support/inTime.ts"
 
 onFullLinks((test) => {
   test("sheds three times the reads that it carries, stays in use, and serves hits again afterwards", (scene) =>

@@ -1,9 +1,9 @@
 /** Many keys through decorated clients, and through services written by hand. */
 import { describe, expect, it } from "@effect/vitest"
-import { Effect, Result, Exit, Fiber, Layer, Option, Latch } from "effect"
+import { Effect, Exit, Fiber, Latch, Layer, Option, Result } from "effect"
 import { GhostDB, NearCache, TestCluster } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { afterGet, tapped } from "../../support/tapped.js"
+import { settle } from "../../support/cache.ts"
+import { afterGet, tapped } from "../../support/tapped.ts"
 
 const gets = Effect.flatMap(TestCluster, (cluster) =>
   Effect.map(
@@ -83,7 +83,7 @@ describe("many keys, decorated", () => {
     return { asked, fork, open: (key: "a" | "b") => gates[key].open }
   })
 
-  it.scoped("keys already requested by another caller may arrive before the rest", () =>
+  it.effect("keys already requested by another caller may arrive before the rest", () =>
     Effect.gen(function* () {
       const { asked, fork, open } = yield* gated
       const one = yield* fork(GhostDB.get("a"))
@@ -96,7 +96,7 @@ describe("many keys, decorated", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("a request that its first caller has abandoned goes on for another, and ends with the last", () =>
+  it.effect("a request that its first caller has abandoned goes on for another, and ends with the last", () =>
     Effect.gen(function* () {
       const { asked, fork, open } = yield* gated
       const one = yield* fork(GhostDB.getMany(["a", "b"]))

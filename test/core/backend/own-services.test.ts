@@ -1,11 +1,11 @@
 /** Services that a user has decorated or written by hand, beside the client's own. */
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Context, Deferred, Effect, Exit, Layer, Metric, Option, Schema, Scope, Stream } from "effect"
 import { ClientMetrics, GhostDB, type GhostDBService, GhostDBTest, NodeServer, TestCluster } from "effect-ghostdb"
-import { settle } from "../../support/cache.js"
-import { clientOf } from "../../support/clients.js"
-import { patient } from "../../support/patient.js"
+import { settle } from "../../support/cache.ts"
+import { clientOf } from "../../support/clients.ts"
+import { patient } from "../../support/patient.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const numbers = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 10, expiry: "exact" })
 const stale = { staleFor: "1 minute" } as const
@@ -94,7 +94,7 @@ it.effect("every metric of the client is a member of ClientMetrics", () =>
   }).pipe(Effect.provide(TestCluster.layer({ nodes: 1 })))
 )
 
-it.scopedLive("ClientMetrics.networkIo counts the bytes that a client sends and receives", () =>
+it.live("ClientMetrics.networkIo counts the bytes that a client sends and receives", () =>
   Effect.gen(function* () {
     const node = yield* NodeServer.make({ host: "127.0.0.1", port: 0 })
     const value = "x".repeat(10_000)

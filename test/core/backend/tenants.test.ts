@@ -1,13 +1,13 @@
 /** Wrappers that do not show which entry a key stands for. No tenant gets another's value through them. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import * as Requests from "../../support/Requests.js"
-import { Context, Effect, Fiber, Layer, Option, Request, Schema, Latch } from "effect"
+import { Context, Effect, Fiber, Latch, Layer, Option, Request, Schema } from "effect"
 import { GhostDB, type GhostDBService, type Json, NearCache, Resolver, TestCluster } from "effect-ghostdb"
-import { all, settle } from "../../support/cache.js"
-import { anotherProcess, inProcess } from "../../support/clusters.js"
-import { recorder } from "../../support/recorder.js"
-import { ofTenant, passingOn } from "../../support/wrappers.js"
+import { all, settle } from "../../support/cache.ts"
+import { anotherProcess, inProcess } from "../../support/clusters.ts"
+import * as Requests from "../../support/Requests.ts"
+import { recorder } from "../../support/recorder.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { ofTenant, passingOn } from "../../support/wrappers.ts"
 
 class Tenant extends Context.Service<Tenant, string>()("test/Tenant") {}
 
@@ -62,7 +62,7 @@ describe("each tenant gets its own value from a wrapper that", () => {
     "keeps the values itself": (db) => Effect.succeed(inMaps(db))
   }
   for (const [name, wrap] of Object.entries(wrappers)) {
-    it.scoped(name, () =>
+    it.effect(name, () =>
       Effect.gen(function* () {
         const wrapper = yield* wrap(yield* GhostDB)
         for (const db of [wrapper, yield* beneathNearCache(wrapper)]) {
@@ -79,7 +79,9 @@ describe("each tenant gets its own value from a wrapper that", () => {
         as(name)(inProcess(db)(invoices.getOrElse("1", load, { staleFor: "1 hour", timeout: { soft: "1 minute" } })))
       yield* Effect.forEach(["a", "b"], (name) => read(name, tenant))
       yield* TestClock.adjust("2 minutes")
-      const both = yield* Effect.forkChild(Effect.forEach(["a", "b"], (name) => read(name, Effect.delay(tenant, 10)), all))
+      const both = yield* Effect.forkChild(
+        Effect.forEach(["a", "b"], (name) => read(name, Effect.delay(tenant, 10)), all)
+      )
       yield* settle
       yield* TestClock.adjust(10)
       expect(yield* Fiber.join(both)).toEqual(["a", "b"])
@@ -112,7 +114,7 @@ describe("a near cache above a wrapper", () => {
     put: (key, value, ttl) => Effect.flatMap(tenant, (name) => of(name).put(key, value, ttl))
   })
 
-  it.scoped("keeps tenants apart if it renames keys for some of them only, and holds the entries of both", () =>
+  it.effect("keeps tenants apart if it renames keys for some of them only, and holds the entries of both", () =>
     Effect.gen(function* () {
       const db = yield* GhostDB
       const near = yield* beneathNearCache(choosing(db, (name) => (name === "a" ? db : ofTenant(db, name))))
@@ -123,7 +125,7 @@ describe("a near cache above a wrapper", () => {
     }).pipe(Effect.provide(cluster))
   )
 
-  it.scoped("keeps tenants apart if it chooses a client for each", () =>
+  it.effect("keeps tenants apart if it chooses a client for each", () =>
     Effect.gen(function* () {
       const [db, other] = [yield* GhostDB, Context.get(yield* Layer.build(Layer.fresh(TestCluster.layer())), GhostDB)]
       const near = yield* beneathNearCache(choosing(db, (name) => (name === "a" ? db : other)))
@@ -131,7 +133,7 @@ describe("a near cache above a wrapper", () => {
     }).pipe(Effect.provide(cluster))
   )
 
-  it.scoped("says once that it holds nothing of a service without a client", () =>
+  it.effect("says once that it holds nothing of a service without a client", () =>
     Effect.gen(function* () {
       const log = recorder()
       const near = yield* beneathNearCache(inMaps(yield* GhostDB))

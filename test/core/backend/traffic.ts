@@ -1,7 +1,7 @@
 /** Simulates reads of servers behind a real circuit breaker. Time is virtual, so a minute of traffic takes a moment. */
-import { Duration, Effect, Clock } from "effect"
-import * as CircuitBreaker from "../../../src/core/backend/CircuitBreaker.js"
-import * as Clocks from "../../support/Clocks.js"
+import { Clock, Duration, Effect } from "effect"
+import * as CircuitBreaker from "../../../src/core/backend/CircuitBreaker.ts"
+import * as Clocks from "../../support/Clocks.ts"
 
 /** A read of a server, whose reply takes the server's link for `cost` milliseconds. */
 export interface Read {
@@ -27,6 +27,7 @@ export interface Options {
 }
 
 export class Traffic {
+  private readonly options: Options
   readonly outcomes: Array<Outcome> = []
   now = 0
   #seed: number
@@ -36,7 +37,8 @@ export class Traffic {
   #onSleep = () => {}
   readonly #breaker: CircuitBreaker.Breaker<string>
 
-  constructor(private readonly options: Options = {}) {
+  constructor(options: Options = {}) {
+    this.options = options
     this.#seed = 7_000_021 * (options.seed ?? 1)
     // The breaker's fiber takes real turns, so time stands still from each tick until the fiber sleeps again or ends.
     const untilAsleep = (wake: () => void) =>
@@ -55,7 +57,9 @@ export class Traffic {
     })
     const fork = (work: Effect.Effect<void>) =>
       this.after(0, () =>
-        untilAsleep(() => Effect.runPromise(Effect.provideService(work, Clock.Clock, clock)).then(() => this.#onSleep()))
+        untilAsleep(() =>
+          Effect.runPromise(Effect.provideService(work, Clock.Clock, clock)).then(() => this.#onSleep())
+        )
       )
     // A link that is in use carries a part of some reply all the time.
     const progress = (server: string) => Math.min(this.now, this.#linkOf(server).lastReply)

@@ -1,14 +1,14 @@
 /** Services that users write around a client: their commands may run at once with others, or with a timeout. */
 import { describe, expect, it } from "@effect/vitest"
-import { Context, Deferred, Effect, Fiber, Layer, Logger, Option, Schema, Latch, Clock } from "effect"
+import { Clock, Context, Deferred, Effect, Fiber, Latch, Layer, Logger, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { ownPrefix } from "../../redis/observed.js"
-import { isInstalled } from "../../redis/programs.js"
-import { shared } from "../../redis/shared.js"
-import { settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { inTime } from "../../support/inTime.js"
+import { ownPrefix } from "../../redis/observed.ts"
+import { isInstalled } from "../../redis/programs.ts"
+import { shared } from "../../redis/shared.ts"
+import { settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import { inTime } from "../../support/inTime.ts"
 
 const store = GhostDB.forSchema(Schema.String, { prefix: "n:", ttl: 60, expiry: "exact" })
 
@@ -55,7 +55,9 @@ describe("a loaded value is stored by a put that runs", () => {
       const put: Put = (key, value, ttl) => Effect.tap(db.put(key, value, ttl), () => Effect.forkDetach(late))
       yield* inProcess({ ...db, put })(store.getOrElse("a", Effect.succeed("first")))
       yield* store.delete("a")
-      const next = yield* Effect.forkChild(store.getOrElse("a", Effect.as(Effect.andThen(loads.open, loaded.await), "old")))
+      const next = yield* Effect.forkChild(
+        store.getOrElse("a", Effect.as(Effect.andThen(loads.open, loaded.await), "old"))
+      )
       yield* Effect.repeat(store.get("a"), { until: Option.contains("late") })
       yield* loaded.open
       yield* Fiber.join(next)
@@ -135,7 +137,7 @@ for (const [server, clients, isSkipped] of [
 ] as const) {
   describe.skipIf(isSkipped)(`on ${server}, a write of another process wins over a load through a wrapper`, () => {
     for (const [shape, wrap] of Object.entries(shapes)) {
-      it.scopedLive(`that ${shape}`, () =>
+      it.live(`that ${shape}`, () =>
         Effect.forEach(Object.entries(races), ([name, race]) =>
           Effect.gen(function* () {
             const [one, other] = yield* Effect.flatMap(clients, ([one, other]) => Effect.all([wrap(one), wrap(other)]))

@@ -1,12 +1,27 @@
 import { inspect } from "node:util"
 import { describe, it } from "@effect/vitest"
 import { assertFalse, assertInstanceOf, assertTrue, deepStrictEqual, strictEqual } from "@effect/vitest/utils"
-import * as FastCheck from "fast-check"
-import { Array as Arr, Cause, Config, ConfigProvider, Duration, Effect, Result, Exit, Layer, Option, Redacted, Schedule, Clock, Schema } from "effect"
+import {
+  Array as Arr,
+  Cause,
+  Clock,
+  Config,
+  ConfigProvider,
+  Duration,
+  Effect,
+  Exit,
+  Layer,
+  Option,
+  Redacted,
+  Result,
+  Schedule,
+  Schema
+} from "effect"
 import { Client, GhostDBConfig, type GhostDBOptions, type NodeFailure, Transport } from "effect-ghostdb"
-import { isOtherForm } from "../../../src/core/model/DurationForms.js"
-import * as Backoff from "../../../src/core/runtime/Backoff.js"
-import * as Fibers from "../../../src/core/runtime/Fibers.js"
+import * as FastCheck from "fast-check"
+import { isOtherForm } from "../../../src/core/model/DurationForms.ts"
+import * as Backoff from "../../../src/core/runtime/Backoff.ts"
+import * as Fibers from "../../../src/core/runtime/Fibers.ts"
 
 /** Options as untyped code passes them. */
 const untyped = (options: object): GhostDBOptions => options
@@ -402,20 +417,22 @@ describe("GhostDBConfig", () => {
   })
 
   describe("invalid options", () => {
-    it.scoped("are a defect of the layer, never of the caller", () =>
+    it.effect("are a defect of the layer, never of the caller", () =>
       Effect.gen(function* () {
         for (const options of [{ replicas: 0 }, { attemptTimeout: "soon" }, { headers: { "a b": "c" } }]) {
           const exit = yield* Effect.exit(
             Layer.build(Layer.provide(Client.layer({ nodes: ["10.0.0.1"], ...untyped(options) }), idle))
           )
-          const defect = Exit.isFailure(exit) ? Option.getOrUndefined(Result.getSuccess(Cause.findDefect(exit.cause))) : undefined
+          const defect = Exit.isFailure(exit)
+            ? Option.getOrUndefined(Result.getSuccess(Cause.findDefect(exit.cause)))
+            : undefined
           assertInstanceOf(defect, Cause.IllegalArgumentError)
           strictEqual(defect.message, problem(options))
         }
       })
     )
 
-    it.scoped("are a ConfigError of layerConfig", () =>
+    it.effect("are a ConfigError of layerConfig", () =>
       Effect.gen(function* () {
         const error = yield* Client.layerConfig({
           nodes: Config.Array(Schema.String, "NODES"),
@@ -423,20 +440,29 @@ describe("GhostDBConfig", () => {
         }).pipe(
           Layer.provide(idle),
           Layer.build,
-          Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromUnknown(Object.fromEntries(new Map([
-                ["NODES", "10.0.0.1,10.0.0.2"],
-                ["PORT", "70000"]
-              ])))),
+          Effect.provideService(
+            ConfigProvider.ConfigProvider,
+            ConfigProvider.fromUnknown(
+              Object.fromEntries(
+                new Map([
+                  ["NODES", "10.0.0.1,10.0.0.2"],
+                  ["PORT", "70000"]
+                ])
+              )
+            )
+          ),
           Effect.flip
         )
         deepStrictEqual(
           error,
-          new Config.ConfigError(new ConfigProvider.SourceError({ message: "port must be a whole number between 1 and 65535, not 70000" }))
+          new Config.ConfigError(
+            new ConfigProvider.SourceError({ message: "port must be a whole number between 1 and 65535, not 70000" })
+          )
         )
       })
     )
 
-    it.scoped("are read by layerConfig from the configuration, secrets Redacted", () =>
+    it.effect("are read by layerConfig from the configuration, secrets Redacted", () =>
       Effect.gen(function* () {
         const connected: Array<Transport.TransportSettings> = []
         const transport = Layer.succeed(Transport.Transport, {
@@ -454,12 +480,19 @@ describe("GhostDBConfig", () => {
         }).pipe(
           Layer.provide(transport),
           Layer.build,
-          Effect.provideService(ConfigProvider.ConfigProvider, ConfigProvider.fromUnknown(Object.fromEntries(new Map([
-                ["NODES", "10.0.0.1, 10.0.0.2"],
-                ["PORT", "8000"],
-                ["TIMEOUT", "300 millis"],
-                ["TOKEN", "hunter2"]
-              ]))))
+          Effect.provideService(
+            ConfigProvider.ConfigProvider,
+            ConfigProvider.fromUnknown(
+              Object.fromEntries(
+                new Map([
+                  ["NODES", "10.0.0.1, 10.0.0.2"],
+                  ["PORT", "8000"],
+                  ["TIMEOUT", "300 millis"],
+                  ["TOKEN", "hunter2"]
+                ])
+              )
+            )
+          )
         )
         const [settings] = connected
         strictEqual(settings?.port, 8000)

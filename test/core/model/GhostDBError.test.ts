@@ -9,7 +9,6 @@ import {
   deepStrictEqual,
   strictEqual
 } from "@effect/vitest/utils"
-import * as FastCheck from "fast-check"
 import { Cause, Effect, Equal, Layer, Logger, Option, Redacted, Schedule, Schema } from "effect"
 import {
   Client,
@@ -22,10 +21,11 @@ import {
   NoMoreServers,
   Transport
 } from "effect-ghostdb"
-import { stringOf } from "../../../src/core/model/JsonCodec.js"
-import { textOf } from "../../../src/core/model/Wire.js"
-import { annotationsOf } from "../../support/annotations.js"
-import { printed } from "../../support/printed.js"
+import * as FastCheck from "fast-check"
+import { stringOf } from "../../../src/core/model/JsonCodec.ts"
+import { textOf } from "../../../src/core/model/Wire.ts"
+import { annotationsOf } from "../../support/annotations.ts"
+import { printed } from "../../support/printed.ts"
 
 const refused: NodeFailure = { node: "10.0.0.1", reason: "Refused", detail: "ECONNREFUSED" }
 const timeout: NodeFailure = { node: "[::1]:8000", reason: "AttemptTimeout", detail: "no reply in 1000 ms" }
@@ -233,7 +233,7 @@ describe("errors and logs", () => {
     JSON.stringify({ Gobj: { Key: "", Value: message, TTL: -1 }, Status: 1, Message: message, Error: "" })
 
   for (const [name, answer] of answers) {
-    it.scoped(`hold neither values nor headers where a node ${name}`, () =>
+    it.effect(`hold neither values nor headers where a node ${name}`, () =>
       Effect.gen(function* () {
         const logged: Array<string> = []
         const logger = Logger.make((options) => {

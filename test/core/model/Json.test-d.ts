@@ -59,14 +59,21 @@ type UserId = string & Brand.Brand<"UserId">
 type Cents = number & Brand.Brand<"Cents">
 
 class Point {
-  constructor(
-    readonly x: number,
-    readonly y: number
-  ) {}
+  readonly x: number
+  readonly y: number
+
+  constructor(x: number, y: number) {
+    this.x = x
+    this.y = y
+  }
 }
 
 class Account {
-  constructor(readonly balance: number) {}
+  readonly balance: number
+
+  constructor(balance: number) {
+    this.balance = balance
+  }
   isEmpty() {
     return this.balance === 0
   }

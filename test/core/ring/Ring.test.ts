@@ -1,11 +1,12 @@
 import { readFileSync } from "node:fs"
 import { crc32 as zlibCrc32 } from "node:zlib"
 import { assert, describe, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
 import { Option, Schema } from "effect"
-import * as Ring from "../../../src/core/ring/Ring.js"
+import * as FastCheck from "fast-check"
+import * as Ring from "../../../src/core/ring/Ring.ts"
 
-const Vectors = Schema.fromJsonString(Schema.Struct({
+const Vectors = Schema.fromJsonString(
+  Schema.Struct({
     rings: Schema.Array(
       Schema.Struct({
         nodes: Schema.Array(Schema.String),
@@ -13,7 +14,8 @@ const Vectors = Schema.fromJsonString(Schema.Struct({
         owners: Schema.Array(Schema.Tuple([Schema.String, Schema.String]))
       })
     )
-  }))
+  })
+)
 const vectors = Schema.decodeSync(Vectors)(
   readFileSync(new URL("../../fixtures/ring-vectors.json", import.meta.url), "utf8")
 ).rings

@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Exit, Scope } from "effect"
-import * as Deadlines from "../../../src/core/runtime/Deadlines.js"
+import * as Deadlines from "../../../src/core/runtime/Deadlines.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const scene = Effect.gen(function* () {
   const deadlines = yield* Deadlines.make(false)
@@ -9,7 +9,7 @@ const scene = Effect.gen(function* () {
   return { called, add: (deadline: number, name: string) => deadlines.add(deadline, () => called.push(name)) }
 })
 
-it.scoped("each is called once, at its deadline, in whatever order they were added", () =>
+it.effect("each is called once, at its deadline, in whatever order they were added", () =>
   Effect.gen(function* () {
     const { add, called } = yield* scene
     add(20, "b")
@@ -24,7 +24,7 @@ it.scoped("each is called once, at its deadline, in whatever order they were add
   })
 )
 
-it.scoped("one that was removed is not called, and the others of the same millisecond are", () =>
+it.effect("one that was removed is not called, and the others of the same millisecond are", () =>
   Effect.gen(function* () {
     const { add, called } = yield* scene
     const takeBack = add(10, "a")
@@ -38,7 +38,7 @@ it.scoped("one that was removed is not called, and the others of the same millis
   })
 )
 
-it.scoped("one that has already passed is called at once", () =>
+it.effect("one that has already passed is called at once", () =>
   Effect.gen(function* () {
     const { add, called } = yield* scene
     yield* TestClock.adjust(10)

@@ -2,9 +2,9 @@
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import { describe, expect, it } from "vitest"
-import * as InternalsCheck from "../../../src/core/runtime/InternalsCheck.js"
-import { sqlClient } from "../../support/privateMembers.js"
-import { runChanged } from "../../support/renamed.js"
+import * as InternalsCheck from "../../../src/core/runtime/InternalsCheck.ts"
+import { sqlClient } from "../../support/privateMembers.ts"
+import { runChanged } from "../../support/renamed.ts"
 
 const mark = { "(batch.delayEffect, {": "(batch.delayEffect, undefined, {" }
 const waiters = { ".resumes": ".waiters" }

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest"
-import { Lru } from "../../../src/core/runtime/Lru.js"
-import * as Random from "../../lab/simulation/Random.js"
+import { Lru } from "../../../src/core/runtime/Lru.ts"
+import * as Random from "../../lab/simulation/Random.ts"
 
 it("holds and evicts what a plain list in the order of use would", () => {
   const [capacity, maxTotal] = [6, 20]

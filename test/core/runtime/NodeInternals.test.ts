@@ -1,8 +1,8 @@
 /** The package beside versions of Node.js whose private members have changed. */
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
-import { emptyResource } from "../../../src/core/runtime/NodeInternals.js"
-import { asNewNode, runChanged } from "../../support/renamed.js"
+import { emptyResource } from "../../../src/core/runtime/NodeInternals.ts"
+import { asNewNode, runChanged } from "../../support/renamed.ts"
 
 it("an empty resource has no stores, not even one that equals its id, and keeps its ids", () => {
   const [tenant, user] = [new AsyncLocalStorage<number>(), new AsyncLocalStorage<object>()]

@@ -1,9 +1,9 @@
 import { expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Deferred, Effect, Exit, Fiber } from "effect"
-import * as SharedWork from "../../../src/core/runtime/SharedWork.js"
+import * as SharedWork from "../../../src/core/runtime/SharedWork.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
-it.scoped("shared work tells of each interrupted caller, and goes on for the others", () =>
+it.effect("shared work tells of each interrupted caller, and goes on for the others", () =>
   Effect.gen(function* () {
     const result = yield* Deferred.make<string>()
     const late = Exit.succeed("late")

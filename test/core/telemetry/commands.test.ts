@@ -1,8 +1,8 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { GhostDB, type GhostDBOptions, TestCluster } from "effect-ghostdb"
-import { recording } from "../../support/recordedSpans.js"
-import * as Series from "../../support/Series.js"
+import { recording } from "../../support/recordedSpans.ts"
+import * as Series from "../../support/Series.ts"
 
 const cluster = (client: GhostDBOptions = {}) => TestCluster.layer({ nodes: 3, client })
 

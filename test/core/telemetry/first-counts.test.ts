@@ -2,7 +2,7 @@
 import { expect, it } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import * as Series from "../../support/Series.js"
+import * as Series from "../../support/Series.ts"
 
 it.effect("a store's first read begins every series that the dashboard or an alert needs", () =>
   Effect.gen(function* () {

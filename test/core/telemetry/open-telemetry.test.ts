@@ -1,4 +1,3 @@
-import { Effect, Layer, Redacted, Schedule, Schema } from "effect"
 import { describe, expect, it } from "@effect/vitest"
 import {
   AggregationTemporality,
@@ -6,10 +5,11 @@ import {
   PeriodicExportingMetricReader
 } from "@opentelemetry/sdk-metrics"
 import { InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base"
+import { Effect, Layer, Redacted, Schedule, Schema } from "effect"
 import { GhostDB, NodeServer } from "effect-ghostdb"
-import { clientOf } from "../../support/clients.js"
-import { host } from "../../support/host.js"
-import { patient } from "../../support/patient.js"
+import { clientOf } from "../../support/clients.ts"
+import { host } from "../../support/host.ts"
+import { patient } from "../../support/patient.ts"
 
 const secret = "s3cr3t"
 
@@ -60,7 +60,7 @@ const exported = (keysInSpans: boolean) =>
   })
 
 describe("what OpenTelemetry exports", () => {
-  it.scopedLive("spans for commands, by its conventions for database clients", () =>
+  it.live("spans for commands, by its conventions for database clients", () =>
     Effect.gen(function* () {
       const { addresses, error, spans } = yield* exported(false)
       expect(spans.map(({ name }) => name)).toEqual(["ghostdb put", "ghostdb get", "ghostdb get"])
@@ -80,7 +80,7 @@ describe("what OpenTelemetry exports", () => {
     })
   )
 
-  it.scopedLive("metrics, with their units and labels", () =>
+  it.live("metrics, with their units and labels", () =>
     Effect.gen(function* () {
       const { addresses, metrics } = yield* exported(false)
       const labels = (name: string) => metrics.filter((metric) => metric.name === name).flatMap(({ points }) => points)
@@ -116,7 +116,7 @@ describe("what OpenTelemetry exports", () => {
     })
   )
 
-  it.scopedLive("no keys, values or headers, unless keys are enabled", () =>
+  it.live("no keys, values or headers, unless keys are enabled", () =>
     Effect.gen(function* () {
       const without = yield* exported(false)
       expect(without.spans.length).toBe(3)

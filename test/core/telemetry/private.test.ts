@@ -1,13 +1,13 @@
 /** Keys and values stay out of spans and logs, also when a command fails. */
 import { inspect } from "node:util"
 import { assert, describe, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
-import { Cause, Effect, Exit, Fiber, Layer, Option, Schema, Result } from "effect"
+import { Cause, Effect, Exit, Fiber, Layer, Option, Result, Schema } from "effect"
 import { Client, GhostDB, GhostDBTest, type Json } from "effect-ghostdb"
-import * as FakeTransport from "../../support/FakeTransport.js"
-import { recorder } from "../../support/recorder.js"
-import { filtered } from "../../support/schemas.js"
-import * as Tracers from "../../support/Tracers.js"
+import * as FakeTransport from "../../support/FakeTransport.ts"
+import { recorder } from "../../support/recorder.ts"
+import { filtered } from "../../support/schemas.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import * as Tracers from "../../support/Tracers.ts"
 
 const secret = "s3cr3t"
 const key = `${secret}-key`
@@ -263,7 +263,9 @@ describe("the log", () => {
       yield* GhostDB.put(odd, { [odd]: Number.NaN })
       const large = yield* GhostDB.put(odd, "x".repeat(5_000_000))
       assert.strictEqual(large, "NOT_STORED")
-      const message = Exit.isFailure(exit) ? Option.getOrThrow(Result.getSuccess(Cause.findDefect(exit.cause))) : undefined
+      const message = Exit.isFailure(exit)
+        ? Option.getOrThrow(Result.getSuccess(Cause.findDefect(exit.cause)))
+        : undefined
       const texts = [
         String(message),
         String(yield* Fiber.join(late)),

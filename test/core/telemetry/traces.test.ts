@@ -1,11 +1,11 @@
 /** A traced `getOrElse` creates one span, with its outcome. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Deferred, Effect, Fiber, Layer, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { all, counter, settle } from "../../support/cache.js"
-import { anotherProcess, inProcess } from "../../support/clusters.js"
-import { recording } from "../../support/recordedSpans.js"
+import { all, counter, settle } from "../../support/cache.ts"
+import { anotherProcess, inProcess } from "../../support/clusters.ts"
+import { recording } from "../../support/recordedSpans.ts"
+import * as TestClock from "../../support/TestClock.ts"
 
 const numbers = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 10, expiry: "exact", staleFor: "1 minute" })
 

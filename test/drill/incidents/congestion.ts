@@ -3,12 +3,12 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect, Fiber } from "effect"
 import { expect } from "vitest"
-import { urlOf } from "../../redis/servers.js"
-import { poll } from "../../support/until.js"
-import { type Cache, nodes, redis } from "../caches.js"
-import * as FullLink from "../FullLink.js"
-import type { Incident } from "../Incident.js"
-import type { Process } from "../Process.js"
+import { urlOf } from "../../redis/servers.ts"
+import { poll } from "../../support/until.ts"
+import { type Cache, nodes, redis } from "../caches.ts"
+import * as FullLink from "../FullLink.ts"
+import type { Incident } from "../Incident.ts"
+import type { Process } from "../Process.ts"
 
 type Linked = Cache & { readonly link: FullLink.FullLink }
 
@@ -55,10 +55,7 @@ const full: Incident<Linked> = {
         poll(get("outages"), (count) => count >= 20, `${name} sheds reads`)
       )
       yield* cache.link.limitTo(bytesPerSecond)
-      yield* Effect.raceFirst(
-        Effect.forEach(processes, overload, { concurrency: 2 }),
-        Effect.andThen(untilShed, serve)
-      )
+      yield* Effect.raceFirst(Effect.forEach(processes, overload, { concurrency: 2 }), Effect.andThen(untilShed, serve))
       // The link keeps its limit, which the other traffic does not reach.
       yield* Effect.forEach(requests, Fiber.join)
       for (const { get, name } of processes) expect(yield* get("deadNodes"), `the dead nodes of ${name}`).toBe(0)

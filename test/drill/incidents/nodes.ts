@@ -5,11 +5,11 @@ import { join } from "node:path"
 import { text } from "node:stream/consumers"
 import { Effect } from "effect"
 import { expect } from "vitest"
-import { host } from "../../lab/fresh/nodeProcesses.js"
-import { poll } from "../../support/until.js"
-import { type Nodes, nodes } from "../caches.js"
-import type { Incident, Scene } from "../Incident.js"
-import { frozen, limit } from "../system.js"
+import { host } from "../../lab/fresh/nodeProcesses.ts"
+import { poll } from "../../support/until.ts"
+import { type Nodes, nodes } from "../caches.ts"
+import type { Incident, Scene } from "../Incident.ts"
+import { frozen, limit } from "../system.ts"
 
 const on = { nodes }
 

@@ -1,11 +1,11 @@
 /** The incidents in which PostgreSQL works but is overloaded. The cache is needed most then, and must not add to it. */
 import { Effect, Fiber } from "effect"
 import { expect } from "vitest"
-import { connect, queryAt } from "../../support/plainSql.js"
-import { poll } from "../../support/until.js"
-import { type Cache, nodes, redis } from "../caches.js"
-import type { Incident, Scene, Step } from "../Incident.js"
-import * as SlowProxy from "../SlowProxy.js"
+import { connect, queryAt } from "../../support/plainSql.ts"
+import { poll } from "../../support/until.ts"
+import { type Cache, nodes, redis } from "../caches.ts"
+import type { Incident, Scene, Step } from "../Incident.ts"
+import * as SlowProxy from "../SlowProxy.ts"
 
 const on = { nodes, Redis: redis }
 

@@ -1,12 +1,12 @@
 /** The incidents of PostgreSQL. */
 import { Effect, Fiber } from "effect"
 import { expect } from "vitest"
-import { connect, queryAt } from "../../support/plainSql.js"
-import { user } from "../../support/postgres.js"
-import { poll } from "../../support/until.js"
-import { type Cache, nodes, redis } from "../caches.js"
-import type { Incident, Scene } from "../Incident.js"
-import { childrenOf, frozen, limit } from "../system.js"
+import { connect, queryAt } from "../../support/plainSql.ts"
+import { user } from "../../support/postgres.ts"
+import { poll } from "../../support/until.ts"
+import { type Cache, nodes, redis } from "../caches.ts"
+import type { Incident, Scene } from "../Incident.ts"
+import { childrenOf, frozen, limit } from "../system.ts"
 
 /** In each of these incidents, a write can commit just before the layer loses the database. */
 const usual = { on: { nodes, Redis: redis }, mayFail: ["read", "write"], exceptions: ["V16"] } as const

@@ -1,10 +1,10 @@
 /** The incidents of the service's own processes. */
 import { Effect } from "effect"
 import { expect } from "vitest"
-import { poll } from "../../support/until.js"
-import { nodes, redis } from "../caches.js"
-import type { Incident } from "../Incident.js"
-import { heap, type Process } from "../Process.js"
+import { poll } from "../../support/until.ts"
+import { nodes, redis } from "../caches.ts"
+import type { Incident } from "../Incident.ts"
+import { heap, type Process } from "../Process.ts"
 
 const on = { nodes, Redis: redis }
 

@@ -3,10 +3,10 @@ import { mkdirSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
 import { expect } from "vitest"
-import { call, kill, restart, save, untilReply } from "../../redis/servers.js"
-import { type Redis, redis } from "../caches.js"
-import type { Incident } from "../Incident.js"
-import { frozen } from "../system.js"
+import { call, kill, restart, save, untilReply } from "../../redis/servers.ts"
+import { type Redis, redis } from "../caches.ts"
+import type { Incident } from "../Incident.ts"
+import { frozen } from "../system.ts"
 
 const on = { Redis: redis }
 

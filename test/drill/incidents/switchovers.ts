@@ -1,10 +1,10 @@
 /** The incidents in which the address of a single Redis moves to its promoted replica, and the old server runs on. */
 import { Effect } from "effect"
 import { expect } from "vitest"
-import { call, inSync, replicaOf, type Server, untilReply, urlOf } from "../../redis/servers.js"
-import { forwarder } from "../../redis/troubles.js"
-import { redis } from "../caches.js"
-import type { Incident, Scene, Step } from "../Incident.js"
+import { call, inSync, replicaOf, type Server, untilReply, urlOf } from "../../redis/servers.ts"
+import { forwarder } from "../../redis/troubles.ts"
+import { redis } from "../caches.ts"
+import type { Incident, Scene, Step } from "../Incident.ts"
 
 const withReplica = () =>
   Effect.gen(function* () {

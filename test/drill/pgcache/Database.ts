@@ -3,12 +3,12 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { queryAt } from "../../support/plainSql.js"
-import * as Postgres from "../../support/postgres.js"
-import { poll, until } from "../../support/until.js"
-import * as SlowProxy from "../SlowProxy.js"
-import { killAll } from "../system.js"
-import { table, todos } from "./todos.js"
+import { queryAt } from "../../support/plainSql.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { poll, until } from "../../support/until.ts"
+import * as SlowProxy from "../SlowProxy.ts"
+import { killAll } from "../system.ts"
+import { table, todos } from "./todos.ts"
 
 export const start = Effect.gen(function* () {
   /** How many confirmations and loads the first server has begun, by its own log. */

@@ -4,12 +4,12 @@
  */
 import { Effect, Fiber } from "effect"
 import { expect } from "vitest"
-import { describe, Judge, type Seen } from "../../lab/fresh/judge.js"
-import * as Postgres from "../../support/postgres.js"
-import { poll } from "../../support/until.js"
-import type { Process } from "../Process.js"
-import type { Route } from "./service.js"
-import { orgs, raise } from "./todos.js"
+import { describe, Judge, type Seen } from "../../lab/fresh/judge.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { poll } from "../../support/until.ts"
+import type { Process } from "../Process.ts"
+import type { Route } from "./service.ts"
+import { orgs, raise } from "./todos.ts"
 
 const quietKeys = Array.from({ length: 24 }, (_, at) => at)
 const busyKeys = [90, 91, 92]
@@ -17,11 +17,14 @@ const sharedKey = 99
 
 /** The requests that began and ended while the database had one history. A failover or a restore begins another. */
 class Timeline {
+  readonly lost: ReadonlySet<number>
   readonly reads: Array<Seen> = []
   readonly writes: Array<Seen> = []
 
   /** `lost` has the versions that were committed in an earlier history, and are not in this one. */
-  constructor(readonly lost: ReadonlySet<number> = new Set()) {}
+  constructor(lost: ReadonlySet<number> = new Set()) {
+    this.lost = lost
+  }
 
   wrongReads(): ReadonlyArray<string> {
     const judge = new Judge()

@@ -1,4 +1,4 @@
 /** The row of the drill of `PgCache` that runs for each change. */
-import { suite } from "./suite.js"
+import { suite } from "./suite.ts"
 
 suite("for each change")

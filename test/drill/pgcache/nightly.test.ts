@@ -1,4 +1,4 @@
 /** The rows of the drill of `PgCache` that only the stage `drill` runs. */
-import { suite } from "./suite.js"
+import { suite } from "./suite.ts"
 
 suite("nightly")

@@ -4,13 +4,13 @@ import { fileURLToPath } from "node:url"
 import { Deferred, Effect, Scope } from "effect"
 import { build } from "esbuild"
 import { expect } from "vitest"
-import { folder } from "../../lab/fresh/processes.js"
-import { bundling } from "../../prebuilt.js"
-import type { Step } from "../Incident.js"
-import * as Process from "../Process.js"
-import * as Database from "./Database.js"
-import type { Route } from "./service.js"
-import * as Traffic from "./Traffic.js"
+import { folder } from "../../lab/fresh/processes.ts"
+import { bundling } from "../../prebuilt.ts"
+import type { Step } from "../Incident.ts"
+import * as Process from "../Process.ts"
+import * as Database from "./Database.ts"
+import type { Route } from "./service.ts"
+import * as Traffic from "./Traffic.ts"
 
 /** The running system. Reads and writes go on all the time. */
 export interface Scene extends Traffic.Traffic {
@@ -44,7 +44,10 @@ const drill = ({ mayFail = false, run, servers, timeout }: Incident, built: stri
     const start = Effect.suspend(() => {
       const name = `process ${++started}`
       const print = (text: string) => log(`${name}: ${text}`)
-      return Scope.provide(Process.start<Route>({ name, file: join(built, "service.js"), cwd, env, print, fail }), scope)
+      return Scope.provide(
+        Process.start<Route>({ name, file: join(built, "service.js"), cwd, env, print, fail }),
+        scope
+      )
     })
     const steps = Effect.gen(function* () {
       const processes = [...(yield* Effect.all([start, start], { concurrency: 2 }))]

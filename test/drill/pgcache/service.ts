@@ -4,14 +4,14 @@
  */
 import { randomUUID } from "node:crypto"
 import { inspect } from "node:util"
-import { SqlClient } from "effect/sql"
-import { Duration, Effect, Layer, ManagedRuntime, Redacted, Schema } from "effect"
 import { PgClient } from "@effect/sql-pg"
+import { Duration, Effect, Layer, ManagedRuntime, Redacted, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDBLive } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Redis from "effect-ghostdb/Redis"
-import type { Answer, Request } from "../service.js"
-import { raise, todos } from "./todos.js"
+import type { Answer, Request } from "../service.ts"
+import { raise, todos } from "./todos.ts"
 
 const { DATABASE_URL = "", NODES_FILE, REDIS, TIMEOUT } = process.env
 

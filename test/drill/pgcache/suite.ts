@@ -3,12 +3,12 @@ import { mkdtempSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
 import { beforeAll, describe, inject, it } from "vitest"
-import * as Redis from "../../redis/programs.js"
-import * as Postgres from "../../support/postgres.js"
-import { isLinux } from "../../support/tools.js"
-import { buildCommand, commandIn } from "../command.js"
-import { ofPostgres, ofServers, onRedis, type Row } from "./incidents.js"
-import { buildInto, run } from "./run.js"
+import * as Redis from "../../redis/programs.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { isLinux } from "../../support/tools.ts"
+import { buildCommand, commandIn } from "../command.ts"
+import { ofPostgres, ofServers, onRedis, type Row } from "./incidents.ts"
+import { buildInto, run } from "./run.ts"
 
 const rows: ReadonlyArray<readonly [string, Row]> = [
   ...Object.entries(ofPostgres).flatMap(([name, incident]) => [

@@ -3,10 +3,10 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { isInstalled } from "../../redis/programs.js"
-import * as Postgres from "../../support/postgres.js"
-import { isLinux } from "../../support/tools.js"
-import { root, run, succeed } from "../package/support.js"
+import { isInstalled } from "../../redis/programs.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { isLinux } from "../../support/tools.ts"
+import { root, run, succeed } from "../package/support.ts"
 
 // Effect 4's driver for PostgreSQL would have to be installed first.
 const bench = (args: string, env?: NodeJS.ProcessEnv) =>

@@ -1,10 +1,10 @@
 /** The meter of allocated bytes, and the verdict on them. Neither needs a server. */
 import { getHeapStatistics } from "node:v8"
 import { describe, expect, it } from "vitest"
-import { previous } from "../../support/releasedCode.js"
-import { rises } from "./bytes/rises.js"
-import { faultsOf, type Rise } from "./bytes/verdict.js"
-import { meterHeap } from "./calls/heap.js"
+import { previous } from "../../support/releasedCode.ts"
+import { rises } from "./bytes/rises.ts"
+import { faultsOf, type Rise } from "./bytes/verdict.ts"
+import { meterHeap } from "./calls/heap.ts"
 
 describe("the verdict", () => {
   const faultsAt = (own: number, ...recorded: ReadonlyArray<Partial<Rise>>) =>

@@ -2,9 +2,9 @@
  * The process of one contender under one load: warms up, reports that it is ready, then runs a round for each message.
  */
 import * as Schema from "effect/Schema"
-import { type Contender, contenders } from "./contenders.js"
-import { keys, Load, type Sample, textOf } from "./load.js"
-import { type Contestant, measure, warmUp } from "./meter.js"
+import { type Contender, contenders } from "./contenders.ts"
+import { keys, Load, type Sample, textOf } from "./load.ts"
+import { type Contestant, measure, warmUp } from "./meter.ts"
 
 const load = Schema.decodeUnknownSync(Schema.fromJsonString(Load))(process.argv[2])
 const known: Readonly<Record<string, Contender>> = contenders

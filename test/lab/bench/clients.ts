@@ -1,13 +1,13 @@
 /** Runs a scenario, in which the client and other clients have a process each, and take turns. */
 import { Array as Arr, Effect, Schema } from "effect"
-import { scriptIn, temporary } from "./compile.js"
-import { contenders } from "./contenders.js"
-import { type Options, turnsOf } from "./guide/measure.js"
-import { type Load, Sample } from "./load.js"
-import { script } from "./processes.js"
-import { comparisonTable, resultTable } from "./report.js"
-import type { Scenario } from "./scenarios.js"
-import * as Servers from "./servers.js"
+import { scriptIn, temporary } from "./compile.ts"
+import { contenders } from "./contenders.ts"
+import { type Options, turnsOf } from "./guide/measure.ts"
+import { type Load, Sample } from "./load.ts"
+import { script } from "./processes.ts"
+import { comparisonTable, resultTable } from "./report.ts"
+import type { Scenario } from "./scenarios.ts"
+import * as Servers from "./servers.ts"
 
 const peers = { redis: Servers.redis, memcached: Servers.memcached }
 

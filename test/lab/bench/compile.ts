@@ -11,7 +11,7 @@ import ts from "typescript"
 import { rewrite } from "../../../src/build/effect4/codemod/Rewrite.js"
 import * as Surface from "../../../src/build/effect4/codemod/Surface.js"
 import { manifest } from "../../../src/build/effect4/manifest.js"
-import type * as Entries from "../../support/entries.js"
+import type * as Entries from "../../support/entries.ts"
 
 /** This project. */
 export const root = fileURLToPath(new URL("../../..", import.meta.url))

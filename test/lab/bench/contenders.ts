@@ -7,11 +7,11 @@ import { Effect, Layer, ManagedRuntime, Option } from "effect"
 import { Client, FetchTransport, GhostDB, type Json, SocketTransport } from "effect-ghostdb"
 import { layer as overHttpClient } from "effect-ghostdb/HttpClientTransport"
 import type { Transport } from "effect-ghostdb/Transport"
-import { protocols } from "../../../src/client/protocol/Dialects.js"
-import { stringOf } from "../../../src/core/model/JsonCodec.js"
-import { keys, type Load, textOf } from "./load.js"
-import type { Contestant, Meter } from "./meter.js"
-import { type Post, plainPost } from "./plainClient.js"
+import { protocols } from "../../../src/client/protocol/Dialects.ts"
+import { stringOf } from "../../../src/core/model/JsonCodec.ts"
+import { keys, type Load, textOf } from "./load.ts"
+import type { Contestant, Meter } from "./meter.ts"
+import { type Post, plainPost } from "./plainClient.ts"
 
 /** Takes the items in turn: the next key, or the next node if a contender has no ring. */
 const turn = <A>(items: ReadonlyArray<A>): (() => A) => {

@@ -1,5 +1,5 @@
 /** Measures one round, inside the measured process. */
-import type { Sample } from "./load.js"
+import type { Sample } from "./load.ts"
 
 /** Only one operation in `stride` is timed: often enough for a p99, and rarely enough to cost nothing. */
 const stride = 13
@@ -15,6 +15,7 @@ export interface Contestant {
 }
 
 export class Meter {
+  private readonly weight
   done = false
   private ops = 0
   private next = 1
@@ -24,10 +25,8 @@ export class Meter {
   private readonly startedAt = performance.now()
   private sample: Sample | undefined
 
-  constructor(
-    millis: number,
-    private readonly weight = 1
-  ) {
+  constructor(millis: number, weight = 1) {
+    this.weight = weight
     this.deadline = this.startedAt + millis
   }
 

@@ -1,10 +1,10 @@
 /** What long values cost a full server: the CPU time of puts and gets, and how long small gets wait beside puts. */
 import { Effect, Schema } from "effect"
-import { scriptIn } from "./compile.js"
-import { type ProcessError, script } from "./processes.js"
-import type { RecordsTask } from "./records.js"
-import { median, table } from "./report.js"
-import * as Servers from "./servers.js"
+import { scriptIn } from "./compile.ts"
+import { type ProcessError, script } from "./processes.ts"
+import type { RecordsTask } from "./records.ts"
+import { median, table } from "./report.ts"
+import * as Servers from "./servers.ts"
 
 /** The rows of CPU time, with the requests of one turn. Each request is one round trip. */
 const costs = [

@@ -9,11 +9,11 @@
 import { existsSync, openSync, readSync } from "node:fs"
 import { parseArgs } from "node:util"
 import { Effect, Option } from "effect"
-import { memoryOf } from "../../../src/cli/commands/serve/settings.js"
-import * as CacheNode from "../../../src/server/CacheNode.js"
-import { bucketsAtOnce, OffHeapKeyspace } from "../../../src/server/production/OffHeapKeyspace.js"
-import { randomOf } from "../../support/workloads.js"
-import { table } from "./report.js"
+import { memoryOf } from "../../../src/cli/commands/serve/settings.ts"
+import * as CacheNode from "../../../src/server/CacheNode.ts"
+import { bucketsAtOnce, OffHeapKeyspace } from "../../../src/server/production/OffHeapKeyspace.ts"
+import { randomOf } from "../../support/workloads.ts"
+import { table } from "./report.ts"
 
 const { positionals, values } = parseArgs({ allowPositionals: true, options: { tiny: { type: "boolean" } } })
 const sizes = positionals.length > 0 ? positionals.map(Number) : [256, 4096]

@@ -5,8 +5,8 @@
 import { Effect, Layer, Schema } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import pg from "pg"
-import * as Postgres from "../../support/postgres.js"
-import { median, table } from "./report.js"
+import * as Postgres from "../../support/postgres.ts"
+import { median, table } from "./report.ts"
 
 const items = PgCache.table("items", { id: "integer" })
 const itemOf = PgCache.query("item", Effect.succeed<number>, {

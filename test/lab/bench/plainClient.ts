@@ -1,7 +1,7 @@
 /** The least that a client can do: promises over one pipelined socket, for replies in ASCII, without any checks. */
 import { Buffer } from "node:buffer"
 import { connect } from "node:net"
-import { Deque } from "../../../src/client/http/Deque.js"
+import { Deque } from "../../../src/client/http/Deque.ts"
 
 /** Posts a body and returns the reply's body. */
 export type Post = (command: string, body: string) => Promise<string>

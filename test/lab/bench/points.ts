@@ -4,8 +4,8 @@
  */
 import process from "node:process"
 import { Ring } from "effect-ghostdb"
-import { starved } from "../../../src/cli/reports/starvedNodes.js"
-import * as Random from "../simulation/Random.js"
+import { starved } from "../../../src/cli/reports/starvedNodes.ts"
+import * as Random from "../simulation/Random.ts"
 
 const given = process.argv.slice(2).map(Number)
 const numbers = given.length > 0 ? given : [1, 40, 100, 200, 300, 400, 500, 1000, 2000]

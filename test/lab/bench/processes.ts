@@ -2,8 +2,8 @@
 import { type ChildProcess, spawn } from "node:child_process"
 import { connect } from "node:net"
 import { Data, Effect, type Option, Queue, Schedule, type Scope } from "effect"
-import { freePort } from "../../support/ports.js"
-import { fixedHeap } from "./calls/heap.js"
+import { freePort } from "../../support/ports.ts"
+import { fixedHeap } from "./calls/heap.ts"
 
 /** A process failed to start, to answer or to keep running. */
 export class ProcessError extends Data.TaggedError("ProcessError")<{ readonly message: string }> {}
@@ -60,7 +60,10 @@ export const script = (
     const name = [path, ...args].join(" ")
     const receive = Queue.take(messages).pipe(
       Effect.raceFirst(ended(child, name)),
-      Effect.timeoutOrElse({ duration: patience, orElse: () => Effect.fail(new ProcessError({ message: `${name}: no answer` })) })
+      Effect.timeoutOrElse({
+        duration: patience,
+        orElse: () => Effect.fail(new ProcessError({ message: `${name}: no answer` }))
+      })
     )
     return {
       receive,

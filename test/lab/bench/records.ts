@@ -5,7 +5,7 @@
 
 import { Buffer } from "node:buffer"
 import { connect } from "node:net"
-import { textOf } from "./load.js"
+import { textOf } from "./load.ts"
 
 /** What this process is asked to do. */
 export type RecordsTask =

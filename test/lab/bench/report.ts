@@ -1,7 +1,7 @@
 /** Turns samples into tables. */
 
 import { Array as Arr, Number as Num } from "effect"
-import type { Sample } from "./load.js"
+import type { Sample } from "./load.ts"
 
 /** The results of one contender in one scenario. */
 export interface Row {

@@ -1,6 +1,6 @@
 /** The scenarios, with the contenders that each compares. */
-import type { ContenderName } from "./contenders.js"
-import type { Load } from "./load.js"
+import type { ContenderName } from "./contenders.ts"
+import type { Load } from "./load.ts"
 
 /** One comparison: the contenders take turns, round by round. */
 export interface Scenario {

@@ -1,9 +1,9 @@
 /** The process of one kind of server. It reports the port that the system has assigned, and its CPU time on request. */
 import { type AddressInfo, createServer, type Server } from "node:net"
 import { Effect, Option } from "effect"
-import { memoryOf } from "../../../src/cli/commands/serve/settings.js"
-import { standalone } from "../../support/standalone.js"
-import { replies } from "./load.js"
+import { memoryOf } from "../../../src/cli/commands/serve/settings.ts"
+import { standalone } from "../../support/standalone.ts"
+import { replies } from "./load.ts"
 
 /** A server with canned replies also gets the size of its values. */
 const [kind, valueBytes] = process.argv.slice(2)

@@ -4,8 +4,8 @@ import { readdir, readFile } from "node:fs/promises"
 import { userInfo } from "node:os"
 import { join } from "node:path"
 import { Effect, Schema, type Scope } from "effect"
-import { replies, textOf } from "./load.js"
-import { type ProcessError, program, script } from "./processes.js"
+import { replies, textOf } from "./load.ts"
+import { type ProcessError, program, script } from "./processes.ts"
 
 /** A server in its own process, which reports its CPU time. */
 export interface Server {

@@ -1,13 +1,13 @@
 /** The parts of the service's benchmark that decide what its figures mean. None needs a server. */
 import { describe, expect, it } from "vitest"
-import { idOf, seededAnswer } from "./service/data.js"
-import { ratioOf, wrongOf } from "./service/figures.js"
-import { type Body, type Exchange, Judge } from "./service/judge.js"
-import { stopwatch } from "./service/ownTime.js"
-import * as Plan from "./service/plan.js"
-import { type Request, rows, seeded, sequence } from "./service/requests.js"
-import * as Schedule from "./service/schedule.js"
-import { Log } from "./service/wire.js"
+import { idOf, seededAnswer } from "./service/data.ts"
+import { ratioOf, wrongOf } from "./service/figures.ts"
+import { type Body, type Exchange, Judge } from "./service/judge.ts"
+import { stopwatch } from "./service/ownTime.ts"
+import * as Plan from "./service/plan.ts"
+import { type Request, rows, seeded, sequence } from "./service/requests.ts"
+import * as Schedule from "./service/schedule.ts"
+import { Log } from "./service/wire.ts"
 
 describe("the requests", () => {
   it.each([0, 5, 10])("are the same in each run, and exactly %i in a hundred write", (writes) => {

@@ -1,8 +1,8 @@
 /** TCP proxies on loopback between the workers and the cache. The servers keep their entries while the gates are closed. */
 import * as Net from "node:net"
 import { Effect } from "effect"
-import { listening } from "../../support/listening.js"
-import type { Assignment } from "./events.js"
+import { listening } from "../../support/listening.ts"
+import type { Assignment } from "./events.ts"
 
 /** Gives the cache's addresses through the gates, and a way to close all gates for some milliseconds. */
 export const before = (direct: Assignment["cache"]) =>

@@ -1,12 +1,13 @@
 /** The code of a service that keeps its rows in PostgreSQL and reads them through a store. */
-import { SqlClient } from "effect/sql"
-import { Effect, Schema } from "effect"
+
 import { drizzle } from "drizzle-orm/node-postgres"
+import { Effect, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type pg from "pg"
 import type postgres from "postgres"
-import { type Columns, type Event, Row } from "./events.js"
+import { type Columns, type Event, Row } from "./events.ts"
 
 export interface Options {
   /** Whether entries have tags, and half of the reads use `getOrElseMany`. */

@@ -9,14 +9,14 @@
  */
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { SqlClient } from "effect/sql"
 import { Array as Arr, Effect, Layer } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import { connect, count, metric, ofUsers, run, users } from "../../outbox/support.js"
-import * as RedisServers from "../../redis/servers.js"
-import * as Postgres from "../../support/postgres.js"
-import * as Gates from "./Gates.js"
+import { connect, count, metric, ofUsers, run, users } from "../../outbox/support.ts"
+import * as RedisServers from "../../redis/servers.ts"
+import * as Postgres from "../../support/postgres.ts"
+import * as Gates from "./Gates.ts"
 
 const { values } = parseArgs({
   options: {

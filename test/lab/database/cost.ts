@@ -12,14 +12,14 @@
 import { readFileSync } from "node:fs"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { SqlClient } from "effect/sql"
 import { Array as Arr, Effect, Layer, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import { connect, drained, notes, run, users } from "../../outbox/support.js"
-import * as RedisServers from "../../redis/servers.js"
-import { load } from "../../released/releases.js"
-import * as Postgres from "../../support/postgres.js"
+import { connect, drained, notes, run, users } from "../../outbox/support.ts"
+import * as RedisServers from "../../redis/servers.ts"
+import { load } from "../../released/releases.ts"
+import * as Postgres from "../../support/postgres.ts"
 
 const { values } = parseArgs({
   options: {

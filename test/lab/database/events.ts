@@ -1,6 +1,6 @@
 /** What the checker and its workers tell each other. */
 import { Schema } from "effect"
-import type { Alarm, Audit } from "../fresh/alarms.js"
+import type { Alarm, Audit } from "../fresh/alarms.ts"
 
 /** Each write raises a row's version and gives it a token that no other write has. */
 export const Row = Schema.Struct({ id: Schema.Number, version: Schema.Number, token: Schema.String })

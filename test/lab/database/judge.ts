@@ -1,6 +1,6 @@
 /** Compares what the workers have read with what the database has committed. */
-import * as Alarms from "../fresh/alarms.js"
-import { type Event, forgotten, type Row } from "./events.js"
+import * as Alarms from "../fresh/alarms.ts"
+import { type Event, forgotten, type Row } from "./events.ts"
 
 export interface Verdict {
   /** All reads, in transactions and outside. */

@@ -18,10 +18,10 @@ import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Effect } from "effect"
-import * as Postgres from "../../support/postgres.js"
-import * as Alarms from "../fresh/alarms.js"
-import * as Checker from "./Checker.js"
-import { modes } from "./modes.js"
+import * as Postgres from "../../support/postgres.ts"
+import * as Alarms from "../fresh/alarms.ts"
+import * as Checker from "./Checker.ts"
+import { modes } from "./modes.ts"
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,

@@ -1,11 +1,12 @@
 /** The workloads. Readers are the same in all of them; a mode says what the writers do, and what happens meanwhile. */
-import type { SqlClient } from "effect/sql"
-import { Effect, Option, type Scope } from "effect"
+
 import { sql as ormSql } from "drizzle-orm"
+import { Effect, Option, type Scope } from "effect"
+import type { SqlClient } from "effect/sql"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import type { Assignment, Event, Row } from "./events.js"
-import { type Options, type Repository, tableOf } from "./Repository.js"
+import type { Assignment, Event, Row } from "./events.ts"
+import { type Options, type Repository, tableOf } from "./Repository.ts"
 
 /** What a writer does to one row. If it changes the row, it gives it this token. */
 export type Write = (id: number, token: string) => Effect.Effect<unknown, unknown>

@@ -4,7 +4,7 @@ import { join, resolve } from "node:path"
 import { pathToFileURL } from "node:url"
 import { Effect } from "effect"
 import { build, type Plugin } from "esbuild"
-import { bundleOf, previous } from "../../support/releasedCode.js"
+import { bundleOf, previous } from "../../support/releasedCode.ts"
 
 const release = bundleOf(previous)
 

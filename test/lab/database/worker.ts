@@ -1,17 +1,17 @@
 /** One process of the service. It reads and writes rows at random, and reports what it sees to the checker. */
 import { randomUUID } from "node:crypto"
-import { SqlClient } from "effect/sql"
-import { Cause, Context, Effect, Layer, Logger, Redacted, Schedule, Stream } from "effect"
 import { PgClient } from "@effect/sql-pg"
+import { Cause, Context, Effect, Layer, Logger, Redacted, Schedule, Stream } from "effect"
+import { SqlClient } from "effect/sql"
 import { Client, GhostDB, SocketTransport, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
 import postgres from "postgres"
-import { alarmIn } from "../fresh/alarms.js"
-import { type Assignment, type Event, forgotten, now } from "./events.js"
-import { forgetting, modes, quietRows, rowsOf } from "./modes.js"
-import * as Repository from "./Repository.js"
+import { alarmIn } from "../fresh/alarms.ts"
+import { type Assignment, type Event, forgotten, now } from "./events.ts"
+import { forgetting, modes, quietRows, rowsOf } from "./modes.ts"
+import * as Repository from "./Repository.ts"
 
 const assignment: Assignment = JSON.parse(process.argv[2]!)
 const mode = { ...modes[assignment.mode]!, columns: assignment.columns, isAudited: assignment.audit !== undefined }

@@ -7,13 +7,13 @@ import process from "node:process"
 import { promisify } from "node:util"
 import { Context, Effect, Layer } from "effect"
 import pg from "pg"
-import * as RedisPrograms from "../../redis/programs.js"
-import * as RedisServers from "../../redis/servers.js"
-import * as PgBouncer from "../../support/pgBouncer.js"
-import { freePort } from "../../support/ports.js"
-import * as Postgres from "../../support/postgres.js"
-import { bundle } from "./bundle.js"
-import type { Order, Verdict } from "./worker.js"
+import * as RedisPrograms from "../../redis/programs.ts"
+import * as RedisServers from "../../redis/servers.ts"
+import * as PgBouncer from "../../support/pgBouncer.ts"
+import { freePort } from "../../support/ports.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { bundle } from "./bundle.ts"
+import type { Order, Verdict } from "./worker.ts"
 
 /** Whether the machine has all three servers. */
 export const isInstalled = Postgres.isInstalled && PgBouncer.isInstalled && RedisPrograms.isInstalled
@@ -63,7 +63,9 @@ const make = ({ against, patience = 60 }: Options) =>
     }
   })
 
-class Laboratory extends Context.Service<Laboratory, (seed: number) => Promise<Verdict>>()("test/lab/differential/Laboratory") {}
+class Laboratory extends Context.Service<Laboratory, (seed: number) => Promise<Verdict>>()(
+  "test/lab/differential/Laboratory"
+) {}
 
 /** The servers, and the worker with the package under test. */
 export const layer = (options: Options = {}) => Layer.effect(Laboratory, make(options))

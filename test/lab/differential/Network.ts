@@ -1,7 +1,7 @@
 /** The wires of one run, and the troubles that happen to them. */
 import { setTimeout as sleep } from "node:timers/promises"
-import type { Setting, Trap, Trouble } from "./Program.js"
-import { Wire } from "./Wire.js"
+import type { Setting, Trap, Trouble } from "./Program.ts"
+import { Wire } from "./Wire.ts"
 
 /** `terminate` has the server end the connection that comes from a port. */
 export const network = async (

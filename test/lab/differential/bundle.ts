@@ -3,7 +3,7 @@ import { existsSync } from "node:fs"
 import { join, resolve } from "node:path"
 import { fileURLToPath } from "node:url"
 import { build, type Plugin } from "esbuild"
-import { bundleOf, isRelease } from "../../support/releasedCode.js"
+import { bundleOf, isRelease } from "../../support/releasedCode.ts"
 
 const root = fileURLToPath(new URL("../../..", import.meta.url))
 

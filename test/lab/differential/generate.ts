@@ -1,7 +1,7 @@
 /** Draws the program of a seed. It leaves out what the bare driver does not survive, and what the layer warns of. */
-import * as Random from "../simulation/Random.js"
-import type { Job, Outage, Phase, Program, Setting, Step, Trap, Trouble, Unit } from "./Program.js"
-import { query, sqlOf } from "./statements.js"
+import * as Random from "../simulation/Random.ts"
+import type { Job, Outage, Phase, Program, Setting, Step, Trap, Trouble, Unit } from "./Program.ts"
+import { query, sqlOf } from "./statements.ts"
 
 /** Seeds take these in turns, and each third round is behind PgBouncer. So any 21 seeds in a row have them all. */
 const pairs = [

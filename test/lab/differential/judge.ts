@@ -1,6 +1,6 @@
 /** Compares a run under faults with the run of the same program on the bare driver. */
-import { type Program, type Unit, unitsOf } from "./Program.js"
-import { endOfBody } from "./perform.js"
+import { type Program, type Unit, unitsOf } from "./Program.ts"
+import { endOfBody } from "./perform.ts"
 
 /** What the application has seen of a unit. */
 export interface Outcome {

@@ -2,10 +2,10 @@
 import process from "node:process"
 import { parseArgs } from "node:util"
 import { Effect } from "effect"
-import { generate } from "./generate.js"
-import * as Laboratory from "./Laboratory.js"
-import { drivers, type Program, setUps } from "./Program.js"
-import { report, titleOf } from "./report.js"
+import { generate } from "./generate.ts"
+import * as Laboratory from "./Laboratory.ts"
+import { drivers, type Program, setUps } from "./Program.ts"
+import { report, titleOf } from "./report.ts"
 
 const { values: flags } = parseArgs({
   options: {

@@ -1,6 +1,6 @@
 /** Runs the steps of a unit on a driver, and records what the application sees. */
-import { type Application, described, lossOf, type Sql } from "./drivers/Application.js"
-import type { Step, Transaction } from "./Program.js"
+import { type Application, described, lossOf, type Sql } from "./drivers/Application.ts"
+import type { Step, Transaction } from "./Program.ts"
 
 /** What a transaction records when its body has ended. Before that, it cannot have committed. */
 export const endOfBody = "the body has ended"

@@ -1,7 +1,7 @@
 /** Writes a program and its verdict for a reader. */
-import type { Job, Phase, Program, Query, Step, Trouble } from "./Program.js"
-import { abridged } from "./statements.js"
-import type { Verdict } from "./worker.js"
+import type { Job, Phase, Program, Query, Step, Trouble } from "./Program.ts"
+import { abridged } from "./statements.ts"
+import type { Verdict } from "./worker.ts"
 
 const indented = (lines: ReadonlyArray<string>) => lines.map((line) => `  ${line}`)
 

@@ -3,17 +3,17 @@ import process from "node:process"
 import { setTimeout as sleep } from "node:timers/promises"
 import { Effect, Layer, Logger, ManagedRuntime } from "effect"
 import pg from "pg"
-import { declared, described, lossOf, type Sql } from "./drivers/Application.js"
-import { effectSql } from "./drivers/effectSql.js"
-import { client, pool } from "./drivers/pg.js"
-import { postgresJs } from "./drivers/postgresJs.js"
-import { hasTimeouts } from "./generate.js"
-import type { Finding, History, Outcome } from "./judge.js"
-import { network } from "./Network.js"
-import { type Job, type Outage, type Phase, type Program, unitsOf } from "./Program.js"
-import { perform } from "./perform.js"
-import { query, receipt, schema } from "./statements.js"
-import type * as Subject from "./subject.js"
+import { declared, described, lossOf, type Sql } from "./drivers/Application.ts"
+import { effectSql } from "./drivers/effectSql.ts"
+import { client, pool } from "./drivers/pg.ts"
+import { postgresJs } from "./drivers/postgresJs.ts"
+import { hasTimeouts } from "./generate.ts"
+import type { Finding, History, Outcome } from "./judge.ts"
+import { network } from "./Network.ts"
+import { type Job, type Outage, type Phase, type Program, unitsOf } from "./Program.ts"
+import { perform } from "./perform.ts"
+import { query, receipt, schema } from "./statements.ts"
+import type * as Subject from "./subject.ts"
 
 /** The servers of a run. */
 export interface Place {
@@ -162,10 +162,7 @@ export const run = async (
     const cache = subject.Redis.layer({ url: `redis://127.0.0.1:${net.cache.port}`, prefix: `${database}:`, deadline })
     const logger = Logger.make(({ message }) => void log.add(`${stage}: ${message}`))
     const runtime = ManagedRuntime.make(
-      application.layer.pipe(
-        Layer.provideMerge(cache),
-        Layer.provideMerge(Logger.layer([logger]))
-      )
+      application.layer.pipe(Layer.provideMerge(cache), Layer.provideMerge(Logger.layer([logger])))
     )
     try {
       await runtime.runPromise(Effect.void)

@@ -1,6 +1,6 @@
 /** The tables of the programs, and the random SQL of one unit. */
-import type { Random } from "../simulation/Random.js"
-import type { Query, Setting, Step, Transaction } from "./Program.js"
+import type { Random } from "../simulation/Random.ts"
+import type { Query, Setting, Step, Transaction } from "./Program.ts"
 
 /** Makes the tables, with two rows for each unit. The layer declares `items`, and does not know of `others`. */
 export const schema = (units: number): string => `

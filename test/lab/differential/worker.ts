@@ -1,9 +1,9 @@
 /** The process of one seed. It runs the program twice, and prints its verdict as a last line of JSON. */
 import process from "node:process"
-import { generate } from "./generate.js"
-import { type Finding, judge } from "./judge.js"
-import { type Place, run } from "./run.js"
-import * as subject from "./subject.js"
+import { generate } from "./generate.ts"
+import { type Finding, judge } from "./judge.ts"
+import { type Place, run } from "./run.ts"
+import * as subject from "./subject.ts"
 
 export interface Order extends Place {
   readonly seed: number

@@ -1,7 +1,7 @@
 /** Redis under Sentinel and in a Cluster, and the troubles that such groups go through once each. */
 import { Effect, type Scope } from "effect"
-import * as Servers from "../../redis/servers.js"
-import { poll } from "../../support/until.js"
+import * as Servers from "../../redis/servers.ts"
+import { poll } from "../../support/until.ts"
 
 const { call, idOf, inSync, kill, untilReply } = Servers
 
@@ -59,7 +59,8 @@ const fill = (masters: () => ReadonlyArray<Server>, all: () => ReadonlyArray<Ser
         yield* Effect.ignore(Effect.tryPromise(() => client.set(`filler:${i}`, filler)))
       yield* Effect.sleep("10 millis")
     }
-    if ((yield* fieldOf(masters()[0]!, "evicted_keys")) === "0") return yield* Effect.die(new Error("nothing was evicted"))
+    if ((yield* fieldOf(masters()[0]!, "evicted_keys")) === "0")
+      return yield* Effect.die(new Error("nothing was evicted"))
   }),
   heal: Effect.suspend(() => Effect.forEach(all(), (server) => call(server, "config", "SET", "maxmemory", 0)))
 })

@@ -29,15 +29,15 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Fiber } from "effect"
-import * as Random from "../simulation/Random.js"
-import * as Alarms from "./alarms.js"
-import * as Consistent from "./consistent/run.js"
-import { describe, Judge, type Old, type Seen, unexplained } from "./judge.js"
-import { type Place, places } from "./places.js"
-import { bundler, children, folder, root } from "./processes.js"
-import { Recovery } from "./recovery.js"
-import type { Report, Work } from "./user.js"
-import { isComparable, keyCount } from "./ways.js"
+import * as Random from "../simulation/Random.ts"
+import * as Alarms from "./alarms.ts"
+import * as Consistent from "./consistent/run.ts"
+import { describe, Judge, type Old, type Seen, unexplained } from "./judge.ts"
+import { type Place, places } from "./places.ts"
+import { bundler, children, folder, root } from "./processes.ts"
+import { Recovery } from "./recovery.ts"
+import type { Report, Work } from "./user.ts"
+import { isComparable, keyCount } from "./ways.ts"
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
@@ -115,6 +115,8 @@ const hasFaults = ({ episodes, trouble }: Place) => trouble !== undefined || epi
 const shown = 100
 
 class Verdict {
+  private readonly place: Place
+  private readonly recovery: Recovery
   readonly old = new Tally()
   errors = 0
   /** How many commands have failed for each reason. */
@@ -126,10 +128,10 @@ class Verdict {
   private comparable = 0
   private writes = 0
 
-  constructor(
-    private readonly place: Place,
-    private readonly recovery: Recovery
-  ) {}
+  constructor(place: Place, recovery: Recovery) {
+    this.place = place
+    this.recovery = recovery
+  }
 
   count({ errors, reads, writes }: Report): void {
     this.reads += reads.length

@@ -1,7 +1,7 @@
 /** Other programs on the same nodes. They run in the checker's own process, and none of them changes a judged key. */
-import { Effect, Layer, Option, Schedule, References } from "effect"
+import { Effect, Layer, Option, References, Schedule } from "effect"
 import { Client, GhostDB, SocketTransport, Transport } from "effect-ghostdb"
-import type { Random } from "../simulation/Random.js"
+import type { Random } from "../simulation/Random.ts"
 
 const keys = Array.from({ length: 300 }, (_, at) => `kept:${at}`)
 

@@ -3,8 +3,8 @@ import { type ChildProcess, spawn } from "node:child_process"
 import { once } from "node:events"
 import { connect } from "node:net"
 import { Effect } from "effect"
-import { freePort } from "../../support/ports.js"
-import { poll } from "../../support/until.js"
+import { freePort } from "../../support/ports.ts"
+import { poll } from "../../support/until.ts"
 
 export const host = "127.0.0.1"
 

@@ -5,7 +5,7 @@ import { join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
 import { Effect } from "effect"
 import { build, type Plugin } from "esbuild"
-import { parts, sourceWithout } from "./parts.js"
+import { parts, sourceWithout } from "./parts.ts"
 
 export const root = fileURLToPath(new URL("../../..", import.meta.url))
 

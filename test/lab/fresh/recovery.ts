@@ -1,8 +1,8 @@
 /** Runs troubles one after another, and judges how reads fare during each, and how soon they are as before. */
 import { Console, Effect } from "effect"
-import type { Episode } from "./groups.js"
-import type { Old } from "./judge.js"
-import type { Report, Timing } from "./user.js"
+import type { Episode } from "./groups.ts"
+import type { Old } from "./judge.ts"
+import type { Report, Timing } from "./user.ts"
 
 /** The clock of the processes' reports, in milliseconds. */
 const now = () => Number(process.hrtime.bigint() / 1_000_000n)

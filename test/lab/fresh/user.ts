@@ -1,13 +1,13 @@
 /** A process that reads and changes values through the cache, and tells what it has seen. Its argument is a {@link Work}. */
 import { request } from "node:http"
-import { Effect, Layer, Logger, Option, Predicate, Schedule, References } from "effect"
+import { Effect, Layer, Logger, Option, Predicate, References, Schedule } from "effect"
 import * as Package from "effect-ghostdb"
 import { Client, Gateway, GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import * as Random from "../simulation/Random.js"
-import { type Alarm, type Audit, alarmIn } from "./alarms.js"
-import { type History, type Seen, unexplained } from "./judge.js"
-import { familyOf, isComparable, isSweeping, keyCount } from "./ways.js"
+import * as Random from "../simulation/Random.ts"
+import { type Alarm, type Audit, alarmIn } from "./alarms.ts"
+import { type History, type Seen, unexplained } from "./judge.ts"
+import { familyOf, isComparable, isSweeping, keyCount } from "./ways.ts"
 
 /** How to reach the cache. */
 export type Cache =

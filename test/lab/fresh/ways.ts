@@ -2,13 +2,14 @@
  * Every way to read a value through the cache, and every way to change it. Values are versions of a source: whoever changes one does so
  * in the source first, and then in the cache.
  */
-import * as Requests from "../../support/Requests.js"
+
 import { Effect, Option, Request, Schema } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
-import { fromEither } from "../../../src/core/model/fromEither.js"
-import { persisted, textIn } from "../../support/stored.js"
+import { fromEither } from "../../../src/core/model/fromEither.ts"
+import * as Requests from "../../support/Requests.ts"
+import { persisted, textIn } from "../../support/stored.ts"
 
 /** Asks the source for the version of a key. */
 export type Load = (key: number) => Effect.Effect<number>
@@ -99,7 +100,11 @@ const flagOf =
 /** What the source answers for some versions. */
 class Gone extends Schema.TaggedError<Gone>()("Gone", { version }) {}
 
-class VersionOf extends Request.TaggedClass("VersionOf")<{ readonly key: number; readonly load: Load }, number, never> {}
+class VersionOf extends Request.TaggedClass("VersionOf")<
+  { readonly key: number; readonly load: Load },
+  number,
+  never
+> {}
 
 const source = Requests.makeBatched((requests: ReadonlyArray<VersionOf>) =>
   Effect.forEach(
@@ -109,7 +114,8 @@ const source = Requests.makeBatched((requests: ReadonlyArray<VersionOf>) =>
       concurrency: "unbounded",
       discard: true
     }
-  ))
+  )
+)
 const resolver = Resolver.cached(source, { store: plain, key: ({ key }) => `${key}` })
 
 const keyValueStore = (key: number) => KeyValueStore.make({ prefix: `${key}` })

@@ -1,6 +1,6 @@
 /** Holds back what servers send on the channels of near caches, while the connections for commands work as before. */
-import type { Process } from "../simulation/Process.js"
-import type { Loop } from "./Loop.js"
+import type { Process } from "../simulation/Process.ts"
+import type { Loop } from "./Loop.ts"
 
 /** A trouble of a process's channel. Of several nodes, `node` says which. */
 interface Stall {
@@ -13,9 +13,12 @@ interface Stall {
 }
 
 export class Channels {
+  private readonly loop: Loop
   readonly stalls: Array<Stall> = []
 
-  constructor(private readonly loop: Loop) {}
+  constructor(loop: Loop) {
+    this.loop = loop
+  }
 
   /** Gives the function that passes on the messages of one connection, in their order. */
   lane(process: Process, isNode: (node: number) => boolean = () => true): (send: () => void) => void {

@@ -1,7 +1,7 @@
 /** What a run of a program has recorded, as a user of the package could see it. No two of its times are equal. */
 import type { MissReason, NotStoredReason } from "effect-ghostdb"
-import type { Finding } from "./judges/Finding.js"
-import type { Namespace, NearPlan, Program, Step, StorePlan } from "./Program.js"
+import type { Finding } from "./judges/Finding.ts"
+import type { Namespace, NearPlan, Program, Step, StorePlan } from "./Program.ts"
 
 /** One client as one tenant sees it: all calls of a caller go through the same wrappers and near caches. */
 export interface Caller {

@@ -6,9 +6,9 @@
  */
 import { createRequire, syncBuiltinESMExports } from "node:module"
 import type * as Net from "node:net"
-import { Process } from "../simulation/Process.js"
-import * as Random from "../simulation/Random.js"
-import { type Event, type Phase, phase, VirtualTime } from "../simulation/VirtualTime.js"
+import { Process } from "../simulation/Process.ts"
+import * as Random from "../simulation/Random.ts"
+import { type Event, type Phase, phase, VirtualTime } from "../simulation/VirtualTime.ts"
 
 /** Stands in for a connection of a process to one of the program's servers. */
 export type Connect = (process: Process, options: Net.TcpNetConnectOpts) => unknown
@@ -22,7 +22,11 @@ const real = { clearImmediate, clearInterval, clearTimeout, random: Math.random,
 
 /** What `setTimeout` and `setImmediate` return. */
 class Timer {
-  constructor(readonly event: Event) {}
+  readonly event: Event
+
+  constructor(event: Event) {
+    this.event = event
+  }
   ref = () => this
   unref = () => this
 }
@@ -75,6 +79,7 @@ export const forgetFibers = (): void =>
 const turn = () => new Promise((resolve) => real.setImmediate(resolve))
 
 export class Loop {
+  private readonly seed: number
   readonly time = new VirtualTime()
   readonly random: Random.Random
   /** The process whose event is running. */
@@ -83,7 +88,8 @@ export class Loop {
   private waitsFor: Promise<unknown> | undefined
   private lastMoment = 0
 
-  constructor(private readonly seed: number) {
+  constructor(seed: number) {
+    this.seed = seed
     this.random = Random.make(seed, "Math.random")
     this.current = this.process("world", undefined)
   }

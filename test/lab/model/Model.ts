@@ -1,5 +1,5 @@
 /** What `main.ts` needs of a model: that of the cache layer, or that of the outbox. */
-import type { Finding } from "./judges/Finding.js"
+import type { Finding } from "./judges/Finding.ts"
 
 export interface Named {
   readonly name?: string

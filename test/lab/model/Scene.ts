@@ -1,10 +1,10 @@
 /** What an action needs to know of its caller. */
 import type { Effect } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import type * as H from "./History.js"
-import type { Namespace, Read, Step, Write } from "./Program.js"
-import type { Code } from "./Servers.js"
-import type { Store } from "./stores.js"
+import type * as H from "./History.ts"
+import type { Namespace, Read, Step, Write } from "./Program.ts"
+import type { Code } from "./Servers.ts"
+import type { Store } from "./stores.ts"
 
 /** Who runs an action, and inside of what. */
 export interface Scene {

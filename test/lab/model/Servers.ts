@@ -2,9 +2,9 @@
 import type { Effect, Scope } from "effect"
 import type * as Package from "effect-ghostdb"
 import type * as Redis from "effect-ghostdb/Redis"
-import type { Process } from "../simulation/Process.js"
-import type { Channels } from "./Channels.js"
-import type { ClientPlan } from "./Program.js"
+import type { Process } from "../simulation/Process.ts"
+import type { Channels } from "./Channels.ts"
+import type { ClientPlan } from "./Program.ts"
 
 /** The sources, or a recorded release. */
 export type Code = typeof Package & { readonly Redis: typeof Redis }

@@ -30,12 +30,16 @@ const without = (value: object, [name = "", ...rest]: Path): object => {
 }
 
 export class Shrinker<Program extends { readonly steps: ReadonlyArray<unknown> }> {
-  constructor(
-    /** The smallest program that was found to fail. */
-    public best: Program,
-    private readonly fails: (program: Program) => Promise<boolean>,
-    private runsLeft: number
-  ) {}
+  /** The smallest program that was found to fail. */
+  best: Program
+  private readonly fails: (program: Program) => Promise<boolean>
+  private runsLeft: number
+
+  constructor(best: Program, fails: (program: Program) => Promise<boolean>, runsLeft: number) {
+    this.best = best
+    this.fails = fails
+    this.runsLeft = runsLeft
+  }
 
   async attempt(smaller: Program): Promise<boolean> {
     const isFailing = --this.runsLeft > 0 && (await this.fails(smaller))

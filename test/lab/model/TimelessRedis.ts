@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto"
 import * as Net from "node:net"
-import { epoch } from "../simulation/Process.js"
+import { epoch } from "../simulation/Process.ts"
 
 /** A command and its arguments, as texts of bytes. */
 export type Command = ReadonlyArray<string>

@@ -1,10 +1,10 @@
 /** Carries out the actions of a step, and records what they ask for and get. */
 import { Cause, Effect, Exit, Fiber, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import * as Fibers from "../../../src/core/runtime/Fibers.js"
-import * as Audits from "./audits.js"
-import * as H from "./History.js"
-import * as Operator from "./operator.js"
+import * as Fibers from "../../../src/core/runtime/Fibers.ts"
+import * as Audits from "./audits.ts"
+import * as H from "./History.ts"
+import * as Operator from "./operator.ts"
 import {
   type Action,
   type Expire,
@@ -19,10 +19,10 @@ import {
   tagOfKey,
   tagOfStore,
   type Write
-} from "./Program.js"
-import { type Act, inNamespace, keysOf, type Scene } from "./Scene.js"
-import { inSharedResolver } from "./sharedResolver.js"
-import { Failed, type Load, placeholder, query, rowOf, type Store, type Thing } from "./stores.js"
+} from "./Program.ts"
+import { type Act, inNamespace, keysOf, type Scene } from "./Scene.ts"
+import { inSharedResolver } from "./sharedResolver.ts"
+import { Failed, type Load, placeholder, query, rowOf, type Store, type Thing } from "./stores.ts"
 
 const isTagged = (error: unknown, tag: string) =>
   typeof error === "object" && error !== null && "_tag" in error && error._tag === tag

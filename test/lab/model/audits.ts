@@ -5,12 +5,12 @@
  */
 import { Effect, type Exit } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import * as Auditing from "../../../src/cache/context/Auditing.js"
-import type { Change, History, Value } from "./History.js"
-import { names } from "./judges/Timeline.js"
-import { type ClientPlan, type Program, prefixOf, type Read } from "./Program.js"
-import { type Act, inNamespace, keysOf, type Scene } from "./Scene.js"
-import { Failed, type Load, placeholder, rowOf, type Thing } from "./stores.js"
+import * as Auditing from "../../../src/cache/context/Auditing.ts"
+import type { Change, History, Value } from "./History.ts"
+import { names } from "./judges/Timeline.ts"
+import { type ClientPlan, type Program, prefixOf, type Read } from "./Program.ts"
+import { type Act, inNamespace, keysOf, type Scene } from "./Scene.ts"
+import { Failed, type Load, placeholder, rowOf, type Thing } from "./stores.ts"
 
 type Call = Effect.Effect<ReadonlyArray<Thing>, unknown, GhostDB>
 

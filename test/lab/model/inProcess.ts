@@ -1,7 +1,7 @@
 /** The cache of a program that has no server. */
 import { Context, Effect, Layer } from "effect"
-import { maxRequestBytesOf, type ServerPlan } from "./Program.js"
-import type { Cache } from "./Servers.js"
+import { maxRequestBytesOf, type ServerPlan } from "./Program.ts"
+import type { Cache } from "./Servers.ts"
 
 export const inProcess = (server: ServerPlan): Cache => ({
   client: ({ GhostDB, GhostDBMemory, GhostDBOff }) => {

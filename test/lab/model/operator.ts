@@ -1,13 +1,13 @@
 /** What `ghostdb expire` and `ghostdb clear` write. The command itself is not in the edition for Effect 4. */
 import { Effect } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import * as Owners from "../../../src/cache/context/Owners.js"
-import * as TagUse from "../../../src/cache/tags/TagUse.js"
-import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
-import { backendOf } from "../../../src/core/backend/Service.js"
-import type { Entry } from "./History.js"
-import { type Namespace, prefixOf } from "./Program.js"
-import type { Scene } from "./Scene.js"
+import * as Owners from "../../../src/cache/context/Owners.ts"
+import * as TagUse from "../../../src/cache/tags/TagUse.ts"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
+import { backendOf } from "../../../src/core/backend/Service.ts"
+import type { Entry } from "./History.ts"
+import { type Namespace, prefixOf } from "./Program.ts"
+import type { Scene } from "./Scene.ts"
 
 const ownerOf = (namespace: Namespace | undefined) =>
   namespace === undefined ? Owners.nobody : Owners.named(namespace)

@@ -3,14 +3,14 @@
  * restart breaks the connections and changes the server's `run_id` and data, but leaves its process alone.
  */
 import { Duplex } from "node:stream"
-import type { Process } from "../simulation/Process.js"
-import * as Random from "../simulation/Random.js"
-import { phase } from "../simulation/VirtualTime.js"
-import { Channels } from "./Channels.js"
-import { type Loop, subnet } from "./Loop.js"
-import { maxRequestBytesOf, type Program } from "./Program.js"
-import type { Servers } from "./Servers.js"
-import { type Command, decode, Scripts, sweep, Upstream } from "./TimelessRedis.js"
+import type { Process } from "../simulation/Process.ts"
+import * as Random from "../simulation/Random.ts"
+import { phase } from "../simulation/VirtualTime.ts"
+import { Channels } from "./Channels.ts"
+import { type Loop, subnet } from "./Loop.ts"
+import { maxRequestBytesOf, type Program } from "./Program.ts"
+import type { Servers } from "./Servers.ts"
+import { type Command, decode, Scripts, sweep, Upstream } from "./TimelessRedis.ts"
 
 const url = `redis://${subnet}1:6379`
 
@@ -19,6 +19,11 @@ type Lane = (arrive: () => unknown) => void
 
 /** The client's end of a connection. */
 class Socket extends Duplex {
+  readonly process: Process
+  readonly toServer: Lane
+  readonly toClient: Lane
+  private readonly ofChannel: Lane
+  private readonly onCommands: (socket: Socket, commands: ReadonlyArray<Command>) => unknown
   connecting = true
   bytesRead = 0
   upstream: Upstream | undefined
@@ -26,13 +31,18 @@ class Socket extends Duplex {
   private unparsed = ""
 
   constructor(
-    readonly process: Process,
-    readonly toServer: Lane,
-    readonly toClient: Lane,
-    private readonly ofChannel: Lane,
-    private readonly onCommands: (socket: Socket, commands: ReadonlyArray<Command>) => unknown
+    process: Process,
+    toServer: Lane,
+    toClient: Lane,
+    ofChannel: Lane,
+    onCommands: (socket: Socket, commands: ReadonlyArray<Command>) => unknown
   ) {
     super({ allowHalfOpen: false })
+    this.process = process
+    this.toServer = toServer
+    this.toClient = toClient
+    this.ofChannel = ofChannel
+    this.onCommands = onCommands
   }
 
   setNoDelay = () => this

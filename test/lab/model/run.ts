@@ -1,14 +1,14 @@
 /** Runs a program: starts its servers and clients, and lets its steps and troubles happen at their times. */
 import { Cause, Deferred, Effect, Exit, Fiber, Layer, Schema, Scope } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
-import type { Process } from "../simulation/Process.js"
-import { phase } from "../simulation/VirtualTime.js"
-import * as Actions from "./actions.js"
-import * as Audits from "./audits.js"
-import type { Entry, History } from "./History.js"
-import { inProcess } from "./inProcess.js"
-import { forgetFibers, Loop } from "./Loop.js"
-import { nodes } from "./nodes.js"
+import type { Process } from "../simulation/Process.ts"
+import { phase } from "../simulation/VirtualTime.ts"
+import * as Actions from "./actions.ts"
+import * as Audits from "./audits.ts"
+import type { Entry, History } from "./History.ts"
+import { inProcess } from "./inProcess.ts"
+import { forgetFibers, Loop } from "./Loop.ts"
+import { nodes } from "./nodes.ts"
 import {
   type ClientPlan,
   effective,
@@ -17,13 +17,13 @@ import {
   namespaces,
   type Program,
   type Step
-} from "./Program.js"
-import { redis } from "./redis.js"
-import { inNamespace, type Scene } from "./Scene.js"
-import type { Cache, Code, Servers } from "./Servers.js"
-import * as Stacks from "./stacks.js"
-import * as Stores from "./stores.js"
-import { schedule } from "./troubles.js"
+} from "./Program.ts"
+import { redis } from "./redis.ts"
+import { inNamespace, type Scene } from "./Scene.ts"
+import type { Cache, Code, Servers } from "./Servers.ts"
+import * as Stacks from "./stacks.ts"
+import * as Stores from "./stores.ts"
+import { schedule } from "./troubles.ts"
 
 /** What programs run on. */
 export interface Equipment {
@@ -39,6 +39,8 @@ const patience = 120_000
 const atOnce = { concurrency: "unbounded" } as const
 
 class Run {
+  private readonly program: Program
+  private readonly isTraced: boolean
   readonly history: History
   readonly loop: Loop
   private readonly entries = new Map<string, Entry>()
@@ -48,10 +50,9 @@ class Run {
   /** The scope of the audited clients' checks, which report a changed shared value when it closes. */
   private readonly audits = Effect.runSync(Scope.make())
 
-  constructor(
-    private readonly program: Program,
-    private readonly isTraced: boolean
-  ) {
+  constructor(program: Program, isTraced: boolean) {
+    this.program = program
+    this.isTraced = isTraced
     this.history = {
       program,
       values: [],
@@ -140,12 +141,19 @@ class Run {
         const { givesUpAfter } = step
         if (at > 0 || givesUpAfter === undefined) return actions
         return Effect.flatMap(Effect.forkChild(actions), (fiber) =>
-          Effect.andThen(Effect.sleep(givesUpAfter), Effect.asVoid(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))))
+          Effect.andThen(
+            Effect.sleep(givesUpAfter),
+            Effect.asVoid(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
+          )
         )
       }
       const awaitIdle = plan.isPerRequest ? code.GhostDB.awaitIdle : Effect.void
       const callerNumbers = [...Array(step.callers ?? 1).keys()]
-      const traversal = Effect.forEach(callerNumbers, one, step.isBatched ? { ...atOnce, concurrency: "unbounded" } : atOnce)
+      const traversal = Effect.forEach(
+        callerNumbers,
+        one,
+        step.isBatched ? { ...atOnce, concurrency: "unbounded" } : atOnce
+      )
       return traversal.pipe(Effect.andThen(awaitIdle), Effect.provideService(code.GhostDB, all[0]!))
     }
 

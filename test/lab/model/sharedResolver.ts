@@ -1,10 +1,11 @@
 /** Runs the reads of several loads in the body of one resolver, which has `Resolver.forCallers`. */
-import * as Requests from "../../support/Requests.js"
-import { Effect, Request, Latch } from "effect"
-import type { Caller } from "./History.js"
-import type { Read } from "./Program.js"
-import type { Act, Scene } from "./Scene.js"
-import type { Code } from "./Servers.js"
+
+import { Effect, Latch, Request } from "effect"
+import * as Requests from "../../support/Requests.ts"
+import type { Caller } from "./History.ts"
+import type { Read } from "./Program.ts"
+import type { Act, Scene } from "./Scene.ts"
+import type { Code } from "./Servers.ts"
 
 class Run extends Request.TaggedClass("Run")<{ readonly act: Effect.Effect<void> }, void, never> {}
 

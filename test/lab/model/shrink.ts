@@ -1,6 +1,6 @@
 /** Shrinks a failing program of the cache layer. */
-import type { Program } from "./Program.js"
-import { type IsNeeded, Shrinker } from "./Shrinker.js"
+import type { Program } from "./Program.ts"
+import { type IsNeeded, Shrinker } from "./Shrinker.ts"
 
 /** The members that a program cannot do without. A member that a trouble may lack is listed if another needs it. */
 const needed = new Set([

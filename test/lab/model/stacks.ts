@@ -1,9 +1,9 @@
 /** What a client's stores are given: the client, behind its near caches and wrappers. */
 import { Context, Duration, Effect, Layer, Option, type Scope } from "effect"
 import type { GhostDBService } from "effect-ghostdb"
-import type { Caller } from "./History.js"
-import { type ClientPlan, isConsistent, type LayerPlan, type Program } from "./Program.js"
-import type { Cache, Code } from "./Servers.js"
+import type { Caller } from "./History.ts"
+import { type ClientPlan, isConsistent, type LayerPlan, type Program } from "./Program.ts"
+import type { Cache, Code } from "./Servers.ts"
 
 /** The tenant of a fiber. */
 export class Tenant extends Context.Service<Tenant, number>()("model/Tenant") {}

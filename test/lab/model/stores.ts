@@ -1,9 +1,10 @@
 /** The stores of a program, and each way to read and write them, by the package's public functions. */
-import * as Requests from "../../support/Requests.js"
+
 import { Duration, Effect, Option, Request, Schedule, Schema } from "effect"
 import type { GhostDB, Invalidating } from "effect-ghostdb"
-import { fromEither } from "../../../src/core/model/fromEither.js"
-import type { Caller, Report } from "./History.js"
+import { fromEither } from "../../../src/core/model/fromEither.ts"
+import * as Requests from "../../support/Requests.ts"
+import type { Caller, Report } from "./History.ts"
 import {
   effective,
   listedTag,
@@ -13,8 +14,8 @@ import {
   type StorePlan,
   tagOfKey,
   type Write
-} from "./Program.js"
-import type { Code } from "./Servers.js"
+} from "./Program.ts"
+import type { Code } from "./Servers.ts"
 
 /** A value says which load or write has made it. */
 const Thing = Schema.Struct({
@@ -41,7 +42,11 @@ export type Load = (
   mayOmit: boolean
 ) => Effect.Effect<ReadonlyArray<Thing>, Failed, GhostDB>
 
-class Ask extends Request.TaggedClass("Ask")<{ readonly key: number; readonly load: Effect.Effect<Thing, Failed> }, Thing, Failed> {}
+class Ask extends Request.TaggedClass("Ask")<
+  { readonly key: number; readonly load: Effect.Effect<Thing, Failed> },
+  Thing,
+  Failed
+> {}
 
 class Query extends Request.TaggedClass("Query")<{ readonly takes: number }, void, never> {}
 

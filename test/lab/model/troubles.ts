@@ -1,8 +1,8 @@
 /** Lets a trouble happen at its time, and records what it may do: whom it disturbs, which keys, and what it loses. */
-import type { Process } from "../simulation/Process.js"
-import { phase } from "../simulation/VirtualTime.js"
-import type { Disturbance, Entry, History, Strikes, Target } from "./History.js"
-import type { Loop } from "./Loop.js"
+import type { Process } from "../simulation/Process.ts"
+import { phase } from "../simulation/VirtualTime.ts"
+import type { Disturbance, Entry, History, Strikes, Target } from "./History.ts"
+import type { Loop } from "./Loop.ts"
 import {
   effective,
   type Namespace,
@@ -12,8 +12,8 @@ import {
   recoveryTime,
   type Trouble,
   tagOfStore
-} from "./Program.js"
-import type { Servers } from "./Servers.js"
+} from "./Program.ts"
+import type { Servers } from "./Servers.ts"
 
 /** The run that has the trouble. */
 interface World {

@@ -5,7 +5,7 @@
  * results get a wrong one, so their mutants may die of a crash alone.
  */
 import ts from "typescript"
-import { type Mutant, mutantsOf } from "./mutants.js"
+import { type Mutant, mutantsOf } from "./mutants.ts"
 
 const marker = "0 /* emptied */"
 

@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
-import type { Mutant } from "./mutants.js"
-import type { Request } from "./request.js"
+import type { Mutant } from "./mutants.ts"
+import type { Request } from "./request.ts"
 
 /** A test that passes without a mutant. */
 export interface Test {

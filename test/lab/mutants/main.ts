@@ -10,8 +10,8 @@ import { join } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { buildSync } from "esbuild"
-import * as Job from "./job.js"
-import { BadRequest, type Request, requestOf, usage } from "./request.js"
+import * as Job from "./job.ts"
+import { BadRequest, type Request, requestOf, usage } from "./request.ts"
 
 const root = fileURLToPath(new URL("../../..", import.meta.url))
 const home = join(root, "build", "mutants")

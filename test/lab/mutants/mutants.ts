@@ -1,7 +1,7 @@
 /** Mutants, the record of their verdicts, and which of them a request takes. */
 import { createHash } from "node:crypto"
 import { appendFileSync, existsSync, readFileSync } from "node:fs"
-import type { Request } from "./request.js"
+import type { Request } from "./request.ts"
 
 export interface Position {
   readonly line: number

@@ -7,11 +7,11 @@ import {
   type Runner
 } from "@stryker-mutator/vitest-runner"
 import type { TestSpecification } from "vitest/node"
-import * as Job from "./job.js"
-import { addToRecord, type Change, idOf, isAlive, type Position, readRecord, show, type Verdict } from "./mutants.js"
-import { needsServers } from "./request.js"
-import { type Candidate, fileOf, roundsFor } from "./rounds.js"
-import * as Worker from "./worker.js"
+import * as Job from "./job.ts"
+import { addToRecord, type Change, idOf, isAlive, type Position, readRecord, show, type Verdict } from "./mutants.ts"
+import { needsServers } from "./request.ts"
+import { type Candidate, fileOf, roundsFor } from "./rounds.ts"
+import * as Worker from "./worker.ts"
 
 const [{ factory: vitestRunner, kind: runnerKind }] = ofVitest
 

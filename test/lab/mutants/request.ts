@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process"
 import { existsSync, readdirSync, statSync } from "node:fs"
 import { join, relative, resolve } from "node:path"
 import { parseArgs } from "node:util"
-import { filesOf } from "../../stages.js"
+import { filesOf } from "../../stages.ts"
 
 export const usage = `npm run lab -- mutate [PLACE...] [OPTION...]
 

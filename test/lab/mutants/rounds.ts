@@ -1,5 +1,5 @@
 /** In which order tests meet a mutant. A run ends at its first failure, so the order decides what a mutant costs. */
-import type { Judged, Mutant } from "./mutants.js"
+import type { Judged, Mutant } from "./mutants.ts"
 
 /** A test, with its time and how often it passes the mutant's place. */
 export interface Candidate {

@@ -5,9 +5,9 @@ import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { Stryker } from "@stryker-mutator/core"
 import { Instrumenter } from "@stryker-mutator/instrumenter"
-import { emptiable } from "./emptying.js"
-import * as Job from "./job.js"
-import { areAllNoticed, choose, type Judged, mutantsOf, readRecord, show, summary } from "./mutants.js"
+import { emptiable } from "./emptying.ts"
+import * as Job from "./job.ts"
+import { areAllNoticed, choose, type Judged, mutantsOf, readRecord, show, summary } from "./mutants.ts"
 
 const request = Job.read("request")
 const record = Job.read("record")

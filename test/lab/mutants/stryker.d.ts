@@ -13,7 +13,7 @@ declare module "@stryker-mutator/instrumenter" {
     instrument(
       files: ReadonlyArray<{ readonly name: string; readonly content: string; readonly mutate: true }>,
       options: object
-    ): Promise<{ readonly mutants: ReadonlyArray<import("./mutants.js").Change & { readonly fileName: string }> }>
+    ): Promise<{ readonly mutants: ReadonlyArray<import("./mutants.ts").Change & { readonly fileName: string }> }>
   }
 }
 
@@ -26,7 +26,7 @@ declare module "@stryker-mutator/vitest-runner" {
   }
 
   export interface MutantRunOptions {
-    readonly activeMutant: import("./mutants.js").Change & { readonly id: string; readonly fileName: string }
+    readonly activeMutant: import("./mutants.ts").Change & { readonly id: string; readonly fileName: string }
     /** The tests that reach the mutant. There are none if it acts while its module loads. */
     readonly testFilter?: ReadonlyArray<string> | undefined
   }

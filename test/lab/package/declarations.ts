@@ -2,8 +2,8 @@
 import { deepStrictEqual, doesNotMatch, match, ok } from "node:assert/strict"
 import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import type { Edition } from "./editions.js"
-import * as support from "./support.js"
+import type { Edition } from "./editions.ts"
+import * as support from "./support.ts"
 
 const installed = (name: string) => join(support.root, "node_modules", name)
 

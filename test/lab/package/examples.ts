@@ -8,12 +8,12 @@ import { readdirSync, readFileSync, rmSync } from "node:fs"
 import { delimiter, dirname, join } from "node:path"
 import process from "node:process"
 import { Effect } from "effect"
-import { freePort, start, urlOf } from "../../redis/servers.js"
-import * as examples from "../../support/examples.js"
-import { type Edition, editions } from "./editions.js"
-import * as job from "./job.js"
-import * as support from "./support.js"
-import * as tools from "./tools.js"
+import { freePort, start, urlOf } from "../../redis/servers.ts"
+import * as examples from "../../support/examples.ts"
+import { type Edition, editions } from "./editions.ts"
+import * as job from "./job.ts"
+import * as support from "./support.ts"
+import * as tools from "./tools.ts"
 
 const page = readFileSync(join(support.root, "examples", "README.md"), "utf8")
 

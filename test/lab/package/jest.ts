@@ -2,8 +2,8 @@
 import { match, ok } from "node:assert/strict"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import type { Edition } from "./editions.js"
-import * as support from "./support.js"
+import type { Edition } from "./editions.ts"
+import * as support from "./support.ts"
 
 /** The test also loads a subpath with a peer, and a module that the package imports only when it is needed. */
 const testOf = (name: string) => `import { Effect, Schema } from "effect"

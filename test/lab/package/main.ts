@@ -12,11 +12,11 @@ import { delimiter, dirname, join } from "node:path"
 import process from "node:process"
 import { gzipSync } from "node:zlib"
 import { build } from "esbuild"
-import * as declarations from "./declarations.js"
-import { editions } from "./editions.js"
-import * as newcomer from "./newcomer.js"
-import * as support from "./support.js"
-import * as tools from "./tools.js"
+import * as declarations from "./declarations.ts"
+import { editions } from "./editions.ts"
+import * as newcomer from "./newcomer.ts"
+import * as support from "./support.ts"
+import * as tools from "./tools.ts"
 
 const folder = support.temporary("package")
 

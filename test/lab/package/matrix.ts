@@ -12,12 +12,12 @@ import process from "node:process"
 import { parseArgs, stripVTControlCharacters } from "node:util"
 import { Effect } from "effect"
 import { build, transform } from "esbuild"
-import { root } from "../../docs/snippets.js"
-import { freePort } from "../../support/ports.js"
-import { type Edition, editions, translated, translating } from "./editions.js"
-import * as jest from "./jest.js"
-import * as support from "./support.js"
-import * as tools from "./tools.js"
+import { root } from "../../docs/snippets.ts"
+import { freePort } from "../../support/ports.ts"
+import { type Edition, editions, translated, translating } from "./editions.ts"
+import * as jest from "./jest.ts"
+import * as support from "./support.ts"
+import * as tools from "./tools.ts"
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,

@@ -4,11 +4,11 @@ import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, symlinkSyn
 import { basename, delimiter, dirname, join } from "node:path"
 import process from "node:process"
 import { importingRoot } from "../../../src/build/imports.js"
-import { needsDatabase, programsOf } from "../../docs/programs.js"
-import { type Edition, editions } from "./editions.js"
-import * as job from "./job.js"
-import * as support from "./support.js"
-import * as tools from "./tools.js"
+import { needsDatabase, programsOf } from "../../docs/programs.ts"
+import { type Edition, editions } from "./editions.ts"
+import * as job from "./job.ts"
+import * as support from "./support.ts"
+import * as tools from "./tools.ts"
 
 const readme = readFileSync(join(support.root, "README.md"), "utf8")
 

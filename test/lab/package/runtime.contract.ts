@@ -3,7 +3,7 @@
  * It needs its own cluster of v2 nodes.
  */
 
-import { type Layer, Cause, type Duration, Effect, Result, Exit, Option, Schema, Stream } from "effect"
+import { Cause, type Duration, Effect, Exit, type Layer, Option, Result, Schema, Stream } from "effect"
 import type { Json } from "effect-ghostdb"
 import { GhostDB } from "effect-ghostdb/GhostDB"
 import type { NodesFileError } from "effect-ghostdb/GhostDBError"

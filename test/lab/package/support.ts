@@ -8,10 +8,10 @@ import { dirname, join } from "node:path"
 import process from "node:process"
 import { setTimeout as delay } from "node:timers/promises"
 import { importingRoot } from "../../../src/build/imports.js"
-import { programsOf } from "../../docs/programs.js"
-import { root } from "../../docs/snippets.js"
-import { entries } from "../../support/entries.js"
-import type { Edition } from "./editions.js"
+import { programsOf } from "../../docs/programs.ts"
+import { root } from "../../docs/snippets.ts"
+import { entries } from "../../support/entries.ts"
+import type { Edition } from "./editions.ts"
 
 export { root }
 

@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
-import * as support from "./support.js"
+import * as support from "./support.ts"
 
 const folder = support.temporary("tools")
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }))

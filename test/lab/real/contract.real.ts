@@ -1,10 +1,11 @@
 /** Runs the contract of the service on real servers, which the embedded ones must also fulfil. */
-import * as TestClock from "../../support/TestClock.js"
+
 import { Clock, Effect, Layer } from "effect"
 import { Client, SocketTransport } from "effect-ghostdb"
-import { storeContract } from "../../cache/store/store.contract.js"
-import { contract } from "../../client/service.contract.js"
-import * as RealCluster from "./RealCluster.js"
+import { storeContract } from "../../cache/store/store.contract.ts"
+import { contract } from "../../client/service.contract.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import * as RealCluster from "./RealCluster.ts"
 
 for (const { dialect, server } of RealCluster.servers) {
   const size = 3

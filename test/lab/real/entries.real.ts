@@ -5,8 +5,8 @@
 import { assert, describe } from "@effect/vitest"
 import { Array as Arr, Effect, Option, Schedule, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
-import * as RealCluster from "./RealCluster.js"
-import { clientOf, figure, isDead, scenario, whenTopology } from "./support.js"
+import * as RealCluster from "./RealCluster.ts"
+import { clientOf, figure, isDead, scenario, whenTopology } from "./support.ts"
 
 const careless = { overwrites: false } as const
 

@@ -1,8 +1,8 @@
 import { assert, describe } from "@effect/vitest"
 import { Clock, Effect, Fiber, Option } from "effect"
 import { Ring } from "effect-ghostdb"
-import * as RealCluster from "./RealCluster.js"
-import { clientOf, figure, isDead, keys, load, longest, scenario, whenTopology } from "./support.js"
+import * as RealCluster from "./RealCluster.ts"
+import { clientOf, figure, isDead, keys, load, longest, scenario, whenTopology } from "./support.ts"
 
 const ringVersions = RealCluster.versions.filter((version) => version !== "raft")
 

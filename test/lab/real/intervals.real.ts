@@ -1,8 +1,8 @@
 /** What real servers do every few minutes, here every second: they expire entries and record metrics. */
 import { assert, describe } from "@effect/vitest"
 import { Array as Arr, Clock, Effect, Option, Schedule } from "effect"
-import * as RealCluster from "./RealCluster.js"
-import { clientOf, figure, scenario } from "./support.js"
+import * as RealCluster from "./RealCluster.ts"
+import { clientOf, figure, scenario } from "./support.ts"
 
 /** Asks again until the answer fulfils a condition. */
 const until = <A, E>(effect: Effect.Effect<A, E>, holds: (answer: A) => boolean) =>

@@ -5,7 +5,7 @@
 import { Effect, Layer } from "effect"
 import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { type Call, limiterOn, passed } from "../../support/limits.js"
+import { type Call, limiterOn, passed } from "../../support/limits.ts"
 
 export interface Calls {
   readonly call: Call

@@ -6,12 +6,12 @@ import { fileURLToPath } from "node:url"
 import { describe, expect } from "@effect/vitest"
 import { Effect } from "effect"
 import { buildSync } from "esbuild"
-import { isInstalled } from "../../redis/programs.js"
-import { freePort, start } from "../../redis/servers.js"
-import { algorithms } from "../../support/limits.js"
-import type { Calls } from "./limited.js"
-import * as RealCluster from "./RealCluster.js"
-import { figure, scenario, timed } from "./support.js"
+import { isInstalled } from "../../redis/programs.ts"
+import { freePort, start } from "../../redis/servers.ts"
+import { algorithms } from "../../support/limits.ts"
+import type { Calls } from "./limited.ts"
+import * as RealCluster from "./RealCluster.ts"
+import { figure, scenario, timed } from "./support.ts"
 
 // As one file it starts in a fraction of the time. The command's folder is removed after the run.
 const program = join(process.env.GHOSTDB_COMMAND ?? "", "..", "limited.mjs")

@@ -1,8 +1,8 @@
 import { assert } from "@effect/vitest"
 import { Context, Effect, Layer, Option, Schedule } from "effect"
 import { GhostDB, Invalidations, NearCache } from "effect-ghostdb"
-import * as RealCluster from "./RealCluster.js"
-import { clientOf, scenario } from "./support.js"
+import * as RealCluster from "./RealCluster.ts"
+import { clientOf, scenario } from "./support.ts"
 
 for (const { server } of RealCluster.servers) {
   scenario(`near caches on ${server} servers hear of each other's writes, all at once`, () =>

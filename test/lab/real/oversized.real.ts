@@ -1,9 +1,9 @@
 /** Requests over 4 MiB from a client whose `maxRequestBytes` is raised. */
 import { assert, describe } from "@effect/vitest"
 import { Array as Arr, Effect, Option, Schedule, Stream } from "effect"
-import { patient } from "../../support/patient.js"
-import * as RealCluster from "./RealCluster.js"
-import { clientOf, load, scenario } from "./support.js"
+import { patient } from "../../support/patient.ts"
+import * as RealCluster from "./RealCluster.ts"
+import { clientOf, load, scenario } from "./support.ts"
 
 const large = "x".repeat(6_000_000)
 

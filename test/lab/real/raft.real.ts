@@ -1,8 +1,8 @@
 import { assert, describe } from "@effect/vitest"
 import { Clock, Effect, Fiber, Option, Schedule } from "effect"
 import { GhostDBConfig } from "effect-ghostdb"
-import * as RealCluster from "./RealCluster.js"
-import { clientOf, figure, keys, load, longest, type Outcome, scenario, timed } from "./support.js"
+import * as RealCluster from "./RealCluster.ts"
+import { clientOf, figure, keys, load, longest, type Outcome, scenario, timed } from "./support.ts"
 
 const isMiss = ({ error, value }: Outcome) => error === undefined && Option.isOption(value) && Option.isNone(value)
 
@@ -142,7 +142,11 @@ if (RealCluster.versions.includes("raft")) {
         })
         const rounds = yield* Effect.forkChild(
           Effect.repeat(Effect.andThen(Effect.ignore(readWhatWasWritten), Effect.sleep("5 millis")), {
-            while: () => Effect.map(Effect.sync(() => Option.fromNullishOr(isOn.pollUnsafe())), Option.isNone)
+            while: () =>
+              Effect.map(
+                Effect.sync(() => Option.fromNullishOr(isOn.pollUnsafe())),
+                Option.isNone
+              )
           })
         )
         yield* Effect.sleep("1 second")

@@ -1,11 +1,11 @@
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
-import { FileSystem, Array as Arr, Clock, Context, Effect, Layer, Option, Schedule, Stream } from "effect"
 import { assert, describe } from "@effect/vitest"
+import { Array as Arr, Clock, Context, Effect, FileSystem, Layer, Option, Schedule, Stream } from "effect"
 import { GhostDB, GhostDBLive, Ring } from "effect-ghostdb"
-import * as RealCluster from "./RealCluster.js"
-import { clientOf, figure, keys, load, scenario, whenTopology } from "./support.js"
+import * as RealCluster from "./RealCluster.ts"
+import { clientOf, figure, keys, load, scenario, whenTopology } from "./support.ts"
 
 const ringVersions = RealCluster.versions.filter((version) => version !== "raft")
 const revive = Schedule.spaced("200 millis")

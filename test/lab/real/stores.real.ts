@@ -2,9 +2,9 @@
 import { assert } from "@effect/vitest"
 import { Effect, Schema } from "effect"
 import { GhostDB, Stats } from "effect-ghostdb"
-import { runHere } from "../../cli/support.js"
-import * as RealCluster from "./RealCluster.js"
-import { clientOf, scenario } from "./support.js"
+import { runHere } from "../../cli/support.ts"
+import * as RealCluster from "./RealCluster.ts"
+import { clientOf, scenario } from "./support.ts"
 
 const users = GhostDB.forSchema(Schema.Number, { prefix: "user:", expiry: "exact", ttl: "1h", tags: ["a"] })
 

@@ -10,7 +10,7 @@ import {
   SocketTransport,
   type Topology
 } from "effect-ghostdb"
-import type { RealNode } from "./RealCluster.js"
+import type { RealNode } from "./RealCluster.ts"
 
 /** A client of the nodes, until the scope closes. */
 export const clientOf = (
@@ -24,7 +24,7 @@ export const clientOf = (
 
 /** A test by the real clock. The client's logs are not printed. */
 export const scenario = (name: string, run: () => Effect.Effect<unknown, unknown, Scope.Scope>) =>
-  it.scopedLive(name, () => Effect.provide(run(), Logger.layer([])))
+  it.live(name, () => Effect.provide(run(), Logger.layer([])))
 
 export const keys = Array.from({ length: 200 }, (_, i) => `key:${i}`)
 

@@ -5,8 +5,8 @@
 import { assert, describe } from "@effect/vitest"
 import { Effect, Option, Schema } from "effect"
 import { type Dialect, type Json, Ring } from "effect-ghostdb"
-import * as RealCluster from "./RealCluster.js"
-import { clientOf, figure, scenario } from "./support.js"
+import * as RealCluster from "./RealCluster.ts"
+import { clientOf, figure, scenario } from "./support.ts"
 
 interface Sample {
   readonly key: string

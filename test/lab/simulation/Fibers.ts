@@ -12,8 +12,8 @@ import * as EffectRandom from "effect/Random"
 import * as References from "effect/References"
 import * as Scheduler from "effect/Scheduler"
 import * as Tracer from "effect/Tracer"
-import { FiberCount } from "../../support/FiberCount.js"
-import * as Random from "./Random.js"
+import { FiberCount } from "../../support/FiberCount.ts"
+import * as Random from "./Random.ts"
 
 /** Tasks of fibers, ordered by priority, and then by arrival. */
 export class ReadyTasks {

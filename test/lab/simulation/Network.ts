@@ -5,10 +5,10 @@
 import { Buffer } from "node:buffer"
 import { EventEmitter } from "node:events"
 import type * as Net from "node:net"
-import type { Process } from "./Process.js"
-import type { Random } from "./Random.js"
-import type { ServerConnection, SimulatedNode } from "./SimulatedNode.js"
-import { phase, type VirtualTime } from "./VirtualTime.js"
+import type { Process } from "./Process.ts"
+import type { Random } from "./Random.ts"
+import type { ServerConnection, SimulatedNode } from "./SimulatedNode.ts"
+import { phase, type VirtualTime } from "./VirtualTime.ts"
 
 /** The two directions between a process and a node. */
 export type Direction = "request" | "reply"
@@ -44,6 +44,10 @@ export interface Closing {
 
 /** All links between processes and nodes. */
 export class Network {
+  readonly time: VirtualTime
+  readonly random: Random
+  readonly nodes: ReadonlyMap<string, SimulatedNode>
+  readonly trace: (who: string, line: () => string) => void
   private readonly links = new Map<string, Link>()
   readonly sockets = new Set<Socket>()
   /** The number of connections attempted. */
@@ -54,11 +58,16 @@ export class Network {
   mostBuffered = 0
 
   constructor(
-    readonly time: VirtualTime,
-    readonly random: Random,
-    readonly nodes: ReadonlyMap<string, SimulatedNode>,
-    readonly trace: (who: string, line: () => string) => void
-  ) {}
+    time: VirtualTime,
+    random: Random,
+    nodes: ReadonlyMap<string, SimulatedNode>,
+    trace: (who: string, line: () => string) => void
+  ) {
+    this.time = time
+    this.random = random
+    this.nodes = nodes
+    this.trace = trace
+  }
 
   link(process: Process, node: SimulatedNode): Link {
     const name = `${process.name} ${node.address}`
@@ -89,6 +98,11 @@ export class Network {
 
 /** One direction of a connection: messages arrive in order, each after the link's delay. */
 class Channel {
+  private readonly network: Network
+  private readonly link: Link
+  private readonly direction: Direction
+  private readonly latency: () => number
+  private readonly lost: () => void
   private lastAt = 0
   private isBroken = false
   private held: Array<() => void> = []
@@ -99,13 +113,13 @@ class Channel {
     if (this.held.length === 0) this.link.healed.delete(this.resume)
   }
 
-  constructor(
-    private readonly network: Network,
-    private readonly link: Link,
-    private readonly direction: Direction,
-    private readonly latency: () => number,
-    private readonly lost: () => void
-  ) {}
+  constructor(network: Network, link: Link, direction: Direction, latency: () => number, lost: () => void) {
+    this.network = network
+    this.link = link
+    this.direction = direction
+    this.latency = latency
+    this.lost = lost
+  }
 
   send(arrive: () => void): void {
     // TCP delivers nothing beyond a gap.
@@ -136,6 +150,10 @@ const systemError = (code: string): Error => Object.assign(new Error(code), { co
 
 /** The process's end of a connection. */
 export class Socket extends EventEmitter {
+  private readonly network: Network
+  readonly process: Process
+  readonly node: SimulatedNode | undefined
+  private readonly onread: Net.OnReadOpts | undefined
   connecting = true
   destroyed = false
   bytesWritten = 0
@@ -151,13 +169,12 @@ export class Socket extends EventEmitter {
   private ended = false
   private readonly unanswered: Array<string> = []
 
-  constructor(
-    private readonly network: Network,
-    readonly process: Process,
-    readonly node: SimulatedNode | undefined,
-    private readonly onread: Net.OnReadOpts | undefined
-  ) {
+  constructor(network: Network, process: Process, node: SimulatedNode | undefined, onread: Net.OnReadOpts | undefined) {
     super()
+    this.network = network
+    this.process = process
+    this.node = node
+    this.onread = onread
     if (node === undefined) {
       process.after(1, phase.io, () => this.fail("ENOTFOUND"))
       return

@@ -7,9 +7,9 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type * as Tracer from "effect/Tracer"
-import * as Clocks from "../../support/Clocks.js"
-import * as Fibers from "./Fibers.js"
-import { type Event, type Phase, phase, type VirtualTime } from "./VirtualTime.js"
+import * as Clocks from "../../support/Clocks.ts"
+import * as Fibers from "./Fibers.ts"
+import { type Event, type Phase, phase, type VirtualTime } from "./VirtualTime.ts"
 
 /** The wall clock's time when a world begins. */
 export const epoch = 1_800_000_000_000

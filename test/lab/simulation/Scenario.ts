@@ -1,7 +1,7 @@
 /** A scenario is data generated from a seed: the nodes and clients of a world, what the clients do, and which faults happen. */
 import type { Dialect } from "effect-ghostdb"
-import * as Random from "./Random.js"
-import type { Garbage } from "./SimulatedNode.js"
+import * as Random from "./Random.ts"
+import type { Garbage } from "./SimulatedNode.ts"
 
 /** A client and its options. Times are in milliseconds. */
 export interface ClientPlan {

@@ -6,12 +6,12 @@ import { Buffer } from "node:buffer"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { CacheNode, type Dialect, type RaftGroup } from "effect-ghostdb"
-import { holdTime } from "../../../src/server/node/RecentWrites.js"
-import { shortestPause } from "../../../src/server/production/ProcessPauses.js"
-import * as Clocks from "../../support/Clocks.js"
-import type { Socket } from "./Network.js"
-import type { Random } from "./Random.js"
-import { phase, type VirtualTime } from "./VirtualTime.js"
+import { holdTime } from "../../../src/server/node/RecentWrites.ts"
+import { shortestPause } from "../../../src/server/production/ProcessPauses.ts"
+import * as Clocks from "../../support/Clocks.ts"
+import type { Socket } from "./Network.ts"
+import type { Random } from "./Random.ts"
+import { phase, type VirtualTime } from "./VirtualTime.ts"
 
 /** A request that a node has executed. */
 export interface Execution {
@@ -100,6 +100,8 @@ const read = (body: string): Document => {
 
 /** The node's end of a connection. */
 export class ServerConnection {
+  readonly socket: Socket
+  private readonly node: SimulatedNode
   readonly requests: Array<{ readonly command: string; readonly body: string; readonly bytes: number }> = []
   closed = false
   replies = 0
@@ -107,10 +109,10 @@ export class ServerConnection {
   held: { readonly request: object; isDue: boolean } | undefined
   private bytes: Buffer = Buffer.alloc(0)
 
-  constructor(
-    readonly socket: Socket,
-    private readonly node: SimulatedNode
-  ) {}
+  constructor(socket: Socket, node: SimulatedNode) {
+    this.socket = socket
+    this.node = node
+  }
 
   receive(bytes: Buffer): void {
     if (this.closed) return
@@ -160,6 +162,13 @@ export interface NodeOptions {
 
 /** A node of the world. */
 export class SimulatedNode {
+  readonly address: string
+  private readonly time: VirtualTime
+  private readonly random: Random
+  private readonly clock: Clock.Clock
+  private readonly raftGroup: RaftGroup.RaftGroup
+  private readonly executed: (execution: Execution) => void
+  cache: CacheNode.CacheNode
   up = true
   /** How many faults currently freeze it. While frozen, it accepts connections and requests, but answers only later. */
   frozen = 0
@@ -182,14 +191,22 @@ export class SimulatedNode {
   private generation = 0
 
   private constructor(
-    readonly address: string,
-    private readonly time: VirtualTime,
-    private readonly random: Random,
-    private readonly clock: Clock.Clock,
-    private readonly raftGroup: RaftGroup.RaftGroup,
-    private readonly executed: (execution: Execution) => void,
-    public cache: CacheNode.CacheNode
-  ) {}
+    address: string,
+    time: VirtualTime,
+    random: Random,
+    clock: Clock.Clock,
+    raftGroup: RaftGroup.RaftGroup,
+    executed: (execution: Execution) => void,
+    cache: CacheNode.CacheNode
+  ) {
+    this.address = address
+    this.time = time
+    this.random = random
+    this.clock = clock
+    this.raftGroup = raftGroup
+    this.executed = executed
+    this.cache = cache
+  }
 
   static make(
     { address, dialect, keyspaceSize, make: makeNode = CacheNode.make, raftGroup }: NodeOptions,

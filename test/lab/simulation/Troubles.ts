@@ -1,6 +1,6 @@
 /** The troubles that clients could have with a node: the invariants accept them as reasons for a failure. */
 import type { FailureReason } from "effect-ghostdb"
-import type { ClientPlan, Fault, Scenario } from "./Scenario.js"
+import type { ClientPlan, Fault, Scenario } from "./Scenario.ts"
 
 /** A period in which a client could not use a node, and the failure reasons that it may correctly report. */
 export interface Trouble {

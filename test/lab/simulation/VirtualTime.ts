@@ -5,8 +5,8 @@
  */
 import { createRequire, syncBuiltinESMExports } from "node:module"
 import type * as Net from "node:net"
-import { ReadyTasks } from "./Fibers.js"
-import type * as Random from "./Random.js"
+import { ReadyTasks } from "./Fibers.ts"
+import type * as Random from "./Random.ts"
 
 /** The order of events that are due at the same time, as in the event loop of Node.js. */
 export const phase = { timer: 0, io: 1, check: 2 } as const

@@ -4,19 +4,18 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Record from "effect/Record"
+import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type * as Tracer from "effect/Tracer"
-import * as Lacking from "../../../src/core/runtime/Lacking.js"
 import {
   Client,
   GhostDB,
@@ -27,17 +26,18 @@ import {
   SocketTransport,
   type Topology
 } from "effect-ghostdb"
-import * as Watched from "../../../src/client/discovery/Watched.js"
-import * as Clocks from "../../support/Clocks.js"
-import * as Tracers from "../../support/Tracers.js"
-import type * as Seen from "../fresh/judge.js"
-import { familyOf, keyCount } from "../fresh/ways.js"
-import { type Closing, type Loss, Network } from "./Network.js"
-import { epoch, Process } from "./Process.js"
-import * as Random from "./Random.js"
-import type { ClientPlan, Command, Fault, Loading, Operation, Scenario } from "./Scenario.js"
-import { type Execution, SimulatedNode, type Swallowed } from "./SimulatedNode.js"
-import { phase, VirtualTime, within } from "./VirtualTime.js"
+import * as Watched from "../../../src/client/discovery/Watched.ts"
+import * as Lacking from "../../../src/core/runtime/Lacking.ts"
+import * as Clocks from "../../support/Clocks.ts"
+import * as Tracers from "../../support/Tracers.ts"
+import type * as Seen from "../fresh/judge.ts"
+import { familyOf, keyCount } from "../fresh/ways.ts"
+import { type Closing, type Loss, Network } from "./Network.ts"
+import { epoch, Process } from "./Process.ts"
+import * as Random from "./Random.ts"
+import type { ClientPlan, Command, Fault, Loading, Operation, Scenario } from "./Scenario.ts"
+import { type Execution, SimulatedNode, type Swallowed } from "./SimulatedNode.ts"
+import { phase, VirtualTime, within } from "./VirtualTime.ts"
 
 /** The result of an operation. */
 export type Outcome =
@@ -144,6 +144,8 @@ const attemptCounter = (attempts: Map<string, number>): Tracer.Tracer =>
 
 /** A client of the world, from the building of its layer to its closing. */
 class Member {
+  readonly plan: ClientPlan
+  private readonly world: World
   readonly process: Process
   /** Signals that the nodes file has changed. */
   readonly fileEvents: Queue.Queue<void>
@@ -155,10 +157,9 @@ class Member {
   private service: GhostDBService | undefined
   private readonly waiting: Array<(db: GhostDBService) => void> = []
 
-  constructor(
-    readonly plan: ClientPlan,
-    private readonly world: World
-  ) {
+  constructor(plan: ClientPlan, world: World) {
+    this.plan = plan
+    this.world = world
     const { scenario, time, trace } = world
     const log = world.tracing ? (line: string) => trace(plan.name, () => line) : undefined
     this.process = new Process({
@@ -260,6 +261,8 @@ const textOf = (nodes: ReadonlyArray<string>): string => nodes.map((node) => `${
 type RaftFault = Extract<Fault, { readonly _tag: "stepDown" | "raft partition" | "raft cut" | "raft lag" }>
 
 class World {
+  readonly scenario: Scenario
+  readonly tracing: boolean
   readonly time = new VirtualTime()
   readonly lines: Array<string> = []
   readonly executions: Array<Execution> = []
@@ -287,10 +290,9 @@ class World {
   private readonly clock: Clock.Clock
   private readonly raftGroup: RaftGroup.RaftGroup
 
-  constructor(
-    readonly scenario: Scenario,
-    readonly tracing: boolean
-  ) {
+  constructor(scenario: Scenario, tracing: boolean) {
+    this.scenario = scenario
+    this.tracing = tracing
     this.random = Random.make(scenario.seed, "network")
     this.network = new Network(this.time, this.random, this.nodes, this.trace)
     this.clock = Clocks.make({

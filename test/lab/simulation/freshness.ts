@@ -1,6 +1,6 @@
 /** Worlds of clients that only read and change values through the cache, in every way: some begin late, and know of no write. */
-import { familyOf, isSweeping, keyCount } from "../fresh/ways.js"
-import * as Random from "./Random.js"
+import { familyOf, isSweeping, keyCount } from "../fresh/ways.ts"
+import * as Random from "./Random.ts"
 import {
   type ClientPlan,
   clientPlans,
@@ -11,7 +11,7 @@ import {
   places,
   revivalTakes,
   type Scenario
-} from "./Scenario.js"
+} from "./Scenario.ts"
 
 /** Besides faults of all kinds: nodes that end and return, clocks that differ, a client that is cut off or ends. */
 const troublesOf = (seed: number, { clients, nodes }: Pick<Scenario, "clients" | "nodes">, span: number) => {

@@ -1,12 +1,12 @@
 /** The client's promises, which must hold whatever happens. Each is a function that returns how a history breaks it. */
-import * as Blame from "./invariants/blame.js"
-import * as Cache from "./invariants/cache.js"
-import type { Invariant } from "./invariants/common.js"
-import * as Fresh from "./invariants/fresh.js"
-import * as Kept from "./invariants/kept.js"
-import * as Time from "./invariants/time.js"
-import * as Values from "./invariants/values.js"
-import type { History } from "./World.js"
+import * as Blame from "./invariants/blame.ts"
+import * as Cache from "./invariants/cache.ts"
+import type { Invariant } from "./invariants/common.ts"
+import * as Fresh from "./invariants/fresh.ts"
+import * as Kept from "./invariants/kept.ts"
+import * as Time from "./invariants/time.ts"
+import * as Values from "./invariants/values.ts"
+import type { History } from "./World.ts"
 
 /** The promises by name. */
 export const invariants: Readonly<Record<string, Invariant>> = {

@@ -2,12 +2,12 @@
  * Worlds in which the last message of a handoff arrives late. A handoff takes about a millisecond, so faults at random
  * times almost never meet one. These worlds are therefore run once to find the moment, and then get a fault there.
  */
-import { longPause } from "../../../src/server/handoff/HandoffState.js"
-import * as Freshness from "./freshness.js"
-import * as Random from "./Random.js"
-import type { Fault, Scenario } from "./Scenario.js"
-import type { Execution } from "./SimulatedNode.js"
-import * as World from "./World.js"
+import { longPause } from "../../../src/server/handoff/HandoffState.ts"
+import * as Freshness from "./freshness.ts"
+import * as Random from "./Random.ts"
+import type { Fault, Scenario } from "./Scenario.ts"
+import type { Execution } from "./SimulatedNode.ts"
+import * as World from "./World.ts"
 
 /** Whether a request is a `Settle`, which ends a handoff. */
 const isSettle = ({ handover }: Execution): boolean => handover?.Known !== undefined

@@ -9,13 +9,13 @@
  * `--late`: such worlds, in which the last message of a handoff arrives late.
  */
 import { parseArgs } from "node:util"
-import * as Freshness from "./freshness.js"
-import { violations } from "./invariants.js"
-import * as LateMessages from "./lateMessages.js"
-import * as Scenario from "./Scenario.js"
-import { shrink } from "./shrink.js"
-import { story } from "./story.js"
-import * as World from "./World.js"
+import * as Freshness from "./freshness.ts"
+import { violations } from "./invariants.ts"
+import * as LateMessages from "./lateMessages.ts"
+import * as Scenario from "./Scenario.ts"
+import { shrink } from "./shrink.ts"
+import { story } from "./story.ts"
+import * as World from "./World.ts"
 
 const { values } = parseArgs({
   options: {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest"
-import { violations } from "./invariants.js"
-import { scenarios } from "./scenarios.js"
-import * as World from "./World.js"
+import { violations } from "./invariants.ts"
+import { scenarios } from "./scenarios.ts"
+import * as World from "./World.ts"
 
 describe("scenarios from real clusters", () => {
   it.each(scenarios)("$name", ({ broken, scenario }) => {

@@ -1,9 +1,9 @@
 /** Handwritten worlds with the faults of real clusters, each with a promise that clients must keep in it. */
 import * as Option from "effect/Option"
 import { type Dialect, Ring } from "effect-ghostdb"
-import { found, keyOf, valueOf } from "./invariants/common.js"
-import type { ClientPlan, Command, Fault, Operation, Scenario } from "./Scenario.js"
-import type { Entry, History } from "./World.js"
+import { found, keyOf, valueOf } from "./invariants/common.ts"
+import type { ClientPlan, Command, Fault, Operation, Scenario } from "./Scenario.ts"
+import type { Entry, History } from "./World.ts"
 
 /** A named world, with a function that returns one line for each way in which its history breaks the promise. */
 export interface Named {

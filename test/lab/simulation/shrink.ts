@@ -1,7 +1,7 @@
 /** Finds a smaller scenario that breaks the same promise, by removing faults, clients and operations that it does not need. */
-import { invariants } from "./invariants.js"
-import type { Scenario } from "./Scenario.js"
-import * as World from "./World.js"
+import { invariants } from "./invariants.ts"
+import type { Scenario } from "./Scenario.ts"
+import * as World from "./World.ts"
 
 const breaks = (scenario: Scenario, invariant: string): boolean => {
   const check = invariants[invariant]

@@ -1,7 +1,7 @@
 /** Describes a scenario and its outcome for people. */
-import { invariants } from "./invariants.js"
-import type { Scenario } from "./Scenario.js"
-import * as World from "./World.js"
+import { invariants } from "./invariants.ts"
+import type { Scenario } from "./Scenario.ts"
+import * as World from "./World.ts"
 
 /** Lists the participants and the events, and how they break the promise. */
 export const story = (scenario: Scenario, invariant: string): string => {

@@ -6,7 +6,7 @@ import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { fileURLToPath } from "node:url"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { Console, Context, Effect, Layer, Option, Schedule, References } from "effect"
+import { Console, Context, Effect, Layer, Option, References, Schedule } from "effect"
 import { Client, GhostDB, Invalidations, NearCache, SocketTransport } from "effect-ghostdb"
 
 const serve = (...args: ReadonlyArray<string>) =>

@@ -12,10 +12,10 @@ import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import { getHeapCodeStatistics } from "node:v8"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
-import { Array as Arr, Console, Effect, Layer, Option, Random, Schedule, Schema, References } from "effect"
+import { Array as Arr, Console, Effect, Layer, Option, Random, References, Schedule, Schema } from "effect"
 import { Client, GhostDB, Invalidations, NearCache, SocketTransport } from "effect-ghostdb"
-import { topologyNow } from "../../support/clients.js"
-import { overTls } from "../../support/tls.js"
+import { topologyNow } from "../../support/clients.ts"
+import { overTls } from "../../support/tls.ts"
 
 const { values: args } = parseArgs({
   options: { rounds: { type: "string", default: "12" }, tls: { type: "boolean", default: false } }
@@ -68,7 +68,10 @@ const command = (index: number, dice: number): Effect.Effect<unknown, unknown, G
 
 const batch = Effect.gen(function* () {
   counts.commands++
-  const chosen = command(yield* Random.nextIntBetween(0, keyCount, { halfOpen: true }), yield* Random.nextIntBetween(0, 100, { halfOpen: true }))
+  const chosen = command(
+    yield* Random.nextIntBetween(0, keyCount, { halfOpen: true }),
+    yield* Random.nextIntBetween(0, 100, { halfOpen: true })
+  )
   yield* Effect.catch(chosen, () => Effect.sync(() => counts.failures++))
 }).pipe(Effect.replicateEffect(commandsPerBatch, { concurrency: fibers, discard: true }))
 
@@ -76,7 +79,10 @@ const batch = Effect.gen(function* () {
 const untilDead = (isDead: boolean) =>
   Effect.andThen(batch, topologyNow).pipe(
     Effect.repeat({ until: ({ dead }) => dead.length > 0 === isDead }),
-    Effect.timeoutOrElse({ duration: "5 minutes", orElse: () => Effect.fail(`no node has ${isDead ? "died" : "come back"}`) })
+    Effect.timeoutOrElse({
+      duration: "5 minutes",
+      orElse: () => Effect.fail(`no node has ${isDead ? "died" : "come back"}`)
+    })
   )
 
 const program = Effect.gen(function* () {

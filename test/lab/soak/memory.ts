@@ -18,7 +18,7 @@ import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Schedule } from "effect"
-import { memoryLimit } from "./memoryLimit.js"
+import { memoryLimit } from "./memoryLimit.ts"
 
 const { values: args } = parseArgs({
   options: {

@@ -5,7 +5,7 @@
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Effect, Queue } from "effect"
 import { NodeServer } from "effect-ghostdb"
-import { serverTls } from "../../support/tls.js"
+import { serverTls } from "../../support/tls.ts"
 
 const program = Effect.gen(function* () {
   const servers = yield* NodeServer.cluster({

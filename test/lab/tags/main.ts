@@ -10,7 +10,7 @@ import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Array as Arr, Console, Effect, Schedule, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { freePort, start } from "../../redis/servers.js"
+import { freePort, start } from "../../redis/servers.ts"
 
 const { values: args } = parseArgs({
   options: {
@@ -43,7 +43,11 @@ const read = (round: number, row: string) =>
 
 /** Reads the invalidated entries without replacing them. That also makes them outlive their versions under LRU. */
 const expectNone = (round: number) =>
-  Effect.filterOrElse(orders.getSomes(idsOf(round).filter((_, at) => at % 100 === 0)), ({ size }) => size === 0, () => Effect.die(new Error(`an entry of round ${round} is back`)))
+  Effect.filterOrElse(
+    orders.getSomes(idsOf(round).filter((_, at) => at % 100 === 0)),
+    ({ size }) => size === 0,
+    () => Effect.die(new Error(`an entry of round ${round} is back`))
+  )
 
 const program = Effect.gen(function* () {
   const { client, port } = yield* start(yield* freePort, "--maxmemory", "32mb", "--maxmemory-policy", args.policy)

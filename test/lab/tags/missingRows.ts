@@ -5,9 +5,9 @@
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Array as Arr, Console, Effect, Layer, Option, Schema } from "effect"
-import { call, freePort, start, urlOf } from "../../redis/servers.js"
-import { load, sources } from "../../released/releases.js"
-import { standalone } from "../../support/standalone.js"
+import { call, freePort, start, urlOf } from "../../redis/servers.ts"
+import { load, sources } from "../../released/releases.ts"
+import { standalone } from "../../support/standalone.ts"
 
 const { values: args } = parseArgs({
   options: {

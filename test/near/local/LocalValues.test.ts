@@ -1,15 +1,15 @@
 /** The entrance of the local path, and the start of a load, when the channel changes meanwhile. The test plays it. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import type { Flight } from "../../../src/cache/flight/Flight.js"
-import * as PendingRemovals from "../../../src/cache/flight/PendingRemovals.js"
-import type { Use } from "../../../src/cache/load/LocalPath.js"
-import type { Memory } from "../../../src/core/backend/Backend.js"
-import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../../src/core/backend/Service.js"
-import * as Fibers from "../../../src/core/runtime/Fibers.js"
-import * as LocalValues from "../../../src/near/local/LocalValues.js"
-import { makeServer } from "../processes.js"
+import type { Flight } from "../../../src/cache/flight/Flight.ts"
+import * as PendingRemovals from "../../../src/cache/flight/PendingRemovals.ts"
+import type { Use } from "../../../src/cache/load/LocalPath.ts"
+import type { Memory } from "../../../src/core/backend/Backend.ts"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../../src/core/backend/Service.ts"
+import * as Fibers from "../../../src/core/runtime/Fibers.ts"
+import * as LocalValues from "../../../src/near/local/LocalValues.ts"
+import { makeServer } from "../processes.ts"
 
 /** Local values whose client has a channel of its own, as that of Redis has, so that they need the marker. */
 const setUp = Effect.gen(function* () {
@@ -57,7 +57,7 @@ describe("a read without a confirmation", () => {
       return false
     }
 
-  it.scoped.each([
+  it.effect.each([
     ["takes the shared path at once after a refusal", () => () => false, false],
     ["asks again after a flush, so that its value is not loaded twice", (scene: Scene) => reset(scene, true), true],
     ["takes the shared path at once if a server goes unheard since", (scene: Scene) => reset(scene, false), false]
@@ -68,7 +68,7 @@ describe("a read without a confirmation", () => {
     })
   )
 
-  it.scoped("of the marker takes the shared path", () =>
+  it.effect("of the marker takes the shared path", () =>
     Effect.gen(function* () {
       const { enter } = yield* setUp
       expect(yield* enter(...[true, false].map((answer) => () => answer))).toBe(false)
@@ -89,7 +89,7 @@ describe("a load that begins after its read has entered", () => {
   }
 
   for (const [title, [meanwhile, isKept]] of Object.entries(events)) {
-    it.scoped(title, () =>
+    it.effect(title, () =>
       Effect.gen(function* () {
         const scene = yield* setUp
         expect(yield* scene.enter()).toBe(true)

@@ -2,12 +2,12 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import { GhostDB } from "effect-ghostdb"
-import * as TagVersions from "../../../src/cache/tags/TagVersions.js"
-import { localMarker } from "../../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../../src/core/backend/Service.js"
-import { Marker } from "../../../src/near/local/Marker.js"
-import { start } from "../../cache/tables/scenes.js"
-import { makeServer, nearCacheOn, noAnswer, onWrites } from "../processes.js"
+import * as TagVersions from "../../../src/cache/tags/TagVersions.ts"
+import { localMarker } from "../../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../../src/core/backend/Service.ts"
+import { Marker } from "../../../src/near/local/Marker.ts"
+import { start } from "../../cache/tables/scenes.ts"
+import { makeServer, nearCacheOn, noAnswer, onWrites } from "../processes.ts"
 
 /** A process that has not seen the marker yet, which another process has made. */
 const setUp = Effect.gen(function* () {
@@ -35,7 +35,7 @@ const setUp = Effect.gen(function* () {
 })
 
 describe("the marker is made again, so that later flushes are heard,", () => {
-  it.scoped("after a flush", () =>
+  it.effect("after a flush", () =>
     Effect.gen(function* () {
       const { ensure, exists, reportedFlush } = yield* setUp
       yield* Effect.all([ensure(), reportedFlush])
@@ -43,14 +43,14 @@ describe("the marker is made again, so that later flushes are heard,", () => {
     })
   )
 
-  it.scoped("after a flush between its read and the confirmation", () =>
+  it.effect("after a flush between its read and the confirmation", () =>
     Effect.gen(function* () {
       const { ensure, exists, reportedFlush } = yield* setUp
       expect([yield* ensure(reportedFlush), yield* exists]).toEqual([true, true])
     })
   )
 
-  it.scoped("after a flush while the reply of its read was on its way", () =>
+  it.effect("after a flush while the reply of its read was on its way", () =>
     Effect.gen(function* () {
       const { ensure, exists, inFlight, reportedFlush } = yield* setUp
       const { finish } = yield* inFlight(ensure())
@@ -58,7 +58,7 @@ describe("the marker is made again, so that later flushes are heard,", () => {
     })
   )
 
-  it.scoped("if it is gone before a read has found it", () =>
+  it.effect("if it is gone before a read has found it", () =>
     Effect.gen(function* () {
       const { ensure, exists, flush } = yield* setUp
       expect([yield* Effect.andThen(flush, ensure(flush)), yield* exists]).toEqual([true, true])
@@ -67,28 +67,28 @@ describe("the marker is made again, so that later flushes are heard,", () => {
 })
 
 describe("no value is local while the marker", () => {
-  it.scoped("has no confirmation", () =>
+  it.effect("has no confirmation", () =>
     Effect.gen(function* () {
       const { marker, unconfirmed } = yield* setUp
       expect([yield* unconfirmed, marker.isThere]).toEqual([false, false])
     })
   )
 
-  it.scoped("is flushed again and again, and the read does not wait for that to end", () =>
+  it.effect("is flushed again and again, and the read does not wait for that to end", () =>
     Effect.gen(function* () {
       const { ensure, reportedFlush } = yield* setUp
       expect(yield* ensure(...Effect.replicate(reportedFlush, TagVersions.attempts))).toBe(false)
     })
   )
 
-  it.scoped("cannot be read, which costs the read one request", () =>
+  it.effect("cannot be read, which costs the read one request", () =>
     Effect.gen(function* () {
       const { during, ensure, marker, readsOf } = yield* setUp
       expect([yield* readsOf(during(() => noAnswer, ensure())), marker.isThere]).toEqual([1, false])
     })
   )
 
-  it.scoped("is refused, and for a second afterwards", () =>
+  it.effect("is refused, and for a second afterwards", () =>
     Effect.gen(function* () {
       const { during, ensure, flush, time } = yield* setUp
       const refusing = onWrites(() => noAnswer)
@@ -99,7 +99,7 @@ describe("no value is local while the marker", () => {
   )
 })
 
-it.scoped("a slow caller takes the marker that another caller has found since the last report", () =>
+it.effect("a slow caller takes the marker that another caller has found since the last report", () =>
   Effect.gen(function* () {
     const { ensure, marker, readsOf, reportedFlush } = yield* setUp
     const gate = yield* Latch.make()

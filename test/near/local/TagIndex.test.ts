@@ -1,7 +1,7 @@
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { expect, it } from "@effect/vitest"
-import { TagIndex } from "../../../src/near/local/TagIndex.js"
+import { TagIndex } from "../../../src/near/local/TagIndex.ts"
 
 it("a write ends a value although another value with its tag has left memory", () => {
   const index = new TagIndex()

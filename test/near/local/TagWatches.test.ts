@@ -1,5 +1,5 @@
 import { expect, it } from "@effect/vitest"
-import { TagWatches } from "../../../src/near/local/TagWatches.js"
+import { TagWatches } from "../../../src/near/local/TagWatches.ts"
 
 it("a load that outlasts the list of reports keeps only the tags that it knew, and that were not written", () => {
   const watches = new TagWatches(() => false)

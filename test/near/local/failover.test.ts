@@ -1,6 +1,5 @@
 /** Local queries in two processes that disagree on whether a node is dead. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Option, Queue, Schedule, Stream } from "effect"
 import {
   Client,
@@ -12,12 +11,13 @@ import {
   TestCluster
 } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { settle } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
-import { until } from "../../support/until.js"
-import { consistent } from "../confirming.js"
-import { nearCacheOn } from "../processes.js"
-import { counted, options, watch, write } from "./todos.js"
+import { settle } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { until } from "../../support/until.ts"
+import { consistent } from "../confirming.ts"
+import { nearCacheOn } from "../processes.ts"
+import { counted, options, watch, write } from "./todos.ts"
 
 /** Each node owns the tags of some of these rows. */
 const ids = Array.from({ length: 30 }, (_, at) => at * 7919)
@@ -60,7 +60,7 @@ const withDeadNode = Effect.fnUntraced(function* (reader: GhostDBService, ofWrit
 
 describe("a local query", () => {
   for (const failover of ["standIn", "whenDown"] as const) {
-    it.scoped(`sees the writes of a process that has revived a node before it: ${failover}`, () =>
+    it.effect(`sees the writes of a process that has revived a node before it: ${failover}`, () =>
       Effect.gen(function* () {
         const { change, restart } = yield* withDeadNode(yield* (yield* TestCluster).client({ ...late, failover }), {
           failover
@@ -70,14 +70,14 @@ describe("a local query", () => {
     )
   }
 
-  it.scoped("sees the writes of a process that revives a node after it", () =>
+  it.effect("sees the writes of a process that revives a node after it", () =>
     Effect.gen(function* () {
       const { change, restart } = yield* withDeadNode(yield* GhostDB, late)
       yield* Effect.all([restart, change, change])
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("sees writes on a node that was dead when its near cache was made", () =>
+  it.effect("sees writes on a node that was dead when its near cache was made", () =>
     Effect.gen(function* () {
       const cluster = yield* TestCluster
       yield* cluster.stop("node-2")
@@ -88,14 +88,14 @@ describe("a local query", () => {
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scoped("shares its values until a dead node returns", () =>
+  it.effect("shares its values until a dead node returns", () =>
     Effect.gen(function* () {
       const { isLocal, restart } = yield* withDeadNode(yield* GhostDB)
       expect([yield* isLocal, yield* Effect.andThen(restart, isLocal)]).toEqual([false, true])
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 
-  it.scopedLive("shares its values until a dead node leaves the list", () =>
+  it.live("shares its values until a dead node leaves the list", () =>
     Effect.gen(function* () {
       const [live, dead] = [yield* NodeServer.make(), yield* NodeServer.make()]
       const lists = yield* Queue.unbounded<ReadonlyArray<string>>()

@@ -3,11 +3,11 @@ import { expect, it } from "@effect/vitest"
 import { Effect, Fiber, Option, Schema, type Scope } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { all, settle } from "../../support/cache.js"
-import type { inProcess } from "../../support/clusters.js"
-import { until } from "../../support/until.js"
-import type { nearCacheOn } from "../processes.js"
-import { counted, options, tagOf, todos, watch, write } from "./todos.js"
+import { all, settle } from "../../support/cache.ts"
+import type { inProcess } from "../../support/clusters.ts"
+import { until } from "../../support/until.ts"
+import type { nearCacheOn } from "../processes.ts"
+import { counted, options, tagOf, todos, watch, write } from "./todos.ts"
 
 export interface Processes {
   readonly near: Effect.Success<ReturnType<typeof nearCacheOn>>
@@ -39,7 +39,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     return { ...made, first, join }
   })
 
-  it.scoped("loads once for all callers, and leaves no entry on the server", () =>
+  it.effect("loads once for all callers, and leaves no entry on the server", () =>
     Effect.gen(function* () {
       const { near, read, writer } = yield* setUp
       expect(new Set(yield* Effect.all(Effect.replicate(read(1), 50), all))).toEqual(new Set([1]))
@@ -57,7 +57,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     "a flush": Effect.asVoid(GhostDB.flush)
   }
   for (const [name, end] of Object.entries(ends)) {
-    it.scoped(`loads once after ${name}, in any process`, () =>
+    it.effect(`loads once after ${name}, in any process`, () =>
       Effect.gen(function* () {
         const { near, read, writer } = yield* setUp
         yield* read(1)
@@ -69,7 +69,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
       })
     )
 
-    it.scoped(`gives no late caller, and keeps for nobody, a load that ${name} has overtaken`, () =>
+    it.effect(`gives no late caller, and keeps for nobody, a load that ${name} has overtaken`, () =>
       Effect.gen(function* () {
         const { first, join, read, source, writer } = yield* loading
         yield* writer(end)
@@ -81,7 +81,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     )
   }
 
-  it.scoped("shares and keeps a load beside the write of another row", () =>
+  it.effect("shares and keeps a load beside the write of another row", () =>
     Effect.gen(function* () {
       const { join, read, source, writer } = yield* loading
       yield* writer(write(2))
@@ -91,7 +91,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     })
   )
 
-  it.scoped("lets nobody wait for a load that its own process has overtaken", () =>
+  it.effect("lets nobody wait for a load that its own process has overtaken", () =>
     Effect.gen(function* () {
       const { first, join, near, read, source } = yield* loading
       yield* near.run(write(1))
@@ -102,7 +102,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     })
   )
 
-  it.scoped("lets a waiting caller take an interrupted load over", () =>
+  it.effect("lets a waiting caller take an interrupted load over", () =>
     Effect.gen(function* () {
       const { first, join, read, source } = yield* loading
       const late = yield* join
@@ -111,7 +111,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     })
   )
 
-  it.scoped("keeps tenants apart, and ends one's values by its expiry or its clear of an inner store", () =>
+  it.effect("keeps tenants apart, and ends one's values by its expiry or its clear of an inner store", () =>
     Effect.gen(function* () {
       const { near, source, writer } = yield* setUp
       const inner = GhostDB.store("inner", Schema.Number, { ttl: "1 hour", clearable: true })
@@ -128,7 +128,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     })
   )
 
-  it.scoped("takes the shared path inside another load, which inherits its rows", () =>
+  it.effect("takes the shared path inside another load, which inherits its rows", () =>
     Effect.gen(function* () {
       const { near, query, read, writer } = yield* setUp
       const outer = near.run(GhostDB.store("outer", Schema.Number, { ttl: "1 hour" }).getOrElse("one", query(1)))
@@ -139,7 +139,7 @@ export const localContract = <E>(processes: Effect.Effect<Processes, E, Scope.Sc
     })
   )
 
-  it.scoped("misses a value whose rows do not cover a corrected declaration", () =>
+  it.effect("misses a value whose rows do not cover a corrected declaration", () =>
     Effect.gen(function* () {
       const { near, read, source } = yield* setUp
       const whole = Outbox.query("todos", () => source.effect, { ...options, reads: () => [todos.all] })

@@ -1,21 +1,21 @@
 /** Local queries on a node whose long polls never return, so that only confirmations report writes. */
 import { describe, expect, it } from "@effect/vitest"
-import * as TestClock from "../../support/TestClock.js"
 import { Effect, Exit, Fiber, Option, Schema } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { vi } from "vitest"
-import * as DriverTransactions from "../../../src/cache/context/DriverTransactions.js"
-import * as PendingRemovals from "../../../src/cache/flight/PendingRemovals.js"
-import * as LocalPath from "../../../src/cache/load/LocalPath.js"
-import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.js"
-import * as Service from "../../../src/core/backend/Service.js"
-import { heldUp, start, within } from "../../cache/tables/scenes.js"
-import { all, settle } from "../../support/cache.js"
-import { consistent, onConfirmations, twoProcesses } from "../confirming.js"
-import { type NearOptions, noAnswer } from "../processes.js"
-import { localContract, withQuery } from "./local.contract.js"
-import { options, tagOf, todos, write } from "./todos.js"
+import * as DriverTransactions from "../../../src/cache/context/DriverTransactions.ts"
+import * as PendingRemovals from "../../../src/cache/flight/PendingRemovals.ts"
+import * as LocalPath from "../../../src/cache/load/LocalPath.ts"
+import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
+import * as Service from "../../../src/core/backend/Service.ts"
+import { heldUp, start, within } from "../../cache/tables/scenes.ts"
+import { all, settle } from "../../support/cache.ts"
+import * as TestClock from "../../support/TestClock.ts"
+import { consistent, onConfirmations, twoProcesses } from "../confirming.ts"
+import { type NearOptions, noAnswer } from "../processes.ts"
+import { localContract, withQuery } from "./local.contract.ts"
+import { options, tagOf, todos, write } from "./todos.ts"
 
 const processes = (near: NearOptions = {}) => twoProcesses({ ...consistent, ...near }, { keyspaceSize: 100 })
 const setUp = (own?: object, near?: NearOptions) => withQuery(processes(near), own)
@@ -23,7 +23,7 @@ const setUp = (own?: object, near?: NearOptions) => withQuery(processes(near), o
 describe("a local query", () => {
   localContract(processes())
 
-  it.scoped("sends one confirmation for a miss, and one for the hits of a request", () =>
+  it.effect("sends one confirmation for a miss, and one for the hits of a request", () =>
     Effect.gen(function* () {
       const { query, requestsOf } = yield* setUp()
       for (const reads of [query(1), query(2), NearCache.together(Effect.all([query(1), query(2)]))])
@@ -31,11 +31,14 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("lives for its own TTL and staleFor, and says why it loads", () =>
+  it.effect("lives for its own TTL and staleFor, and says why it loads", () =>
     Effect.gen(function* () {
       const { read, reader, writer } = yield* setUp({ ttl: "10 seconds", staleFor: "10 seconds" }, { ttl: "1 second" })
       const after = (seconds: number) =>
-        Effect.andThen(TestClock.adjust(1000 * seconds), Effect.tap(read(1), () => settle))
+        Effect.andThen(
+          TestClock.adjust(1000 * seconds),
+          Effect.tap(read(1), () => settle)
+        )
       expect(yield* Effect.forEach([0, 9, 2, 0, 21], after)).toEqual([1, 1, 1, 2, 3])
       yield* writer(write(1))
       expect(yield* read(1)).toBe(4)
@@ -44,7 +47,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("gives no value to another version of itself", () =>
+  it.effect("gives no value to another version of itself", () =>
     Effect.gen(function* () {
       const { reader, source } = yield* setUp()
       const read = (version: string) => reader(Outbox.query("rows", () => source.effect, { ...options, version })(1))
@@ -52,7 +55,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("caches a failure until its row is written, if it is told to", () =>
+  it.effect("caches a failure until its row is written, if it is told to", () =>
     Effect.gen(function* () {
       const { reader, source, writer } = yield* setUp()
       const failure = { schema: Schema.Number, ttl: "1 minute" } as const
@@ -62,7 +65,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("lets the callers of a hung load start another after a minute", () =>
+  it.effect("lets the callers of a hung load start another after a minute", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp()
       const loads = [Effect.never, Effect.succeed(2)]
@@ -73,7 +76,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("lets the callers of a slow load go when another load has kept a value", () =>
+  it.effect("lets the callers of a slow load go when another load has kept a value", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp()
       const loads = [Effect.never, Effect.succeed(2)]
@@ -84,7 +87,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("gives no late caller the failure of a load whose row another process has written", () =>
+  it.effect("gives no late caller the failure of a load whose row another process has written", () =>
     Effect.gen(function* () {
       const { reader, writer } = yield* setUp()
       const ask = (load: Effect.Effect<string>) =>
@@ -101,7 +104,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("lets nobody wait for a load after its own process has expired a tag of the options", () =>
+  it.effect("lets nobody wait for a load after its own process has expired a tag of the options", () =>
     Effect.gen(function* () {
       const { read, reader, source } = yield* setUp({ tags: ["listed"] })
       yield* Effect.all([source.close, start(read(1)), reader(GhostDB.expireTags(["listed"])), start(read(1))])
@@ -109,7 +112,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("leaves no watch of a load behind, also after its value has awaited a commit", () =>
+  it.effect("leaves no watch of a load behind, also after its value has awaited a commit", () =>
     Effect.gen(function* () {
       const { near, read, reader, writer } = yield* setUp()
       const watches = vi.spyOn(LocalPath.of(Service.backendOf(near.db))!, "watch")
@@ -132,7 +135,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("keeps a value that its loader cannot change afterwards", () =>
+  it.effect("keeps a value that its loader cannot change afterwards", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp()
       const rows = [1]
@@ -145,7 +148,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("keeps no value of a slow reload that a later load has replaced", () =>
+  it.effect("keeps no value of a slow reload that a later load has replaced", () =>
     Effect.gen(function* () {
       const { reader, source } = yield* setUp()
       const loads = [Effect.succeed(0), source.effect, Effect.succeed(2)]
@@ -157,7 +160,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("serves and keeps nothing of a hidden table, also from before it was shown again", () =>
+  it.effect("serves and keeps nothing of a hidden table, also from before it was shown again", () =>
     Effect.gen(function* () {
       const { near, read, reader, source } = yield* setUp()
       const hidden = PendingRemovals.of(Service.backendOf(near.db).context)
@@ -174,7 +177,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("shares its loads and values through the server while it gets no confirmation", () =>
+  it.effect("shares its loads and values through the server while it gets no confirmation", () =>
     Effect.gen(function* () {
       const { network, read, writer } = yield* setUp()
       yield* Effect.all([read(1), writer(write(1)), TestClock.adjust(5)])
@@ -184,7 +187,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("takes the shared path behind a near cache that is not consistent", () =>
+  it.effect("takes the shared path behind a near cache that is not consistent", () =>
     Effect.gen(function* () {
       const { read, writer } = yield* setUp({}, { consistent: false })
       yield* read(1)
@@ -192,7 +195,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped.each([false, true])("gives callers one value only with shareValues: %s", (shareValues) =>
+  it.effect.each([false, true])("gives callers one value only with shareValues: %s", (shareValues) =>
     Effect.gen(function* () {
       const { reader } = yield* setUp({}, { shareValues })
       const rows = [1]
@@ -205,7 +208,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("counts towards the near cache's limits with its tags, and leaves after its TTL", () =>
+  it.effect("counts towards the near cache's limits with its tags, and leaves after its TTL", () =>
     Effect.gen(function* () {
       const { near, read, reader, source } = yield* setUp({}, { capacity: 5, maxBytes: 50_000 })
       for (let id = 0; id < 10; id++) yield* read(id)
@@ -218,7 +221,7 @@ describe("a local query", () => {
     })
   )
 
-  it.scoped("has its hits audited, and loses a value that is outdated", () =>
+  it.effect("has its hits audited, and loses a value that is outdated", () =>
     Effect.gen(function* () {
       const { reader } = yield* setUp()
       let row = 1

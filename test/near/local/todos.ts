@@ -2,11 +2,11 @@
 import { Effect, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.js"
-import * as Service from "../../../src/core/backend/Service.js"
-import * as ColumnKinds from "../../../src/tables/declare/ColumnKinds.js"
-import { counter } from "../../support/cache.js"
-import { inProcess } from "../../support/clusters.js"
+import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
+import * as Service from "../../../src/core/backend/Service.ts"
+import * as ColumnKinds from "../../../src/tables/declare/ColumnKinds.ts"
+import { counter } from "../../support/cache.ts"
+import { inProcess } from "../../support/clusters.ts"
 
 export const todos = Outbox.table("todos", { id: "integer" })
 

@@ -3,14 +3,14 @@
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { vi } from "vitest"
-import * as DriverTransactions from "../../../src/cache/context/DriverTransactions.js"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.js"
-import { InFlight } from "../../../src/tables/connection/InFlight.js"
-import { Connection, inCallback } from "../../../src/tables/driver/Connection.js"
-import { Lender } from "../../../src/tables/driver/Lender.js"
-import { Standstill } from "../../../src/tables/driver/Standstill.js"
-import { Writes } from "../../../src/tables/driver/Writes.js"
-import { turns } from "../stoppedTime.js"
+import * as DriverTransactions from "../../../src/cache/context/DriverTransactions.ts"
+import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
+import { InFlight } from "../../../src/tables/connection/InFlight.ts"
+import { Connection, inCallback } from "../../../src/tables/driver/Connection.ts"
+import { Lender } from "../../../src/tables/driver/Lender.ts"
+import { Standstill } from "../../../src/tables/driver/Standstill.ts"
+import { Writes } from "../../../src/tables/driver/Writes.ts"
+import { turns } from "../stoppedTime.ts"
 
 const update = "update users set name = ''"
 
@@ -59,7 +59,7 @@ const setUp = Effect.gen(function* () {
   }
 })
 
-const test = (name, body) => it.scopedLive(name, () => Effect.flatMap(setUp, (all) => Effect.promise(() => body(all))))
+const test = (name, body) => it.live(name, () => Effect.flatMap(setUp, (all) => Effect.promise(() => body(all))))
 
 describe("a transaction", () => {
   test("stays open although the BEGIN of an earlier one fails late", async ({ connection, open, send }) => {

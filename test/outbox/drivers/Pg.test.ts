@@ -3,10 +3,10 @@
 import { EventEmitter } from "node:events"
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.js"
-import { Usage } from "../../../src/tables/driver/Hooked.js"
-import * as Pg from "../../../src/tables/driver/Pg.js"
-import { turns } from "../stoppedTime.js"
+import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
+import { Usage } from "../../../src/tables/driver/Hooked.ts"
+import * as Pg from "../../../src/tables/driver/Pg.ts"
+import { turns } from "../stoppedTime.ts"
 
 class Client extends EventEmitter {
   sent = []
@@ -53,7 +53,7 @@ const setUp = Effect.gen(function* () {
   return { apply, borrow, client, lender, pool, proxy, queues, releases, write }
 })
 
-const test = (name, body) => it.scopedLive(name, () => Effect.flatMap(setUp, (all) => Effect.promise(() => body(all))))
+const test = (name, body) => it.live(name, () => Effect.flatMap(setUp, (all) => Effect.promise(() => body(all))))
 
 test("a lost connection ends no process until the last of its writes has returned", async ({
   apply,

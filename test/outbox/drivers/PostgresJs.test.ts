@@ -2,10 +2,10 @@
 // @ts-nocheck: The fakes have only the members that the hook uses.
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.js"
-import { Usage } from "../../../src/tables/driver/Hooked.js"
-import * as PostgresJs from "../../../src/tables/driver/PostgresJs.js"
-import { turns } from "../stoppedTime.js"
+import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
+import { Usage } from "../../../src/tables/driver/Hooked.ts"
+import * as PostgresJs from "../../../src/tables/driver/PostgresJs.ts"
+import { turns } from "../stoppedTime.ts"
 
 const update = "update users set name = ''"
 
@@ -32,7 +32,7 @@ const setUp = Effect.gen(function* () {
   return { ...PostgresJs.ofPostgresJs(client, new Usage()), client, sent, waits }
 })
 
-const test = (name, body) => it.scopedLive(name, () => Effect.flatMap(setUp, (all) => Effect.promise(() => body(all))))
+const test = (name, body) => it.live(name, () => Effect.flatMap(setUp, (all) => Effect.promise(() => body(all))))
 
 test("a write that is awaited twice waits for its notes once", async ({ proxy, waits }) => {
   const write = proxy.unsafe(update)

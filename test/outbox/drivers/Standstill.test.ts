@@ -3,11 +3,11 @@
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { vi } from "vitest"
-import * as StuckPools from "../../../src/cache/flight/StuckPools.js"
-import { Standstill } from "../../../src/tables/driver/Standstill.js"
-import { pass, stopTime } from "../stoppedTime.js"
+import * as StuckPools from "../../../src/cache/flight/StuckPools.ts"
+import { Standstill } from "../../../src/tables/driver/Standstill.ts"
+import { pass, stopTime } from "../stoppedTime.ts"
 
-it.scopedLive("each new transaction gets its half second, and the watch ends only with the last", () =>
+it.live("each new transaction gets its half second, and the watch ends only with the last", () =>
   Effect.gen(function* () {
     yield* stopTime
     const isFull = vi.fn(() => true)
@@ -28,7 +28,7 @@ it.scopedLive("each new transaction gets its half second, and the watch ends onl
   })
 )
 
-it.scopedLive("a pool is stuck only while it is full and its transaction is idle", () =>
+it.live("a pool is stuck only while it is full and its transaction is idle", () =>
   Effect.gen(function* () {
     yield* stopTime
     const state = {}

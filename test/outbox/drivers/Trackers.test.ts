@@ -2,12 +2,12 @@
 // @ts-nocheck: The load has only the member that a tracker uses.
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as EnclosingLoads from "../../../src/cache/tags/EnclosingLoads.js"
-import * as Callers from "../../../src/tables/driver/Callers.js"
-import * as Trackers from "../../../src/tables/driver/Trackers.js"
-import { turns } from "../stoppedTime.js"
+import * as EnclosingLoads from "../../../src/cache/tags/EnclosingLoads.ts"
+import * as Callers from "../../../src/tables/driver/Callers.ts"
+import * as Trackers from "../../../src/tables/driver/Trackers.ts"
+import { turns } from "../stoppedTime.ts"
 
-it.scopedLive("without async hooks, a load is not blamed for a query that its fiber has started before it", () =>
+it.live("without async hooks, a load is not blamed for a query that its fiber has started before it", () =>
   Effect.gen(function* () {
     const [tracker, load] = [Trackers.byStorage(), { isRunning: true }]
     const query = () => turns().then(tracker.loads)

@@ -2,11 +2,11 @@
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { AsyncResource } from "node:async_hooks"
 import { assert, describe, layer } from "@effect/vitest"
-import { Cause, Effect, Exit, Schema, Latch } from "effect"
+import { Cause, Effect, Exit, Latch, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../../support/postgres.js"
-import { serverLayer } from "../support.js"
+import * as Postgres from "../../support/postgres.ts"
+import { serverLayer } from "../support.ts"
 import {
   drivers,
   exec,
@@ -20,7 +20,7 @@ import {
   secondPool,
   startIdle,
   withCache
-} from "./support.js"
+} from "./support.ts"
 
 const audited = <A, E, R>(test: (log: Array<string>) => Effect.Effect<A, E, R>) =>
   withCache(test, GhostDB.audited(GhostDBTest))

@@ -5,10 +5,10 @@ import { assert, describe, layer, vi } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.js"
-import * as Postgres from "../../support/postgres.js"
-import { Server, serverLayer } from "../support.js"
-import { pgPool, promised } from "./support.js"
+import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { Server, serverLayer } from "../support.ts"
+import { pgPool, promised } from "./support.ts"
 
 /** Runs a test on a pool of one connection. `waitsOf` sends a write, and gives the number of its waits. */
 const withPool = (test, options = {}) =>

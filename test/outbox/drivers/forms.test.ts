@@ -14,8 +14,8 @@ import pg from "pg"
 import { from as copyFrom, to as copyTo } from "pg-copy-streams"
 import Cursor from "pg-cursor"
 import postgres from "postgres"
-import * as Postgres from "../../support/postgres.js"
-import { serverLayer } from "../support.js"
+import * as Postgres from "../../support/postgres.ts"
+import { serverLayer } from "../support.ts"
 import {
   database,
   drivers,
@@ -29,7 +29,7 @@ import {
   startIdle,
   unawaited,
   withCache
-} from "./support.js"
+} from "./support.ts"
 
 const rename = (id: number) => `update items set name = 'new' where id = ${id}`
 

@@ -1,7 +1,7 @@
 /** Two gates by which a test decides how transactions overlap: one in the database, and one before the driver. */
 import { Socket } from "node:net"
 import { Effect, Fiber } from "effect"
-import { pgClient, promised } from "./support.js"
+import { pgClient, promised } from "./support.ts"
 
 /** A write of an item waits while somebody holds the advisory lock of its id. Its transaction has an id by then. */
 const trigger = `

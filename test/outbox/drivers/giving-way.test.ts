@@ -3,11 +3,11 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as PgBouncer from "../../support/pgBouncer.js"
-import * as Postgres from "../../support/postgres.js"
-import { until } from "../../support/until.js"
-import { Server, serverLayer } from "../support.js"
-import { setLimits } from "../timeLimits.js"
+import * as PgBouncer from "../../support/pgBouncer.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import { Server, serverLayer } from "../support.ts"
+import { setLimits } from "../timeLimits.ts"
 import {
   database,
   exec,
@@ -20,8 +20,8 @@ import {
   secondPool,
   startIdle,
   withCache
-} from "./support.js"
-import { brief, gaveWay, hang, isStillWaiting, lockNotes, pools, rename, startGated } from "./troubles.js"
+} from "./support.ts"
+import { brief, gaveWay, hang, isStillWaiting, lockNotes, pools, rename, startGated } from "./troubles.ts"
 
 /** Checks a connection out of a pool of pg or postgres.js, until the scope closes. */
 const checkOut = (pool) =>

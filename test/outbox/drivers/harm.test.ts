@@ -3,24 +3,24 @@
 import { Readable } from "node:stream"
 import { pipeline } from "node:stream/promises"
 import { mock } from "node:test"
-import { SqlClient } from "effect/sql"
-import { Effect, Fiber, Layer, Latch } from "effect"
 import { assert, describe, it, layer } from "@effect/vitest"
+import { Effect, Fiber, Latch, Layer } from "effect"
+import { SqlClient } from "effect/sql"
 import { TestCluster } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
-import * as Pool from "../../../src/tables/connection/Pool.js"
-import * as Session from "../../../src/tables/connection/Session.js"
-import { Usage } from "../../../src/tables/driver/Hooked.js"
-import { ofPostgresJs } from "../../../src/tables/driver/PostgresJs.js"
-import * as RedisPrograms from "../../redis/programs.js"
-import * as RedisServers from "../../redis/servers.js"
-import * as Postgres from "../../support/postgres.js"
-import { until } from "../../support/until.js"
-import * as SilentProxy from "../SilentProxy.js"
-import { connect, Server, serverLayer } from "../support.js"
-import { setLimits, withLimits } from "../timeLimits.js"
+import * as Pool from "../../../src/tables/connection/Pool.ts"
+import * as Session from "../../../src/tables/connection/Session.ts"
+import { Usage } from "../../../src/tables/driver/Hooked.ts"
+import { ofPostgresJs } from "../../../src/tables/driver/PostgresJs.ts"
+import * as RedisPrograms from "../../redis/programs.ts"
+import * as RedisServers from "../../redis/servers.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import * as SilentProxy from "../SilentProxy.ts"
+import { connect, Server, serverLayer } from "../support.ts"
+import { setLimits, withLimits } from "../timeLimits.ts"
 import {
   database,
   drivers,
@@ -41,8 +41,8 @@ import {
   startIdle,
   unawaited,
   withCache
-} from "./support.js"
-import { brief, gaveWay, hang, isStillWaiting, lockNotes, pools, rename, startGated, terminate } from "./troubles.js"
+} from "./support.ts"
+import { brief, gaveWay, hang, isStillWaiting, lockNotes, pools, rename, startGated, terminate } from "./troubles.ts"
 
 it("the layer refuses Bun's SQL client by name", () => {
   const sql = Object.assign(() => {}, { unsafe() {}, begin() {}, reserve() {}, options: { adapter: "postgres" } })

@@ -1,7 +1,7 @@
 /** The kinds of writes that a library can make. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { Effect } from "effect"
-import { exec, type Library, migrate, promised } from "./support.js"
+import { exec, type Library, migrate, promised } from "./support.ts"
 
 export const rename = (id: number) => `update items set name = 'new' where id = ${id} returning id, name`
 const refuse = async (tx: Library, id: number) => {

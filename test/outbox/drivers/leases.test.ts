@@ -2,10 +2,10 @@
 // @ts-nocheck: These clients have only the members that a lease uses.
 import { EventEmitter } from "node:events"
 import { expect, it } from "@effect/vitest"
-import { Lender, outsideTransactionOnly } from "../../../src/tables/driver/Lender.js"
-import * as PgLeases from "../../../src/tables/driver/PgLeases.js"
-import * as PostgresJsLeases from "../../../src/tables/driver/PostgresJsLeases.js"
-import { turns } from "../stoppedTime.js"
+import { Lender, outsideTransactionOnly } from "../../../src/tables/driver/Lender.ts"
+import * as PgLeases from "../../../src/tables/driver/PgLeases.ts"
+import * as PostgresJsLeases from "../../../src/tables/driver/PostgresJsLeases.ts"
+import { turns } from "../stoppedTime.ts"
 
 it.each([false, true])("a client of pg is discarded only if it broke between two queries: %s", (isBroken) => {
   const discarded = []

@@ -2,14 +2,14 @@
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 
 import { AsyncLocalStorage } from "node:async_hooks"
-import { SqlClient } from "effect/sql"
-import { Effect, Exit, Fiber, Layer, Scope } from "effect"
 import { assert, describe, it, layer } from "@effect/vitest"
+import { Effect, Exit, Fiber, Layer, Scope } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
-import * as Postgres from "../../support/postgres.js"
-import { until } from "../../support/until.js"
-import { connect, Server, serverLayer } from "../support.js"
+import * as Postgres from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import { connect, Server, serverLayer } from "../support.ts"
 import {
   database,
   drivers,
@@ -28,7 +28,7 @@ import {
   startIdle,
   unawaited,
   withCache
-} from "./support.js"
+} from "./support.ts"
 
 const rename = (id: number) => `update items set name = 'new' where id = ${id}`
 

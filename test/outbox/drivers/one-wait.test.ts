@@ -7,11 +7,11 @@ import { drizzle as onPostgresJs } from "drizzle-orm/postgres-js"
 import { Effect } from "effect"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.js"
-import * as Postgres from "../../support/postgres.js"
-import { serverLayer } from "../support.js"
-import { install, rename } from "./kinds.js"
-import { drivers, exec, fill, isCached, promised, secondPool, startIdle, withCache } from "./support.js"
+import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { serverLayer } from "../support.ts"
+import { install, rename } from "./kinds.ts"
+import { drivers, exec, fill, isCached, promised, secondPool, startIdle, withCache } from "./support.ts"
 
 const drizzles = { "a Pool of pg": onPg, "a Client of pg": onPg, "postgres.js": onPostgresJs, PGlite: onPGlite }
 
@@ -35,7 +35,7 @@ describe.skipIf(!Postgres.isInstalled)("Transactions.drizzle", () => {
     for (const [name, connect] of Object.entries(drivers)) {
       const on = (client) => Transactions.drizzle(drizzles[name]({ client }))
 
-      it.scoped(`${name}: waits once for each outbox, and again if the hook's wait has given up`, () =>
+      it.effect(`${name}: waits once for each outbox, and again if the hook's wait has given up`, () =>
         Effect.gen(function* () {
           const raw = yield* Effect.tap(connect, install)
           const write = on(Outbox.driver(raw))(running(rename(1)))

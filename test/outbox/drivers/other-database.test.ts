@@ -1,17 +1,17 @@
 /** A layer says so if a wrapped pool writes to another database than its own. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
-import { Duration, Effect, Layer, Clock } from "effect"
+import { Clock, Duration, Effect, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Writers from "../../../src/cache/transactions/Writers.js"
-import * as Clocks from "../../support/Clocks.js"
-import * as PgBouncer from "../../support/pgBouncer.js"
-import * as Postgres from "../../support/postgres.js"
-import { until } from "../../support/until.js"
-import * as SilentProxy from "../SilentProxy.js"
-import { becomesHealthy, metric, Server, serverLayer } from "../support.js"
-import { database, exec, migrate, pgPool, postgresJs, promised, withCache } from "./support.js"
-import { rename } from "./troubles.js"
+import * as Writers from "../../../src/cache/transactions/Writers.ts"
+import * as Clocks from "../../support/Clocks.ts"
+import * as PgBouncer from "../../support/pgBouncer.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import * as SilentProxy from "../SilentProxy.ts"
+import { becomesHealthy, metric, Server, serverLayer } from "../support.ts"
+import { database, exec, migrate, pgPool, postgresJs, promised, withCache } from "./support.ts"
+import { rename } from "./troubles.ts"
 
 const rule = Outbox.rule({ name: "elsewhere", table: "items", columns: {}, tags: () => [] })
 

@@ -3,16 +3,17 @@
  * only for the transactions from its own on. The layer never polls.
  */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
-import { SqlClient } from "effect/sql"
-import { Context, Effect, Fiber, Layer } from "effect"
+
 import { PgClient } from "@effect/sql-pg"
 import { assert, describe, layer } from "@effect/vitest"
+import { Context, Effect, Fiber, Layer } from "effect"
+import { SqlClient } from "effect/sql"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../../support/postgres.js"
-import { patientPool, serverLayer } from "../support.js"
-import * as Gates from "./gates.js"
-import { install, kinds, outcomeOf } from "./kinds.js"
+import * as Postgres from "../../support/postgres.ts"
+import { patientPool, serverLayer } from "../support.ts"
+import * as Gates from "./gates.ts"
+import { install, kinds, outcomeOf } from "./kinds.ts"
 import {
   database,
   fill,
@@ -25,7 +26,7 @@ import {
   startIdle,
   unawaited,
   withCache
-} from "./support.js"
+} from "./support.ts"
 
 /** An SQL client of Effect as a library. Its context tells a statement the transaction that it is in. */
 const ofSqlClient = (sql: SqlClient.SqlClient, context): Library => {

@@ -6,9 +6,9 @@ import { once } from "node:events"
 import { PassThrough } from "node:stream"
 import { setImmediate } from "node:timers/promises"
 import { expect, it } from "@effect/vitest"
-import { InFlight } from "../../../src/tables/connection/InFlight.js"
-import { Order } from "../../../src/tables/driver/Order.js"
-import { Traffic } from "../../../src/tables/driver/PostgresJsTraffic.js"
+import { InFlight } from "../../../src/tables/connection/InFlight.ts"
+import { Order } from "../../../src/tables/driver/Order.ts"
+import { Traffic } from "../../../src/tables/driver/PostgresJsTraffic.ts"
 
 /** A promise, and the functions that end it. */
 const pending = () => {

@@ -3,19 +3,19 @@
  * pools. An `error` event without a listener fails the run, as it would end a service.
  */
 import { readFileSync } from "node:fs"
-import { SqlClient } from "effect/sql"
-import { Effect, Exit, Layer, Schedule, Schema, type Scope } from "effect"
 import { assert, describe, layer } from "@effect/vitest"
 import type { NodePgDatabase } from "drizzle-orm/node-postgres"
+import { Effect, Exit, Layer, Schedule, Schema, type Scope } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import type pg from "pg"
 import type postgres from "postgres"
-import { programWith, write } from "../../docs/snippets.js"
-import { defectOf } from "../../support/exits.js"
-import * as Postgres from "../../support/postgres.js"
-import { serverLayer } from "../support.js"
-import { database, pgClient, promised } from "./support.js"
+import { programWith, write } from "../../docs/snippets.ts"
+import { defectOf } from "../../support/exits.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { serverLayer } from "../support.ts"
+import { database, pgClient, promised } from "./support.ts"
 
 const [page, onEffectSql] = ["examples/guide/outbox-setup.md", "examples/guide/outbox-effect-sql.md"]
 

@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
-import * as Tokens from "../../../src/tables/connection/Tokens.js"
-import * as WriteDetection from "../../../src/tables/connection/WriteDetection.js"
-import * as Steps from "../../../src/tables/driver/Steps.js"
+import * as Tokens from "../../../src/tables/connection/Tokens.ts"
+import * as WriteDetection from "../../../src/tables/connection/WriteDetection.ts"
+import * as Steps from "../../../src/tables/driver/Steps.ts"
 
 const shown = (text: string) =>
   Steps.of(text)

@@ -3,12 +3,12 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import { vi } from "vitest"
-import * as Postgres from "../../support/postgres.js"
-import { until } from "../../support/until.js"
-import { serverLayer } from "../support.js"
-import { rename } from "./kinds.js"
-import { exec, names, promised, secondPool } from "./support.js"
-import { begin, gate, load, pair, pools, sharingReaders, tracked, waiters, withService } from "./untracked.js"
+import * as Postgres from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import { serverLayer } from "../support.ts"
+import { rename } from "./kinds.ts"
+import { exec, names, promised, secondPool } from "./support.ts"
+import { begin, gate, load, pair, pools, sharingReaders, tracked, waiters, withService } from "./untracked.ts"
 
 const [onPg, onPostgresJs] = [pair("promises on a Pool of pg"), pair("templates on postgres.js")]
 

@@ -7,14 +7,14 @@ import { sql as drizzleSql } from "drizzle-orm"
 import { drizzle as onPg } from "drizzle-orm/node-postgres"
 import { drizzle as onPGlite } from "drizzle-orm/pglite"
 import { drizzle as onPostgresJs } from "drizzle-orm/postgres-js"
-import { Effect, Layer, Logger, Option, Schema, Latch, Clock } from "effect"
+import { Clock, Effect, Latch, Layer, Logger, Option, Schema } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import { Kysely, sql as kyselySql, PostgresDialect } from "kysely"
 import { PostgresJSDialect } from "kysely-postgres-js"
 import pg from "pg"
 import postgres from "postgres"
-import { clusterLayer, isStarted, noPolls, Server, withoutPeriods } from "../support.js"
+import { clusterLayer, isStarted, noPolls, Server, withoutPeriods } from "../support.ts"
 
 export const ignore = () => {}
 
@@ -268,9 +268,11 @@ export const withCache = <A, E, R>(
 ) =>
   Effect.suspend(() => {
     const [log, ofSharing] = [[], []]
-    const logger = Logger.layer([Logger.make(
+    const logger = Logger.layer([
+      Logger.make(
         ({ message }) => void (/shares the application's/.test(message) ? ofSharing : log).push(String(message))
-      )])
+      )
+    ])
     return Effect.provide(Effect.scoped(test(log, ofSharing)), Layer.provideMerge(cache, logger))
   })
 

@@ -3,10 +3,10 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Postgres from "../../support/postgres.js"
-import { until } from "../../support/until.js"
-import { serverLayer } from "../support.js"
-import { install, kinds, outcomeOf, rename } from "./kinds.js"
+import * as Postgres from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import { serverLayer } from "../support.ts"
+import { install, kinds, outcomeOf, rename } from "./kinds.ts"
 import {
   drivers,
   exec,
@@ -19,7 +19,7 @@ import {
   startIdle,
   unawaited,
   withCache
-} from "./support.js"
+} from "./support.ts"
 
 const prepared = (connect, setUp = secondPool) =>
   Effect.gen(function* () {

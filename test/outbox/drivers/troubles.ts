@@ -3,9 +3,9 @@
 import { assert } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
-import { until } from "../../support/until.js"
-import { setLimits } from "../timeLimits.js"
-import { pgClient, pgPool, postgresJs, promised, startIdle, unawaited } from "./support.js"
+import { until } from "../../support/until.ts"
+import { setLimits } from "../timeLimits.ts"
+import { pgClient, pgPool, postgresJs, promised, startIdle, unawaited } from "./support.ts"
 
 export const rename = (id: number) => `update items set name = 'new' where id = ${id}`
 

@@ -1,14 +1,14 @@
 /** Loads in and beside transactions that the application runs by itself on a wrapped driver. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { assert, describe, layer } from "@effect/vitest"
-import { Duration, Effect, Layer, Schema, Clock } from "effect"
+import { Clock, Duration, Effect, Layer, Schema } from "effect"
 import { GhostDB, GhostDBTest, NearCache, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Clocks from "../../support/Clocks.js"
-import * as Postgres from "../../support/postgres.js"
-import { serverLayer } from "../support.js"
-import { rename } from "./kinds.js"
-import { ignore, isCached, items, names, pairs, promised } from "./support.js"
+import * as Clocks from "../../support/Clocks.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { serverLayer } from "../support.ts"
+import { rename } from "./kinds.ts"
+import { ignore, isCached, items, names, pairs, promised } from "./support.ts"
 import {
   begin,
   gate,
@@ -22,7 +22,7 @@ import {
   tracked,
   waiters,
   withService
-} from "./untracked.js"
+} from "./untracked.ts"
 
 const [onPg, onPostgresJs] = [pair("promises on a Pool of pg"), pair("templates on postgres.js")]
 

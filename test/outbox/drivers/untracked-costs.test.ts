@@ -6,11 +6,11 @@
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect } from "effect"
 import { GhostDBTest, Transactions } from "effect-ghostdb"
-import * as Postgres from "../../support/postgres.js"
-import { serverLayer } from "../support.js"
-import { rename } from "./kinds.js"
-import { database, fill, isCached, pgPool, promised } from "./support.js"
-import { begin, pair, paused, select, withService } from "./untracked.js"
+import * as Postgres from "../../support/postgres.ts"
+import { serverLayer } from "../support.ts"
+import { rename } from "./kinds.ts"
+import { database, fill, isCached, pgPool, promised } from "./support.ts"
+import { begin, pair, paused, select, withService } from "./untracked.ts"
 
 const [callers, requests, rows] = [10, 800, 100]
 

@@ -2,13 +2,13 @@
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
 import { sql } from "drizzle-orm"
 import { drizzle as onPg } from "drizzle-orm/node-postgres"
-import * as Requests from "../../support/Requests.js"
-import { Effect, Request, Schema, Clock } from "effect"
+import { Clock, Effect, Request, Schema } from "effect"
 import { GhostDB, Resolver, Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { until } from "../../support/until.js"
-import { withoutPeriods } from "../support.js"
-import { items, migrate, names, pairs, promised, secondPool, startIdle, withCache } from "./support.js"
+import * as Requests from "../../support/Requests.ts"
+import { until } from "../../support/until.ts"
+import { withoutPeriods } from "../support.ts"
+import { items, migrate, names, pairs, promised, secondPool, startIdle, withCache } from "./support.ts"
 
 export const select = (id: number) => `select name from items where id = ${id}`
 
@@ -35,7 +35,12 @@ export const paused = async ({ run }, on, id) => {
     asked.open()
     return done.opened
   })
-  const result = run(names.getOrElse(id, Effect.tap(load(on, id), () => pause)))
+  const result = run(
+    names.getOrElse(
+      id,
+      Effect.tap(load(on, id), () => pause)
+    )
+  )
   await Promise.race([asked.opened, result])
   return () => {
     done.open()

@@ -1,8 +1,8 @@
 /** A proxy between a layer and PostgreSQL. It can hold answers back, since loopback is too fast to show some faults. */
 import * as Net from "node:net"
 import { Effect } from "effect"
-import { listening } from "../../support/listening.js"
-import { until } from "../../support/until.js"
+import { listening } from "../../support/listening.ts"
+import { until } from "../../support/until.ts"
 
 /** How the message ends by which PostgreSQL finishes an answer outside a transaction. */
 const readyForQuery = Buffer.from("Z\0\0\0\x05I")

@@ -2,7 +2,7 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { bare, createItems, log, passSecond, suite, world } from "./world.js"
+import { bare, createItems, log, passSecond, suite, world } from "./world.ts"
 
 const partitioned = `create table @ (id int, grp int, n int default 0) partition by list (id);
   create table @_one partition of @ for values in (1); create table @_two partition of @ for values in (2);

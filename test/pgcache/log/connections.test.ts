@@ -1,12 +1,13 @@
 /** What a layer needs of its connections, and that it leaves them as they were. */
-import { SqlClient } from "effect/sql"
-import { Effect, Schema } from "effect"
+
 import { assert } from "@effect/vitest"
+import { Effect, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
-import * as PgBouncer from "../../support/pgBouncer.js"
-import { until } from "../../support/until.js"
-import { connect, run, Server, start } from "../support.js"
-import { attach, items, log, lower, passSecond, suite, type World, world } from "./world.js"
+import * as PgBouncer from "../../support/pgBouncer.ts"
+import { until } from "../../support/until.ts"
+import { connect, run, Server, start } from "../support.ts"
+import { attach, items, log, lower, passSecond, suite, type World, world } from "./world.ts"
 
 const sumOf = PgCache.query(
   "sum",
@@ -85,10 +86,13 @@ suite("a layer", (test) => {
         each((one) => one.warm(2)),
         direct.sql.burn(60)
       )
-      yield* Effect.repeat(Effect.andThen(
+      yield* Effect.repeat(
+        Effect.andThen(
           w.sql.bump(1),
           each((one) => one.warm(1))
-        ), { times: 3 })
+        ),
+        { times: 3 }
+      )
       yield* until(isPruned(direct))
       assert.deepStrictEqual(yield* each((one) => one.isHit(2)), [true, true, true, true])
       assert.deepStrictEqual(

@@ -2,8 +2,8 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import * as Series from "../../support/Series.js"
-import { bare, items, log, migrate, passSecond, suite, type World, world } from "./world.js"
+import * as Series from "../../support/Series.ts"
+import { bare, items, log, migrate, passSecond, suite, type World, world } from "./world.ts"
 
 type Process = Effect.Success<ReturnType<World["process"]>>
 

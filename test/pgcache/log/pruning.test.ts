@@ -1,8 +1,8 @@
 /** The log stays short, whether processes run or not, and a reader knows if it may have missed a note. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
-import { until } from "../../support/until.js"
-import { log, lower, suite, type World, world } from "./world.js"
+import { until } from "../../support/until.ts"
+import { log, lower, suite, type World, world } from "./world.ts"
 
 const period = 50
 

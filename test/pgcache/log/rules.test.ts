@@ -1,12 +1,13 @@
 /** Each test here fails without the rule of `src/pgcache/README.md` that it names. Pruning has a file of its own. */
-import { SqlClient } from "effect/sql"
-import { Effect, Fiber, Schema, Latch } from "effect"
+
 import { assert } from "@effect/vitest"
+import { Effect, Fiber, Latch, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import { GhostDB } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { until } from "../../support/until.js"
-import { connect, run, Server, start } from "../support.js"
-import { items, log, lower, pool, suite, world } from "./world.js"
+import { until } from "../../support/until.ts"
+import { connect, run, Server, start } from "../support.ts"
+import { items, log, lower, pool, suite, world } from "./world.ts"
 
 /** A world with one process, whose entry for the group 1 is a hit. */
 const warmed = Effect.gen(function* () {

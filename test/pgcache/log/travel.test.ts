@@ -6,10 +6,10 @@ import { promisify } from "node:util"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Scope } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
-import { freePort } from "../../support/ports.js"
-import * as Postgres from "../../support/postgres.js"
-import { until } from "../../support/until.js"
-import { attach, type Body, bareOn, connect, log, lower, migrate, passSecond, settings, type World } from "./world.js"
+import { freePort } from "../../support/ports.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { until } from "../../support/until.ts"
+import { attach, type Body, bareOn, connect, log, lower, migrate, passSecond, settings, type World } from "./world.ts"
 
 const prune = `select ${log}_prune()`
 
@@ -62,7 +62,7 @@ const dump = (url: string, ...more: ReadonlyArray<string>) =>
   })
 
 const test = (name: string, body: Body) =>
-  it.scopedLive(name, () =>
+  it.live(name, () =>
     Effect.provide(Effect.scoped(Effect.gen(body) as Effect.Effect<void, unknown, GhostDB | Scope.Scope>), GhostDBTest)
   )
 

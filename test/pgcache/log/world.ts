@@ -1,15 +1,15 @@
 /** A database with the table `items`, sessions that write to it, and processes that cache the sum of each group. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Layer, Schema, type Scope, Latch } from "effect"
+import { Effect, Latch, Layer, Schema, type Scope } from "effect"
 import { type GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import pg from "pg"
-import { limits } from "../../../src/pgcache/sql/LogSql.js"
-import * as Postgres from "../../support/postgres.js"
-import { recorder } from "../../support/recorder.js"
-import { until } from "../../support/until.js"
-import { Server, start } from "../support.js"
-import * as Line from "./Line.js"
+import { limits } from "../../../src/pgcache/sql/LogSql.ts"
+import * as Postgres from "../../support/postgres.ts"
+import { recorder } from "../../support/recorder.ts"
+import { until } from "../../support/until.ts"
+import { Server, start } from "../support.ts"
+import * as Line from "./Line.ts"
 
 export const items = PgCache.table("items", { grp: "integer" })
 

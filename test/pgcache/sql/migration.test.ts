@@ -3,8 +3,8 @@ import { assert, expect, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
-import { until } from "../../support/until.js"
-import { bare, createItems, items, log, migrate, passSecond, suite, type World, world } from "../log/world.js"
+import { until } from "../../support/until.ts"
+import { bare, createItems, items, log, migrate, passSecond, suite, type World, world } from "../log/world.ts"
 
 /** The objects that users have made, each with the transaction that has last changed it. */
 const objects = ({ sql }: World) =>

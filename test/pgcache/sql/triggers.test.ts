@@ -3,8 +3,8 @@ import { assert } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import pg from "pg"
-import { until } from "../../support/until.js"
-import { bare, createItems, items, log, suite, type World, world } from "../log/world.js"
+import { until } from "../../support/until.ts"
+import { bare, createItems, items, log, suite, type World, world } from "../log/world.ts"
 
 /** The data of the notes that some statements leave, in one transaction. */
 const notesOf = ({ sql }: World, text: string) =>

@@ -1,6 +1,6 @@
 /** Formats the results of a benchmark as a table, as JSON, as CSV, and as an HDR histogram. Pure. */
-import type { Fault } from "../../../core/model/GhostDBError.js"
-import { faultText } from "../../terminal/faults.js"
+import type { Fault } from "../../../core/model/GhostDBError.ts"
+import { faultText } from "../../terminal/faults.ts"
 import {
   type Cell,
   type Column,
@@ -11,8 +11,8 @@ import {
   percent,
   rate,
   table
-} from "../../terminal/output.js"
-import { type Measured, type Tally, usedOperations } from "./measure.js"
+} from "../../terminal/output.ts"
+import { type Measured, type Tally, usedOperations } from "./measure.ts"
 
 /** The settings of a benchmark and the state of its nodes, which are reported with its results. */
 export interface Circumstances {

@@ -1,6 +1,6 @@
 /** Chooses the commands that a benchmark sends, and their keys. Pure. */
-import type { LoadOperation, Mix } from "../../line/values.js"
-import { operations } from "../../line/values.js"
+import type { LoadOperation, Mix } from "../../line/values.ts"
+import { operations } from "../../line/values.ts"
 
 /**
  * How keys are chosen: all equally often, a few most of the time, or those in the middle more often than those at the

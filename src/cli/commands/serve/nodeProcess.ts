@@ -6,11 +6,11 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
-import { ServeError } from "../../../server/NodeServer.js"
-import { tlsOptions } from "../../../server/production/Certificates.js"
-import type { StandaloneNode } from "../../../server/StandaloneNode.js"
-import type { NodeMessage, ParentMessage } from "./nodeProgram.js"
-import type { NodeSettings } from "./settings.js"
+import { ServeError } from "../../../server/NodeServer.ts"
+import { tlsOptions } from "../../../server/production/Certificates.ts"
+import type { StandaloneNode } from "../../../server/StandaloneNode.ts"
+import type { NodeMessage, ParentMessage } from "./nodeProgram.ts"
+import type { NodeSettings } from "./settings.ts"
 
 /** The path of the program that a node's process runs. It is beside this file, in the source and in the bundle. */
 const program = fileURLToPath(new URL("nodeProgram.js", import.meta.url))

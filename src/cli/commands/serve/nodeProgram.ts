@@ -6,9 +6,9 @@
 import { writeSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
-import * as StandaloneNode from "../../../server/StandaloneNode.js"
-import { withLog } from "./log.js"
-import { type NodeSettings, optionsOf } from "./settings.js"
+import * as StandaloneNode from "../../../server/StandaloneNode.ts"
+import { withLog } from "./log.ts"
+import { type NodeSettings, optionsOf } from "./settings.ts"
 
 /** The messages that the parent sends. `Start`, with the settings, comes first. */
 export type ParentMessage =

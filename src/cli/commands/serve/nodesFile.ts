@@ -1,11 +1,11 @@
 /** The nodes file that `ghostdb serve` writes, and removes when it ends. */
 
 import { randomUUID } from "node:crypto"
-import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
-import { maxFileBytes } from "../../../client/discovery/SizeLimit.js"
-import { type NodeList, replicasLine } from "../../../core/model/NodeList.js"
-import { UsageError } from "../../terminal/exit.js"
+import * as FileSystem from "effect/FileSystem"
+import { maxFileBytes } from "../../../client/discovery/SizeLimit.ts"
+import { type NodeList, replicasLine } from "../../../core/model/NodeList.ts"
+import { UsageError } from "../../terminal/exit.ts"
 
 const mark = (process: number) => `# Written by ghostdb serve (process ${process}), and removed when it ends.`
 

@@ -7,10 +7,10 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import type * as Scope from "effect/Scope"
-import * as Certificates from "../../../server/production/Certificates.js"
-import type { Credentials, StandaloneNode } from "../../../server/StandaloneNode.js"
-import { UsageError } from "../../terminal/exit.js"
-import { credentialsOf, type ServeOptions } from "./settings.js"
+import * as Certificates from "../../../server/production/Certificates.ts"
+import type { Credentials, StandaloneNode } from "../../../server/StandaloneNode.ts"
+import { UsageError } from "../../terminal/exit.ts"
+import { credentialsOf, type ServeOptions } from "./settings.ts"
 
 const names = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const
 

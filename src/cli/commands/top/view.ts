@@ -1,6 +1,6 @@
 /** Renders the screen of `top` as lines that fit the terminal. Pure. */
 import * as DateTime from "effect/DateTime"
-import { type Known, type NodeSnapshot, type Snapshot, sickFirst } from "../../reports/MonitorSnapshot.js"
+import { type Known, type NodeSnapshot, type Snapshot, sickFirst } from "../../reports/MonitorSnapshot.ts"
 import {
   bytes,
   type Cell,
@@ -18,8 +18,8 @@ import {
   span,
   sparkline,
   table
-} from "../../terminal/output.js"
-import type { Model, Sort } from "./model.js"
+} from "../../terminal/output.ts"
+import type { Model, Sort } from "./model.ts"
 
 /** The size of the terminal, in characters. */
 export interface Size {

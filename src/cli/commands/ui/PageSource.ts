@@ -1,7 +1,7 @@
 /** The data source of the page of `ghostdb ui`: everything that differs between nodes and Redis. */
 import type * as Effect from "effect/Effect"
-import type { Find } from "./entries.js"
-import type * as Server from "./server.js"
+import type { Find } from "./entries.ts"
+import type * as Server from "./server.ts"
 
 export interface Source {
   /** The page's heading, without secrets. */

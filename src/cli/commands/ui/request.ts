@@ -1,7 +1,7 @@
 /** Reads the fields from the JSON body of a request that the page has sent. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { UsageError } from "../../terminal/exit.js"
+import { UsageError } from "../../terminal/exit.ts"
 
 export const textIn = (body: unknown, name: string): string => {
   const value = typeof body === "object" && body !== null ? Reflect.get(body, name) : undefined

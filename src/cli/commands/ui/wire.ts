@@ -1,9 +1,9 @@
 /** The messages between the page and the server of `ghostdb ui`, except for `Snapshot` in `MonitorSnapshot.ts`. */
 
-import type { Change, Evenness } from "../../../client/operator/RingPlan.js"
-import type { Placement } from "../../../core/model/Topology.js"
-import type { StoreSummary } from "../../reports/StoreSummary.js"
-import type { Starved } from "../../reports/starvedNodes.js"
+import type { Change, Evenness } from "../../../client/operator/RingPlan.ts"
+import type { Placement } from "../../../core/model/Topology.ts"
+import type { StoreSummary } from "../../reports/StoreSummary.ts"
+import type { Starved } from "../../reports/starvedNodes.ts"
 
 /** The first server-sent event that a page gets after it connects. */
 export interface StreamStart {

@@ -5,14 +5,14 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as Sha256 from "../../../cache/keys/Sha256.js"
-import * as TagIds from "../../../cache/tags/TagIds.js"
-import type { Backend } from "../../../core/backend/Backend.js"
-import * as Batch from "../../../core/backend/Batch.js"
-import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
-import { perOwner } from "../../../core/model/perProcess.js"
-import { ttlForServer } from "../../../core/model/Ttl.js"
-import * as Election from "./Election.js"
+import * as Sha256 from "../../../cache/keys/Sha256.ts"
+import * as TagIds from "../../../cache/tags/TagIds.ts"
+import type { Backend } from "../../../core/backend/Backend.ts"
+import * as Batch from "../../../core/backend/Batch.ts"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
+import { perOwner } from "../../../core/model/perProcess.ts"
+import { ttlForServer } from "../../../core/model/Ttl.ts"
+import * as Election from "./Election.ts"
 
 /** An id stays in the cache for this many milliseconds after it was stored. */
 const lifetime = 30 * 86_400_000

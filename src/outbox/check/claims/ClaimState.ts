@@ -2,7 +2,7 @@
  * What a layer knows of its claims as an immutable record, and all its transitions. The queries and the waits around
  * them are in `Negotiator.ts`.
  */
-import * as Election from "./Election.js"
+import * as Election from "./Election.ts"
 
 /** What the claims mean for one layer: whose notes it may take, and where it is a guest. */
 export interface Standing {

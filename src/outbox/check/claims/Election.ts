@@ -10,8 +10,8 @@
  * {@link taking} gives production a new mark. Production returns, and the holders are [production] again at once. If its
  * mark is new, it invalidates the table, and otherwise it keeps its entries.
  */
-import * as TagIds from "../../../cache/tags/TagIds.js"
-import { timeLimits } from "../../../tables/connection/TimeLimits.js"
+import * as TagIds from "../../../cache/tags/TagIds.ts"
+import { timeLimits } from "../../../tables/connection/TimeLimits.ts"
 
 /** A cache that holds a claim, or has held it. The times are the database's, in milliseconds since 1970. */
 export interface Holder {

@@ -8,9 +8,9 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { ClientContext } from "../../../core/backend/ClientContext.js"
-import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
-import type { Mark } from "./Mark.js"
+import type { ClientContext } from "../../../core/backend/ClientContext.ts"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
+import type { Mark } from "./Mark.ts"
 
 /** The marks of the restarts, for the table whose own tag has this key. */
 export const ofRestarts = ({ snapshotRestarts }: ClientContext, tagKey: string): ReadonlyArray<Mark> =>

@@ -10,9 +10,9 @@
  *
  * `ALTER … TYPE … USING` with the same type shows only in that the last two have both changed.
  */
-import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
-import * as Triggers from "../../../tables/triggers/Triggers.js"
-import type { Mark } from "./Mark.js"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
+import * as Triggers from "../../../tables/triggers/Triggers.ts"
+import type { Mark } from "./Mark.ts"
 
 /**
  * An expression for the texts of a table's columns. The fingerprint leaves the files out, so they are read again only

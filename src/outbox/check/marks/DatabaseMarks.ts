@@ -1,13 +1,13 @@
 /** The marks that follow from a check of the database. */
-import * as Sha256 from "../../../cache/keys/Sha256.js"
-import * as ReservedKeys from "../../../core/backend/ReservedKeys.js"
-import type { Rule } from "../../../tables/declare/Rule.js"
-import * as TableTags from "../../../tables/declare/TableTags.js"
-import * as Names from "../../declare/Names.js"
-import type { Installation } from "../Installation.js"
-import * as LostCommits from "../LostCommits.js"
-import * as ColumnMarks from "./ColumnMarks.js"
-import type * as Reconciler from "./Reconciler.js"
+import * as Sha256 from "../../../cache/keys/Sha256.ts"
+import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
+import type { Rule } from "../../../tables/declare/Rule.ts"
+import * as TableTags from "../../../tables/declare/TableTags.ts"
+import * as Names from "../../declare/Names.ts"
+import type { Installation } from "../Installation.ts"
+import * as LostCommits from "../LostCommits.ts"
+import * as ColumnMarks from "./ColumnMarks.ts"
+import type * as Reconciler from "./Reconciler.ts"
 
 /** Whether the table's triggers work, and no other table shares its queue. */
 export const isReliable = ({ name }: Rule, { broken, shared }: Installation): boolean =>

@@ -3,16 +3,16 @@
  * database remembers a loss for good, so each start would otherwise suspect whichever transactions are open just then.
  */
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
-import type { Backend } from "../../../core/backend/Backend.js"
-import * as Fibers from "../../../core/runtime/Fibers.js"
-import * as RealTime from "../../../tables/connection/RealTime.js"
-import { timeLimits } from "../../../tables/connection/TimeLimits.js"
-import type { Rule } from "../../../tables/declare/Rule.js"
-import type { Installation } from "../Installation.js"
-import { tableStatesOf } from "./DatabaseMarks.js"
+import type { Backend } from "../../../core/backend/Backend.ts"
+import * as Fibers from "../../../core/runtime/Fibers.ts"
+import * as RealTime from "../../../tables/connection/RealTime.ts"
+import { timeLimits } from "../../../tables/connection/TimeLimits.ts"
+import type { Rule } from "../../../tables/declare/Rule.ts"
+import type { Installation } from "../Installation.ts"
+import { tableStatesOf } from "./DatabaseMarks.ts"
 
 const withoutSuspects = (installation: Installation): Installation => ({ ...installation, suspects: undefined })
 
@@ -34,7 +34,9 @@ export const make = Effect.fnUntraced(function* (
     (reads) =>
       [...values.values()].some((value, at) => {
         const read = reads[at]
-        return read !== undefined && Result.isSuccess(read) && read.success._tag === "Hit" && read.success.value === value
+        return (
+          read !== undefined && Result.isSuccess(read) && read.success._tag === "Hit" && read.success.value === value
+        )
       })
   )
   const isSettled =

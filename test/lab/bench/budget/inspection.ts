@@ -1,9 +1,9 @@
 /** Asks V8 where some work spends its time, and what it makes. Both slow a process, so they follow the timed rounds. */
 import { createHook } from "node:async_hooks"
 import { Session } from "node:inspector/promises"
-import type { Place } from "../calls/Place.js"
-import { sum } from "../service/figures.js"
-import * as Wire from "../service/wire.js"
+import type { Place } from "../calls/Place.ts"
+import { sum } from "../service/figures.ts"
+import * as Wire from "../service/wire.ts"
 
 const session = new Session()
 session.connect()

@@ -1,9 +1,9 @@
 /** A process of the budget, on Node.js or Bun. Its argument is a {@link Task} in JSON. It answers each {@link Message}. */
 import { equal } from "node:assert/strict"
 import { setTimeout as sleep } from "node:timers/promises"
-import type { Place } from "../calls/Place.js"
-import { ids } from "../calls/shop.js"
-import { cached, loadsSoFar, uncached, type Work } from "./work.js"
+import type { Place } from "../calls/Place.ts"
+import { ids } from "../calls/shop.ts"
+import { cached, loadsSoFar, uncached, type Work } from "./work.ts"
 
 export interface Task {
   readonly place: Place
@@ -49,7 +49,7 @@ const answer = async (message: Message) => {
     return system + user
   }
   // This module needs V8, so Bun must not load it.
-  const { countsOf, sharesOf } = await import("./inspection.js")
+  const { countsOf, sharesOf } = await import("./inspection.ts")
   return message.type === "shares" ? sharesOf(() => run(message)) : countsOf(place, () => run(message))
 }
 

@@ -1,15 +1,15 @@
 /** The tables of what an application on Drizzle spends on a transaction, on a lone hit, and while it is idle. */
 import { Array as Arr, Effect } from "effect"
-import { fixedHeap } from "../calls/heap.js"
-import { scriptIn } from "../compile.js"
-import { shown, type Tables } from "../guide/cells.js"
-import { turnsOf } from "../guide/measure.js"
-import type { Database } from "../guide/places.js"
-import { script } from "../processes.js"
-import { median, table } from "../report.js"
-import { ownBuild } from "../service/plan.js"
-import type { Counts, Shares } from "./inspection.js"
-import type { Message, Round, Task } from "./process.js"
+import { fixedHeap } from "../calls/heap.ts"
+import { scriptIn } from "../compile.ts"
+import { shown, type Tables } from "../guide/cells.ts"
+import { turnsOf } from "../guide/measure.ts"
+import type { Database } from "../guide/places.ts"
+import { script } from "../processes.ts"
+import { median, table } from "../report.ts"
+import { ownBuild } from "../service/plan.ts"
+import type { Counts, Shares } from "./inspection.ts"
+import type { Message, Round, Task } from "./process.ts"
 
 export interface Options {
   /** The compiled checkouts, by their names. */

@@ -11,9 +11,9 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
 import postgres from "postgres"
-import { type Caller, withRuntime } from "../calls/loops.js"
-import { optionsOfRedis, type Place, urlOfDatabase } from "../calls/Place.js"
-import { taught } from "../service/caches/taught.js"
+import { type Caller, withRuntime } from "../calls/loops.ts"
+import { optionsOfRedis, type Place, urlOfDatabase } from "../calls/Place.ts"
+import { taught } from "../service/caches/taught.ts"
 
 /** One read, or a transaction by the kind of table that it writes. */
 export type Work = "read" | "declared" | "undeclared"

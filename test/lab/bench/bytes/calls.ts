@@ -1,13 +1,13 @@
 /** The bytes of single calls. */
 import { Effect } from "effect"
-import type { Calls, Message, Task } from "../calls/caller.js"
-import { byteRows, readRows, rows } from "../calls/rows.js"
-import { scriptIn } from "../compile.js"
-import { type Database, onNode, onRedis } from "../guide/places.js"
-import { script } from "../processes.js"
-import { median } from "../report.js"
-import { steady } from "./steady.js"
-import type { Line } from "./verdict.js"
+import type { Calls, Message, Task } from "../calls/caller.ts"
+import { byteRows, readRows, rows } from "../calls/rows.ts"
+import { scriptIn } from "../compile.ts"
+import { type Database, onNode, onRedis } from "../guide/places.ts"
+import { script } from "../processes.ts"
+import { median } from "../report.ts"
+import { steady } from "./steady.ts"
+import type { Line } from "./verdict.ts"
 
 const all: ReadonlyArray<readonly [label: string, Calls]> = [
   ...[...rows, ...byteRows].map((row) => [row.label, { row, library: "effect-ghostdb" }] as const),

@@ -2,14 +2,14 @@
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
-import { scriptIn } from "../compile.js"
-import type { Database } from "../guide/places.js"
-import { script } from "../processes.js"
-import { median } from "../report.js"
-import { seed } from "../service/data.js"
-import type { Message } from "../service/paths/rounds.js"
-import { steady } from "./steady.js"
-import type { Line } from "./verdict.js"
+import { scriptIn } from "../compile.ts"
+import type { Database } from "../guide/places.ts"
+import { script } from "../processes.ts"
+import { median } from "../report.ts"
+import { seed } from "../service/data.ts"
+import type { Message } from "../service/paths/rounds.ts"
+import { steady } from "./steady.ts"
+import type { Line } from "./verdict.ts"
 
 const rounds = { warmUp: 4, measured: 3 }
 

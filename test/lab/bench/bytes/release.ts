@@ -5,9 +5,9 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { promisify } from "node:util"
 import { Effect } from "effect"
-import { previous } from "../../../support/releasedCode.js"
-import { root } from "../compile.js"
-import { ProcessError } from "../processes.js"
+import { previous } from "../../../support/releasedCode.ts"
+import { root } from "../compile.ts"
+import { ProcessError } from "../processes.ts"
 
 /** A folder with the files of the previous release's commit. It is removed with the scope. */
 export const checkOut = Effect.gen(function* () {

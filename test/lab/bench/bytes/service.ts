@@ -1,12 +1,12 @@
 /** The bytes of the service's requests. */
 import { deepEqual } from "node:assert/strict"
 import { Array as Arr, Effect } from "effect"
-import type { Database } from "../guide/places.js"
-import { seed } from "../service/data.js"
-import * as Service from "../service/measure.js"
-import { contendersOf, type Mix, ownBuild } from "../service/plan.js"
-import { steady } from "./steady.js"
-import type { Line } from "./verdict.js"
+import type { Database } from "../guide/places.ts"
+import { seed } from "../service/data.ts"
+import * as Service from "../service/measure.ts"
+import { contendersOf, type Mix, ownBuild } from "../service/plan.ts"
+import { steady } from "./steady.ts"
+import type { Line } from "./verdict.ts"
 
 const otherBuild = "the other checkout"
 

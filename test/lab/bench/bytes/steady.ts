@@ -1,7 +1,7 @@
 /** How the processes are started whose bytes are compared, so that the same work allocates the same bytes. */
 import { pathToFileURL } from "node:url"
-import { fixedHeap } from "../calls/heap.js"
-import { scriptIn } from "../compile.js"
+import { fixedHeap } from "../calls/heap.ts"
+import { scriptIn } from "../compile.ts"
 
 /** An optimizing compiler spares some allocations, from a moment that varies and only after a long warm-up. */
 const unoptimized = ["--no-opt", "--no-maglev", "--no-flush-bytecode"]

@@ -1,5 +1,5 @@
 /** What `caller.ts` measures: the calls of one row, by one library. */
-import type { Place } from "./Place.js"
+import type { Place } from "./Place.ts"
 
 /** Makes calls that were prepared, so many at a time, and fails unless they cause the loads that their row should. */
 export type Run = (inFlight: number, onResult?: () => void) => Promise<void>

@@ -2,19 +2,18 @@
  * The process of one library for one row. Its argument is a {@link Task} in JSON. It reports when its cache is
  * filled, and then answers each {@link Message}.
  */
-import { median } from "../report.js"
-import { meterHeap } from "./heap.js"
-import type { Place } from "./Place.js"
-import * as ReadWorkload from "./readWorkload.js"
-import { countingProxy } from "./roundTrips.js"
-import { inFlightOf, type Library, type Reader, type ReadRow, type Row } from "./rows.js"
-import * as ValueWorkload from "./valueWorkload.js"
-import type { Run, Workload } from "./Workload.js"
+import { median } from "../report.ts"
+import { meterHeap } from "./heap.ts"
+import type { Place } from "./Place.ts"
+import * as ReadWorkload from "./readWorkload.ts"
+import { countingProxy } from "./roundTrips.ts"
+import { inFlightOf, type Library, type Reader, type ReadRow, type Row } from "./rows.ts"
+import * as ValueWorkload from "./valueWorkload.ts"
+import type { Run, Workload } from "./Workload.ts"
 
 /** A row, and the library that makes its calls. */
 export type Calls =
-  | { readonly row: Row; readonly library: Library }
-  | { readonly row: ReadRow; readonly reader: Reader }
+  { readonly row: Row; readonly library: Library } | { readonly row: ReadRow; readonly reader: Reader }
 
 export type Task = Calls & {
   readonly place: Place

@@ -9,8 +9,8 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
 import postgres from "postgres"
-import { optionsOfRedis, type Place, urlOfDatabase } from "./Place.js"
-import type { DriverRow } from "./rows.js"
+import { optionsOfRedis, type Place, urlOfDatabase } from "./Place.ts"
+import type { DriverRow } from "./rows.ts"
 
 export interface Task {
   readonly row: DriverRow

@@ -3,10 +3,10 @@ import { setTimeout } from "node:timers/promises"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import { type Caller, withEffect, withPromises } from "./loops.js"
-import { host, optionsOfRedis } from "./Place.js"
-import type { Library, Row } from "./rows.js"
-import { type Shape, shapes } from "./values.js"
+import { type Caller, withEffect, withPromises } from "./loops.ts"
+import { host, optionsOfRedis } from "./Place.ts"
+import type { Library, Row } from "./rows.ts"
+import { type Shape, shapes } from "./values.ts"
 
 /** One call. `load` stands for the database. */
 export interface Call {
@@ -31,7 +31,7 @@ const capacity = 10_000
 
 /** No call reaches the limit, and no count ends during the run. */
 const limiting = async () => {
-  const { RateLimiter } = await import("./limiters.js")
+  const { RateLimiter } = await import("./limiters.ts")
   return Effect.map(
     RateLimiter,
     ({ consume }) =>
@@ -126,7 +126,7 @@ const bentocache = async ({ port, row, tags }: Setup): Promise<Caller<Call>> => 
 /** Effect's own store on Redis for a rate limit, and otherwise its `Cache`, which is for one process only. */
 const effect = async ({ port, row }: Setup): Promise<Caller<Call>> => {
   if (row.call === "limit") {
-    const { onRedis } = await import("./limiters.js")
+    const { onRedis } = await import("./limiters.ts")
     return withEffect(onRedis(host, port), await limiting())
   }
   const Cache = await import("effect/Cache")

@@ -4,10 +4,10 @@
  */
 import { ok } from "node:assert/strict"
 import { setTimeout } from "node:timers/promises"
-import type { Place } from "./Place.js"
-import { ghostdb, noCache } from "./readers.js"
-import { inFlightOf, type ReadRow } from "./rows.js"
-import * as Shop from "./shop.js"
+import type { Place } from "./Place.ts"
+import { ghostdb, noCache } from "./readers.ts"
+import { inFlightOf, type ReadRow } from "./rows.ts"
+import * as Shop from "./shop.ts"
 
 export interface Task {
   readonly service: "no cache" | "writes wait" | "writes do not wait"

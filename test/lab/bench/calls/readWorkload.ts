@@ -1,9 +1,9 @@
 /** The calls of a row whose load is a query. */
 import { deepStrictEqual, ok } from "node:assert/strict"
-import { readers } from "./readers.js"
-import { fiveOffsets, inFlightOf, type Reader, type ReadRow } from "./rows.js"
-import * as Shop from "./shop.js"
-import type { Start } from "./Workload.js"
+import { readers } from "./readers.ts"
+import { fiveOffsets, inFlightOf, type Reader, type ReadRow } from "./rows.ts"
+import * as Shop from "./shop.ts"
+import type { Start } from "./Workload.ts"
 
 /** A load that names its rows after the query is not stored at once, so the cache may need several passes to fill. */
 const mostPasses = 20

@@ -4,10 +4,10 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Schema from "effect/Schema"
-import { type Caller, withPromises, withRuntime } from "./loops.js"
-import { host, optionsOfRedis, type Place, urlOfDatabase } from "./Place.js"
-import { fiveOffsets, type Reader, type ReadRow } from "./rows.js"
-import * as Shop from "./shop.js"
+import { type Caller, withPromises, withRuntime } from "./loops.ts"
+import { host, optionsOfRedis, type Place, urlOfDatabase } from "./Place.ts"
+import { fiveOffsets, type Reader, type ReadRow } from "./rows.ts"
+import * as Shop from "./shop.ts"
 
 export interface Setup {
   readonly row: ReadRow
@@ -46,7 +46,7 @@ const callOf = <A, E, R>(row: ReadRow, read: (id: number) => Effect.Effect<A, E,
   row.readsFive ? (id: number) => Effect.map(Effect.forEach(fiveFrom(id), read), ([first]) => first!) : read
 
 const withEffectSql = async ({ onLoad, row }: Setup) => {
-  const Service = await import("./service.js")
+  const Service = await import("./service.ts")
   const query = (id: number) =>
     Effect.suspend(() => {
       onLoad()

@@ -1,6 +1,6 @@
 /** The rows of the tables: the calls that applications make, and the libraries that each is compared with. */
-import type { queries } from "./shop.js"
-import type { shapes } from "./values.js"
+import type { queries } from "./shop.ts"
+import type { shapes } from "./values.ts"
 
 /** The other libraries, by the headings of their columns. */
 export const others = ["cache-manager", "bentocache", "Effect"] as const

@@ -1,12 +1,13 @@
 /** The layers of a service with Effect SQL, as the guide's page on PostgreSQL builds them. */
-import * as SqlClient from "effect/sql/SqlClient"
+
+import * as PgClient from "@effect/sql-pg/PgClient"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
-import * as PgClient from "@effect/sql-pg/PgClient"
+import * as SqlClient from "effect/sql/SqlClient"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import { type Place, urlOfDatabase } from "./Place.js"
+import { type Place, urlOfDatabase } from "./Place.ts"
 
 export const run = (text: string, ...values: ReadonlyArray<number>) =>
   Effect.flatMap(SqlClient.SqlClient, (sql) => sql.unsafe<{ readonly [column: string]: unknown }>(text, values))

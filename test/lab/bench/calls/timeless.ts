@@ -4,7 +4,7 @@
  * The monotonic clock counts its readings, at a microsecond each, so that nothing expires or is late. Long timers, such
  * as those of polls and checks, wait while the heap is metered.
  */
-import { isMetering } from "./heap.js"
+import { isMetering } from "./heap.ts"
 
 let nanos = process.hrtime.bigint()
 

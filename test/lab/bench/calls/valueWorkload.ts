@@ -1,9 +1,9 @@
 /** The calls of a row whose load gives a value at once. */
 import { deepStrictEqual } from "node:assert/strict"
-import { type Call, libraries } from "./libraries.js"
-import { fiveOffsets, inFlightOf, type Library, type Row } from "./rows.js"
-import { shapes } from "./values.js"
-import type { Start } from "./Workload.js"
+import { type Call, libraries } from "./libraries.ts"
+import { fiveOffsets, inFlightOf, type Library, type Row } from "./rows.ts"
+import { shapes } from "./values.ts"
+import type { Start } from "./Workload.ts"
 
 export const make =
   (library: Library, row: Row): Start =>

@@ -11,10 +11,10 @@ import { GhostDB } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import pg from "pg"
-import { optionsOfRedis, type Place, urlOfDatabase } from "./Place.js"
-import { countingProxy } from "./roundTrips.js"
-import type { WriteRow } from "./rows.js"
-import * as Service from "./service.js"
+import { optionsOfRedis, type Place, urlOfDatabase } from "./Place.ts"
+import { countingProxy } from "./roundTrips.ts"
+import type { WriteRow } from "./rows.ts"
+import * as Service from "./service.ts"
 
 export interface Task {
   readonly row: WriteRow

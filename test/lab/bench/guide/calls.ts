@@ -1,11 +1,11 @@
 /** The table of the calls that applications make, beside other libraries. */
 import { Effect } from "effect"
-import { fixedHeap } from "../calls/heap.js"
-import { others, rows } from "../calls/rows.js"
-import { table } from "../report.js"
-import { besideOf, comparison, ratioOf, shown, type Tables, tripsOf } from "./cells.js"
-import { type Contender, figureOf, measure, measureRow, type Options } from "./measure.js"
-import { onRedis } from "./places.js"
+import { fixedHeap } from "../calls/heap.ts"
+import { others, rows } from "../calls/rows.ts"
+import { table } from "../report.ts"
+import { besideOf, comparison, ratioOf, shown, type Tables, tripsOf } from "./cells.ts"
+import { type Contender, figureOf, measure, measureRow, type Options } from "./measure.ts"
+import { onRedis } from "./places.ts"
 
 export const make = Effect.fnUntraced(function* (options: Options) {
   const measured = yield* Effect.forEach(rows, (row) => {

@@ -1,6 +1,6 @@
 /** The cells and the comparison that the tables of calls and of reads have in common. */
-import { median, table } from "../report.js"
-import { figureOf, type Generation, type Measured, type Result, ratiosOf } from "./measure.js"
+import { median, table } from "../report.ts"
+import { figureOf, type Generation, type Measured, type Result, ratiosOf } from "./measure.ts"
 
 /** What a part of the benchmark prints, in Markdown. */
 export interface Tables {

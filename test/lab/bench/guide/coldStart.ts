@@ -4,11 +4,11 @@ import { join } from "node:path"
 import { gzipSync } from "node:zlib"
 import { Array as Arr, Effect } from "effect"
 import { build } from "esbuild"
-import { effect4, root, temporary } from "../compile.js"
-import { script } from "../processes.js"
-import { median, table } from "../report.js"
-import * as Servers from "../servers.js"
-import { shown } from "./cells.js"
+import { effect4, root, temporary } from "../compile.ts"
+import { script } from "../processes.ts"
+import { median, table } from "../report.ts"
+import * as Servers from "../servers.ts"
+import { shown } from "./cells.ts"
 
 const imports = {
   "`effect`": `import { Effect, Schema } from "effect"`,

@@ -1,13 +1,13 @@
 /** The table of what `Outbox.driver` adds to a plain read. */
 import { Effect } from "effect"
-import type { Task } from "../calls/driverReader.js"
-import { type DriverRow, driverRows } from "../calls/rows.js"
-import { scriptIn } from "../compile.js"
-import { script } from "../processes.js"
-import { median, table } from "../report.js"
-import { shown, type Tables } from "./cells.js"
-import type { Options } from "./measure.js"
-import type { Database } from "./places.js"
+import type { Task } from "../calls/driverReader.ts"
+import { type DriverRow, driverRows } from "../calls/rows.ts"
+import { scriptIn } from "../compile.ts"
+import { script } from "../processes.ts"
+import { median, table } from "../report.ts"
+import { shown, type Tables } from "./cells.ts"
+import type { Options } from "./measure.ts"
+import type { Database } from "./places.ts"
 
 /** For each round of new processes, the CPU microseconds of a bare read, and of one through each checkout's hook. */
 const generation = Effect.fnUntraced(function* (row: DriverRow, { places }: Database, options: Options) {

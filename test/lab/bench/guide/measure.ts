@@ -1,10 +1,10 @@
 /** Measures a row of calls: its contenders have a process each, and take turns. */
 import { Array as Arr, Effect, Schema } from "effect"
-import type { Calls, Message, Task } from "../calls/caller.js"
-import { scriptIn } from "../compile.js"
-import { type Script, script } from "../processes.js"
-import { median } from "../report.js"
-import type { Places } from "./places.js"
+import type { Calls, Message, Task } from "../calls/caller.ts"
+import { scriptIn } from "../compile.ts"
+import { type Script, script } from "../processes.ts"
+import { median } from "../report.ts"
+import type { Places } from "./places.ts"
 
 export interface Options {
   /** The compiled checkout. */

@@ -1,12 +1,12 @@
 /** The guide's table of how many reads for each write declared tables need to pay. */
 import { Array as Arr, Effect } from "effect"
-import type { Round, Task } from "../calls/mixer.js"
-import { scriptIn } from "../compile.js"
-import { script } from "../processes.js"
-import { median, table } from "../report.js"
-import { shown, type Tables } from "./cells.js"
-import { type Options, turnsOf, warmUpCallsOf } from "./measure.js"
-import type { Database } from "./places.js"
+import type { Round, Task } from "../calls/mixer.ts"
+import { scriptIn } from "../compile.ts"
+import { script } from "../processes.ts"
+import { median, table } from "../report.ts"
+import { shown, type Tables } from "./cells.ts"
+import { type Options, turnsOf, warmUpCallsOf } from "./measure.ts"
+import type { Database } from "./places.ts"
 
 const mixes = [2, 5, 10, 20, 50, 100]
 

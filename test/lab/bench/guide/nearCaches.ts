@@ -1,10 +1,10 @@
 /** The tables of a request with each kind of near cache, and of what a consistent one saves and costs. */
 import { Array as Arr, Effect } from "effect"
-import { consistentRows, type Row, requestRow } from "../calls/rows.js"
-import { table } from "../report.js"
-import { comparison, driftHeadings, driftsOf, ratioOf, serversOf, shown, type Tables, tripsOf } from "./cells.js"
-import { type Contender, figureOf, type Measured, measure, measureRow, type Options, type Result } from "./measure.js"
-import { type Database, onNode, onRedis } from "./places.js"
+import { consistentRows, type Row, requestRow } from "../calls/rows.ts"
+import { table } from "../report.ts"
+import { comparison, driftHeadings, driftsOf, ratioOf, serversOf, shown, type Tables, tripsOf } from "./cells.ts"
+import { type Contender, figureOf, type Measured, measure, measureRow, type Options, type Result } from "./measure.ts"
+import { type Database, onNode, onRedis } from "./places.ts"
 
 /** The process's CPU time with one caller, and with 64. */
 const figures = ["alone", "micros"] as const

@@ -1,11 +1,11 @@
 /** The table of cached queries on declared tables, beside the query itself and other libraries. */
 import { Effect } from "effect"
-import { delay } from "../calls/roundTrips.js"
-import { readRows } from "../calls/rows.js"
-import { table } from "../report.js"
-import { besideOf, comparison, driftHeadings, driftsOf, serversOf, shown, type Tables, tripsOf } from "./cells.js"
-import { figureOf, type Measured, measureRow, type Options, type Result } from "./measure.js"
-import type { Database } from "./places.js"
+import { delay } from "../calls/roundTrips.ts"
+import { readRows } from "../calls/rows.ts"
+import { table } from "../report.ts"
+import { besideOf, comparison, driftHeadings, driftsOf, serversOf, shown, type Tables, tripsOf } from "./cells.ts"
+import { figureOf, type Measured, measureRow, type Options, type Result } from "./measure.ts"
+import type { Database } from "./places.ts"
 
 const headings = [
   "Redis trips",

@@ -1,13 +1,13 @@
 /** The table of what writes and idle processes cost PostgreSQL. V8 has no part in that, so it has no generations. */
 import { Array as Arr, Effect } from "effect"
-import { type WriteRow, writeRows } from "../calls/rows.js"
-import type { Task } from "../calls/writer.js"
-import { scriptIn } from "../compile.js"
-import { script } from "../processes.js"
-import { median, table } from "../report.js"
-import { shown, type Tables } from "./cells.js"
-import type { Options } from "./measure.js"
-import type { Database } from "./places.js"
+import { type WriteRow, writeRows } from "../calls/rows.ts"
+import type { Task } from "../calls/writer.ts"
+import { scriptIn } from "../compile.ts"
+import { script } from "../processes.ts"
+import { median, table } from "../report.ts"
+import { shown, type Tables } from "./cells.ts"
+import type { Options } from "./measure.ts"
+import type { Database } from "./places.ts"
 
 /** A pause follows each write, so that no two share a query, and work that a write has put off is counted. */
 const pause = "30 millis"

@@ -1,9 +1,9 @@
 /** The process of one contender. Its arguments are its Redis's port and a {@link Setting}. Reads go one at a time. */
 import { setTimeout } from "node:timers/promises"
-import { answerWith } from "../service/answering.js"
-import * as OwnTime from "../service/ownTime.js"
-import * as Wire from "../service/wire.js"
-import { authors, byHand, ofPackage, type Posts } from "./readers.js"
+import { answerWith } from "../service/answering.ts"
+import * as OwnTime from "../service/ownTime.ts"
+import * as Wire from "../service/wire.ts"
+import { authors, byHand, ofPackage, type Posts } from "./readers.ts"
 
 /** A number is the capacity of a near cache. */
 export type Setting = "ioredis" | "plain" | number

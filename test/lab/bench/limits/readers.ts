@@ -6,8 +6,8 @@ import * as Schema from "effect/Schema"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as IoRedis } from "ioredis"
-import { host, optionsOfRedis } from "../calls/Place.js"
-import { taught } from "../service/caches/taught.js"
+import { host, optionsOfRedis } from "../calls/Place.ts"
+import { taught } from "../service/caches/taught.ts"
 
 const Posts = Schema.Array(
   Schema.Struct({ id: Schema.Int, title: Schema.String, author: Schema.String, written: Schema.DateFromString })

@@ -1,16 +1,16 @@
 /** The tables of a near cache at its limits: lists whose tags overrun it, and a large value. */
 import { Array as Arr, Effect } from "effect"
-import { shown } from "../guide/cells.js"
-import { turnsOf } from "../guide/measure.js"
-import { median, table } from "../report.js"
-import * as Servers from "../servers.js"
-import { started } from "../service/asking.js"
-import { taught } from "../service/caches/taught.js"
-import { ratioOf, sum } from "../service/figures.js"
-import { labelIn, ownBuild } from "../service/plan.js"
-import { redisAdmin } from "../service/redisAdmin.js"
-import { seeded } from "../service/requests.js"
-import type { Cost, Message, Setting } from "./process.js"
+import { shown } from "../guide/cells.ts"
+import { turnsOf } from "../guide/measure.ts"
+import { median, table } from "../report.ts"
+import * as Servers from "../servers.ts"
+import { started } from "../service/asking.ts"
+import { taught } from "../service/caches/taught.ts"
+import { ratioOf, sum } from "../service/figures.ts"
+import { labelIn, ownBuild } from "../service/plan.ts"
+import { redisAdmin } from "../service/redisAdmin.ts"
+import { seeded } from "../service/requests.ts"
+import type { Cost, Message, Setting } from "./process.ts"
 
 interface Options {
   /** The compiled checkouts, by their names. */

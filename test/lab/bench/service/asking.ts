@@ -1,8 +1,8 @@
 /** The benchmark's side of its questions to the scripts that use `answerWith`. */
 import { Deferred, Effect } from "effect"
-import { scriptIn } from "../compile.js"
-import { type ProcessError, script } from "../processes.js"
-import type { Numbered } from "./answering.js"
+import { scriptIn } from "../compile.ts"
+import { type ProcessError, script } from "../processes.ts"
+import type { Numbered } from "./answering.ts"
 
 /** Starts a script of a compiled checkout, and gives a function that asks it. */
 export const started = <Message extends object>(

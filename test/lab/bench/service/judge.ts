@@ -2,8 +2,8 @@
  * Finds old responses where reads race writes, and so cannot be compared with another service's. A response is old if it
  * shows a row as it was before a write that had returned when the request was sent, or before the request's own write.
  */
-import { idOf, ofClub, seededActivities, seededAnswer } from "./data.js"
-import { type Request, rows } from "./requests.js"
+import { idOf, ofClub, seededActivities, seededAnswer } from "./data.ts"
+import { type Request, rows } from "./requests.ts"
 
 /** A request with the times at which it was sent and answered. */
 export interface Exchange {

@@ -1,7 +1,7 @@
 /** The benchmark's own connection to a contender's Redis, which it uses between turns. */
 import { Effect } from "effect"
 import { Redis } from "ioredis"
-import { host } from "../calls/Place.js"
+import { host } from "../calls/Place.ts"
 
 export const redisAdmin = Effect.fnUntraced(function* (port: number) {
   const redis = yield* Effect.acquireRelease(

@@ -1,5 +1,5 @@
 /** Decides when each request of a block is sent: when a caller is free, or when it arrives in an open loop. */
-import type { Request } from "./requests.js"
+import type { Request } from "./requests.ts"
 
 /** Whether a request has to wait for the response to an earlier one. */
 export type Order = (request: Request, earlier: Request) => boolean

@@ -46,10 +46,13 @@ const parsers = { node, postgres, redis }
 
 /** What was written to one server. Clients write whole messages, so those of several connections do not mingle. */
 export class Log {
+  private readonly protocol: keyof typeof parsers
   #bytes = Buffer.alloc(1 << 20)
   #length = 0
 
-  constructor(private readonly protocol: keyof typeof parsers) {}
+  constructor(protocol: keyof typeof parsers) {
+    this.protocol = protocol
+  }
 
   add(chunk: string | Uint8Array, encoding?: BufferEncoding): void {
     const atMost = this.#length + 3 * chunk.length

@@ -1,8 +1,8 @@
 /** What a program needs of a driver. */
 import type { Layer } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import type { Query, Setting } from "../Program.js"
-import type * as Subject from "../subject.js"
+import type { Query, Setting } from "../Program.ts"
+import type * as Subject from "../subject.ts"
 
 /** A pool, a connection or a transaction. Results are given as the driver gives them. */
 export interface Sql {

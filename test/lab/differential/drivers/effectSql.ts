@@ -1,8 +1,9 @@
 /** Effect's SQL client, which the layer always shares. */
-import { SqlClient } from "effect/sql"
-import { Cause, Effect, Exit, Layer, ManagedRuntime, Redacted, Stream } from "effect"
+
 import { PgClient } from "@effect/sql-pg"
-import { declared, type Open, optionsOf, type Sql } from "./Application.js"
+import { Cause, Effect, Exit, Layer, ManagedRuntime, Redacted, Stream } from "effect"
+import { SqlClient } from "effect/sql"
+import { declared, type Open, optionsOf, type Sql } from "./Application.ts"
 
 type Run = <A, E>(effect: Effect.Effect<A, E>) => Promise<Exit.Exit<A, E>>
 

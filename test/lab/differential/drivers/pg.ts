@@ -8,7 +8,7 @@ import pg from "pg"
 import copy from "pg-copy-streams"
 // @ts-expect-error: The package has no declarations.
 import Cursor from "pg-cursor"
-import { declared, lossOf, type Open, optionsOf, type Sql, type Surroundings } from "./Application.js"
+import { declared, lossOf, type Open, optionsOf, type Sql, type Surroundings } from "./Application.ts"
 
 const ignore = () => {}
 

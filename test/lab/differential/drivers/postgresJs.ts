@@ -3,8 +3,8 @@ import { Readable } from "node:stream"
 import { text as textOf } from "node:stream/consumers"
 import { pipeline } from "node:stream/promises"
 import postgres from "postgres"
-import type { Query } from "../Program.js"
-import { declared, lossOf, type Open, optionsOf, type Sql } from "./Application.js"
+import type { Query } from "../Program.ts"
+import { declared, lossOf, type Open, optionsOf, type Sql } from "./Application.ts"
 
 type Result = postgres.RowList<Array<postgres.Row>>
 

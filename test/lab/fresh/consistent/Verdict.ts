@@ -1,5 +1,5 @@
 /** Counts the reads of each kind of reader in each phase of a run, and judges them. */
-import type { Kind, OldRead, Report } from "./reader.js"
+import type { Kind, OldRead, Report } from "./reader.ts"
 
 /** A time of a run. Phases with the same name are counted as one. */
 export interface Phase {

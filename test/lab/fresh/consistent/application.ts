@@ -3,7 +3,7 @@ import { openSync, readSync, writeSync } from "node:fs"
 import { type Layer, Schema } from "effect"
 import type * as Package from "effect-ghostdb"
 import type * as Redis from "effect-ghostdb/Redis"
-import type { Cache } from "../user.js"
+import type { Cache } from "../user.ts"
 
 /** The sources, or a recorded release. */
 export type Code = typeof Package & { readonly Redis: typeof Redis }

@@ -1,8 +1,8 @@
 /** What befalls the readers. All get the same at the same time, so that their reads can be compared. */
 import type { ChildProcess } from "node:child_process"
 import { Effect } from "effect"
-import type { Random } from "../../simulation/Random.js"
-import type { Order } from "./reader.js"
+import type { Random } from "../../simulation/Random.ts"
+import type { Order } from "./reader.ts"
 
 /** By name, one round of each disturbance. A round that is interrupted leaves the readers undisturbed. */
 export const disturbancesOf = (readers: ReadonlyArray<ChildProcess>, random: Random) => {

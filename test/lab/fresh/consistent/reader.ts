@@ -8,10 +8,10 @@ import { Effect, Fiber, Layer, Option, References } from "effect"
 import * as Package from "effect-ghostdb"
 import { type GhostDB, Invalidations, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import * as Random from "../../simulation/Random.js"
-import type { Cache } from "../user.js"
-import { clientOf, keys, type News, now, sourceIn, storesOf, wayOf } from "./application.js"
-import { cut, hold, release, watch } from "./channel.js"
+import * as Random from "../../simulation/Random.ts"
+import type { Cache } from "../user.ts"
+import { clientOf, keys, type News, now, sourceIn, storesOf, wayOf } from "./application.ts"
+import { cut, hold, release, watch } from "./channel.ts"
 
 export type Kind = "consistent" | "ordinary" | "none"
 
@@ -58,7 +58,10 @@ const nothing = () => ({ from: now(), reads: 0, old: Array.of<OldRead>(), errors
 let seen = nothing()
 
 const load = (key: number) =>
-  Effect.tap(Effect.sync(() => source.read(key)), () => Effect.sleep(random.between(0, 5)))
+  Effect.tap(
+    Effect.sync(() => source.read(key)),
+    () => Effect.sleep(random.between(0, 5))
+  )
 
 /** Without `told`, a read must see all that is known when it begins. */
 const read = (way: string, key: number, told?: ReadonlyArray<News>) =>

@@ -9,16 +9,16 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { pathToFileURL } from "node:url"
 import { Console, Effect, Fiber, type Scope } from "effect"
-import { bundleOf, previous } from "../../../support/releasedCode.js"
-import * as Random from "../../simulation/Random.js"
-import type { Episode } from "../groups.js"
-import { changingNodes, type Place, places, type Start } from "../places.js"
-import { type bundler, children, folder, root } from "../processes.js"
-import { keys, now } from "./application.js"
-import { disturbancesOf } from "./disturbances.js"
-import type * as Reader from "./reader.js"
-import { Verdict } from "./Verdict.js"
-import type * as Writer from "./writer.js"
+import { bundleOf, previous } from "../../../support/releasedCode.ts"
+import * as Random from "../../simulation/Random.ts"
+import type { Episode } from "../groups.ts"
+import { changingNodes, type Place, places, type Start } from "../places.ts"
+import { type bundler, children, folder, root } from "../processes.ts"
+import { keys, now } from "./application.ts"
+import { disturbancesOf } from "./disturbances.ts"
+import type * as Reader from "./reader.ts"
+import { Verdict } from "./Verdict.ts"
+import type * as Writer from "./writer.ts"
 
 export interface Options {
   /** For how long the readers are disturbed on each kind of servers, before any failover. */
@@ -124,10 +124,7 @@ const on = Effect.fnUntraced(function* (
   const failOver = Effect.fnUntraced(function* ([episode, , excused]: Failover, round: number) {
     const { heal = Effect.void, run } = episodes!.find(({ name }) => name === episode)!
     yield* Effect.sleep("3 seconds")
-    const times = yield* during(
-      round % 2 === 0 ? "calm" : "slow channel",
-      Effect.andThen(run, Effect.sleep(aftermath))
-    )
+    const times = yield* during(round % 2 === 0 ? "calm" : "slow channel", Effect.andThen(run, Effect.sleep(aftermath)))
     const excusesUntil = excused === undefined ? times.from : times.until - aftermath + excused
     verdict.phases.push({ name: `failover (${episode})`, ...times, excusesUntil })
     yield* heal

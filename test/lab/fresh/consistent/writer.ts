@@ -3,9 +3,9 @@ import { createSocket } from "node:dgram"
 import { Effect, References } from "effect"
 import * as Package from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import * as Random from "../../simulation/Random.js"
-import type { Cache } from "../user.js"
-import { type Code, clientOf, keys, type News, now, sourceIn, storesOf, tagOf, wayOf, writers } from "./application.js"
+import * as Random from "../../simulation/Random.ts"
+import type { Cache } from "../user.ts"
+import { type Code, clientOf, keys, type News, now, sourceIn, storesOf, tagOf, wayOf, writers } from "./application.ts"
 
 export interface Work {
   readonly cache: Cache

@@ -1,6 +1,6 @@
 /** Draws a congestion of one client's link, in which its stores shed reads while their writes go on. */
-import type { Program, Trouble } from "../Program.js"
-import { type Draw, maybe } from "./draws.js"
+import type { Program, Trouble } from "../Program.ts"
+import { type Draw, maybe } from "./draws.ts"
 
 /** Only the seeds from this one on have a congestion. */
 export const firstCongestedSeed = 3_000_001

@@ -7,9 +7,9 @@ import {
   type Program,
   type Step,
   type Trouble
-} from "../Program.js"
-import { type Draw, flag, maybe } from "./draws.js"
-import { nearOf, type Setting } from "./setting.js"
+} from "../Program.ts"
+import { type Draw, flag, maybe } from "./draws.ts"
+import { nearOf, type Setting } from "./setting.ts"
 
 /** Only the seeds from this one on have consistent near caches. */
 export const firstConsistentSeed = 1_000_001

@@ -1,5 +1,5 @@
 /** Small helpers that draw the parts of a program. */
-import type * as Random from "../../simulation/Random.js"
+import type * as Random from "../../simulation/Random.ts"
 
 export type Draw = Random.Random
 

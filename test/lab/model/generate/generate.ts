@@ -1,15 +1,15 @@
 /** The program of a seed. */
-import * as Random from "../../simulation/Random.js"
-import { isInProcess, type Program } from "../Program.js"
-import { firstCongestedSeed, withCongestion } from "./congestion.js"
-import { firstConsistentSeed, withConsistentClients, withRequests } from "./consistency.js"
-import { withGuesses } from "./guesses.js"
-import { mixed } from "./mixed.js"
-import { withNamespaces } from "./namespaces.js"
-import { races } from "./races.js"
-import { firstReloadSeed, withReloadOptions, withStalePage } from "./reloads.js"
-import { withRetriedWrite } from "./retriedWrites.js"
-import { type Choices, settingOf } from "./setting.js"
+import * as Random from "../../simulation/Random.ts"
+import { isInProcess, type Program } from "../Program.ts"
+import { firstCongestedSeed, withCongestion } from "./congestion.ts"
+import { firstConsistentSeed, withConsistentClients, withRequests } from "./consistency.ts"
+import { withGuesses } from "./guesses.ts"
+import { mixed } from "./mixed.ts"
+import { withNamespaces } from "./namespaces.ts"
+import { races } from "./races.ts"
+import { firstReloadSeed, withReloadOptions, withStalePage } from "./reloads.ts"
+import { withRetriedWrite } from "./retriedWrites.ts"
+import { type Choices, settingOf } from "./setting.ts"
 
 /** Without a server, the first client takes the steps of all, and has no troubles. */
 const inOneProcess = (program: Program): Program => ({

@@ -1,6 +1,6 @@
 /** Lets the loads of a program declare the tags that its stores would name, so that clients guess them. */
-import { type Action, effective, listedTag, type Program, type Read, type Step, tagOfKey } from "../Program.js"
-import type { Draw } from "./draws.js"
+import { type Action, effective, listedTag, type Program, type Read, type Step, tagOfKey } from "../Program.ts"
+import type { Draw } from "./draws.ts"
 
 const isRead = (action: Action): action is Read => "key" in action && "takes" in action
 

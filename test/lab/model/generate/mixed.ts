@@ -17,9 +17,9 @@ import {
   tagOfKey,
   unstorables,
   writingWays
-} from "../Program.js"
-import { type Draw, flag, maybe, several, someOf } from "./draws.js"
-import { isListening, type Setting } from "./setting.js"
+} from "../Program.ts"
+import { type Draw, flag, maybe, several, someOf } from "./draws.ts"
+import { isListening, type Setting } from "./setting.ts"
 
 const tags = [listedTag, listedTag, "b", tagOfKey(0), tagOfKey(1), "unused"]
 

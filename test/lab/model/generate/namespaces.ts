@@ -1,6 +1,6 @@
 /** Moves the steps of a program into namespaces. Most go into the same one, so that its races stay races. */
-import type { Action, Program, Read, Step } from "../Program.js"
-import type { Draw } from "./draws.js"
+import type { Action, Program, Read, Step } from "../Program.ts"
+import type { Draw } from "./draws.ts"
 
 const isLoading = (action: Action): action is Read => "key" in action && "takes" in action
 

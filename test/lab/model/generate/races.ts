@@ -15,11 +15,11 @@ import {
   type Step,
   type Trouble,
   unstorables
-} from "../Program.js"
-import { stallOf } from "./consistency.js"
-import { type Draw, flag, maybe, several } from "./draws.js"
-import { isListening, type Setting } from "./setting.js"
-import { subjectOf } from "./subject.js"
+} from "../Program.ts"
+import { stallOf } from "./consistency.ts"
+import { type Draw, flag, maybe, several } from "./draws.ts"
+import { isListening, type Setting } from "./setting.ts"
+import { subjectOf } from "./subject.ts"
 
 /** A client waits so long before it first sends an invalidation again. */
 const firstRetryPause = 25

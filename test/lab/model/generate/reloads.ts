@@ -1,7 +1,7 @@
 /** Draws the options `maxReloads` and `replacesStale`, and pages of stale values whose reloads overlap or fail. */
-import { effective, loadingWays, type Program, type Read, type Step, type StorePlan } from "../Program.js"
-import { type Draw, flag, maybe, several } from "./draws.js"
-import { isListening, type Setting } from "./setting.js"
+import { effective, loadingWays, type Program, type Read, type Step, type StorePlan } from "../Program.ts"
+import { type Draw, flag, maybe, several } from "./draws.ts"
+import { isListening, type Setting } from "./setting.ts"
 
 /** Only the seeds from this one on have these options and pages, and the writes of `retriedWrites.ts`. */
 export const firstReloadSeed = 2_000_001

@@ -1,6 +1,6 @@
 /** Draws a write whose caller gives up and writes again, as under `Effect.timeout` and `Effect.retry`. */
-import { type Program, type Step, type Trouble, unstorables, type Write } from "../Program.js"
-import { type Draw, flag, maybe } from "./draws.js"
+import { type Program, type Step, type Trouble, unstorables, type Write } from "../Program.ts"
+import { type Draw, flag, maybe } from "./draws.ts"
 
 /** Ends a program with such writes. The replies are slow, so the first one's retry is due while the second waits. */
 export const withRetriedWrite = (random: Draw, program: Program): Program => {

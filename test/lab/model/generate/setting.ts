@@ -1,6 +1,6 @@
 /** Draws what a program runs on: its server, its stores and its clients. */
-import type { ClientPlan, LayerPlan, NearPlan, Program, ServerPlan, StorePlan } from "../Program.js"
-import { type Draw, flag, maybe, several } from "./draws.js"
+import type { ClientPlan, LayerPlan, NearPlan, Program, ServerPlan, StorePlan } from "../Program.ts"
+import { type Draw, flag, maybe, several } from "./draws.ts"
 
 export type Setting = Pick<Program, "clients" | "hasManyTags" | "server" | "stores" | "tenants">
 

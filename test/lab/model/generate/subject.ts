@@ -1,7 +1,7 @@
 /** Draws the entry that races are about, key 0 of store 0: what it depends on, how it is read, and what ends it. */
-import { type Action, listedTag, loadingWays, type Read, type StorePlan, tagOfKey, unstorables } from "../Program.js"
-import { type Draw, flag, maybe, someOf } from "./draws.js"
-import type { Setting } from "./setting.js"
+import { type Action, listedTag, loadingWays, type Read, type StorePlan, tagOfKey, unstorables } from "../Program.ts"
+import { type Draw, flag, maybe, someOf } from "./draws.ts"
+import type { Setting } from "./setting.ts"
 
 export interface Subject {
   readonly stores: ReadonlyArray<StorePlan>

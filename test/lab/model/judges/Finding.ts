@@ -1,5 +1,5 @@
 /** What a judge has to say against a run. */
-import type { Read } from "../History.js"
+import type { Read } from "../History.ts"
 
 export interface Finding {
   /** The number of the rule and how it is broken, as in "R1, an old value". A program is shrunk while it keeps this. */

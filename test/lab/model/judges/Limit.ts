@@ -21,10 +21,13 @@ interface Reload {
 }
 
 export class Limit {
-  constructor(
-    private readonly maxReloads: number,
-    private readonly demands: ReadonlyArray<Demand>
-  ) {}
+  private readonly maxReloads: number
+  private readonly demands: ReadonlyArray<Demand>
+
+  constructor(maxReloads: number, demands: ReadonlyArray<Demand>) {
+    this.maxReloads = maxReloads
+    this.demands = demands
+  }
 
   /** Whether the limit's worth of other calls' reloads fit this test. */
   #isReached(own: Demand, counts: (reload: Reload, other: Demand) => boolean): boolean {

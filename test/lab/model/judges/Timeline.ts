@@ -2,7 +2,7 @@
  * When things take effect: which troubles concern a call, by when a value is stored, and how late a near cache is. The
  * numbers in the comments of this folder are those of `examples/guide/specification.md`.
  */
-import type { Caller, Change, Disturbance, Entry, History, Read, Stall, Target, Value } from "../History.js"
+import type { Caller, Change, Disturbance, Entry, History, Read, Stall, Target, Value } from "../History.ts"
 
 /** A few round trips of the simulated network take no longer than this, unless it lags. */
 const roundTrips = { count: 8, millis: 40 }
@@ -53,9 +53,12 @@ export const latenessOf = (by: Caller): number =>
   holdingTime(by) + channelDelay * by.nearCaches.filter(({ listens }) => listens).length
 
 export class Timeline {
+  readonly history: History
   readonly #needs = new Map<Entry, ReadonlyArray<Target>>()
 
-  constructor(readonly history: History) {}
+  constructor(history: History) {
+    this.history = history
+  }
 
   /** The keys on which the reads of an entry rely anywhere in the program: its own, its tags', and its parts'. */
   needsOf(entry: Entry): ReadonlyArray<Target> {

@@ -1,8 +1,8 @@
 /** The judge of R18: an audit raises an alarm only for an entry that has been old for its whole grace. */
-import type { Alarm, Difference } from "../History.js"
-import type { Finding } from "./Finding.js"
-import { ends, isOrderly } from "./oldValues.js"
-import type { Timeline } from "./Timeline.js"
+import type { Alarm, Difference } from "../History.ts"
+import type { Finding } from "./Finding.ts"
+import { ends, isOrderly } from "./oldValues.ts"
+import type { Timeline } from "./Timeline.ts"
 
 /** Whether an exception to R1, or a slow invalidation, may have left the entry there until the grace was over. */
 const mayHaveLasted = (time: Timeline, alarm: Alarm, { at, by, changes, value }: Difference): boolean => {

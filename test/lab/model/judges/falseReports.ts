@@ -1,9 +1,9 @@
 /** The judge of R20: what `lookup` may say of its value. */
-import type { Read, Report, Value } from "../History.js"
-import { freshUntil, threats } from "./Contents.js"
-import { type Finding, shown } from "./Finding.js"
-import { dueFor, ends } from "./oldValues.js"
-import type { Timeline } from "./Timeline.js"
+import type { Read, Report, Value } from "../History.ts"
+import { freshUntil, threats } from "./Contents.ts"
+import { type Finding, shown } from "./Finding.ts"
+import { dueFor, ends } from "./oldValues.ts"
+import type { Timeline } from "./Timeline.ts"
 
 /** Entries record whole milliseconds. */
 const rounding = 2

@@ -1,9 +1,9 @@
 /** The judge of the second guarantee, R9 to R12: when a read may miss, load or wait. */
-import { type Change, type Read, replacesStale, type Value, versionOf } from "../History.js"
-import { contentsFor, freshUntil, type Held, mayBeLate, ofNamedTags, startOf, threats } from "./Contents.js"
-import { type Finding, shown } from "./Finding.js"
-import { isOrderly } from "./oldValues.js"
-import { isPrivate, latenessOf, type Timeline } from "./Timeline.js"
+import { type Change, type Read, replacesStale, type Value, versionOf } from "../History.ts"
+import { contentsFor, freshUntil, type Held, mayBeLate, ofNamedTags, startOf, threats } from "./Contents.ts"
+import { type Finding, shown } from "./Finding.ts"
+import { isOrderly } from "./oldValues.ts"
+import { isPrivate, latenessOf, type Timeline } from "./Timeline.ts"
 
 /** The bounds of the default pause after a failed reload (R12). */
 export const [shortestBackoff, longestBackoff] = [700, 6000]

@@ -1,8 +1,8 @@
 /** The judge of the first guarantee, R1 to R7, and of R15, R17, R19 and R21: which values a read may get. */
-import type { Caller, Change, Read, Value } from "../History.js"
-import { tagOfStore } from "../Program.js"
-import { type Finding, shown } from "./Finding.js"
-import { isPrivate, latenessOf, names, type Timeline } from "./Timeline.js"
+import type { Caller, Change, Read, Value } from "../History.ts"
+import { tagOfStore } from "../Program.ts"
+import { type Finding, shown } from "./Finding.ts"
+import { isPrivate, latenessOf, names, type Timeline } from "./Timeline.ts"
 
 /** The version that an `expireTags` writes lasts at least so long (V10). */
 const versionLife = 600_000

@@ -2,15 +2,15 @@
  * The reference model: what a read may get, and when there may be a load. It knows nothing of fences, versions or
  * flights, only of calls and their times. Each excuse in it cites a number of `examples/guide/specification.md`.
  */
-import type { History } from "../History.js"
-import type { Finding } from "./Finding.js"
-import { falseAlarms } from "./falseAlarms.js"
-import { falseReports } from "./falseReports.js"
-import { excuseForMiss, needlessLoads } from "./needlessLoads.js"
-import { ends, oldValues } from "./oldValues.js"
-import { reloads } from "./reloads.js"
-import { Timeline } from "./Timeline.js"
-import { unsafeReads } from "./unsafeReads.js"
+import type { History } from "../History.ts"
+import type { Finding } from "./Finding.ts"
+import { falseAlarms } from "./falseAlarms.ts"
+import { falseReports } from "./falseReports.ts"
+import { excuseForMiss, needlessLoads } from "./needlessLoads.ts"
+import { ends, oldValues } from "./oldValues.ts"
+import { reloads } from "./reloads.ts"
+import { Timeline } from "./Timeline.ts"
+import { unsafeReads } from "./unsafeReads.ts"
 
 /** R14: only an outage lets a call fail, and nothing lets it die or hang. */
 const errors = (time: Timeline): ReadonlyArray<Finding> =>

@@ -1,10 +1,10 @@
 /** The judge of R26 and R27, and of that part of R12 by which a stale value is reloaded. */
-import { type Read, replacesStale, type Value } from "../History.js"
-import { mayBeReload, threats } from "./Contents.js"
-import { type Finding, shown } from "./Finding.js"
-import { type Demand, Limit } from "./Limit.js"
-import { longestBackoff, reloadPatience } from "./needlessLoads.js"
-import { latenessOf, type Timeline } from "./Timeline.js"
+import { type Read, replacesStale, type Value } from "../History.ts"
+import { mayBeReload, threats } from "./Contents.ts"
+import { type Finding, shown } from "./Finding.ts"
+import { type Demand, Limit } from "./Limit.ts"
+import { longestBackoff, reloadPatience } from "./needlessLoads.ts"
+import { latenessOf, type Timeline } from "./Timeline.ts"
 
 /** The value that a load has surely reloaded, since its own read has got that. R6: a load's read waits, and is exempt. */
 const reloadedBy = ({ history }: Timeline, { askedAt, read }: Value): Value | undefined => {

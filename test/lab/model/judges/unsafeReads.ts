@@ -1,7 +1,7 @@
 /** The judge of R16: a read of a `GhostDB.store` does not fail for the cache, or show it, or wait long for it. */
-import type { Read } from "../History.js"
-import { type Finding, shown } from "./Finding.js"
-import type { Timeline } from "./Timeline.js"
+import type { Read } from "../History.ts"
+import { type Finding, shown } from "./Finding.ts"
+import type { Timeline } from "./Timeline.ts"
 
 /** A lock is held for so long at most (L14). */
 const lease = 10_000

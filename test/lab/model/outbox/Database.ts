@@ -7,30 +7,31 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { Duplex } from "node:stream"
 import { Effect } from "effect"
-import * as Postgres from "../../../support/postgres.js"
-import { epoch, type Process } from "../../simulation/Process.js"
-import * as Random from "../../simulation/Random.js"
-import { phase } from "../../simulation/VirtualTime.js"
-import type { Loop } from "../Loop.js"
-import type { Commit, History, Write } from "./History.js"
-import { type Trouble, tables } from "./Program.js"
-import { type Server, Session } from "./Server.js"
-import * as Sql from "./sql.js"
+import * as Postgres from "../../../support/postgres.ts"
+import { epoch, type Process } from "../../simulation/Process.ts"
+import * as Random from "../../simulation/Random.ts"
+import { phase } from "../../simulation/VirtualTime.ts"
+import type { Loop } from "../Loop.ts"
+import type { Commit, History, Write } from "./History.ts"
+import { type Trouble, tables } from "./Program.ts"
+import { type Server, Session } from "./Server.ts"
+import * as Sql from "./sql.ts"
 
 /** A layer's search for notes, as a text or as a call of its function. */
 const searchForNotes = /as rough_stamp|'(poll|wait|lease)'::text\)/
 
 /** The driver's end of a connection. It has the methods of a socket that node-postgres calls. */
 class Socket extends Duplex {
+  readonly process: Process
+  private readonly onRequest: (socket: Socket, request: string) => void
   session: Session | undefined
   /** The write that its transaction belongs to. */
   pending: Write | undefined
 
-  constructor(
-    readonly process: Process,
-    private readonly onRequest: (socket: Socket, request: string) => void
-  ) {
+  constructor(process: Process, onRequest: (socket: Socket, request: string) => void) {
     super({ allowHalfOpen: false })
+    this.process = process
+    this.onRequest = onRequest
   }
 
   setNoDelay = () => this

@@ -1,6 +1,6 @@
 /** What has happened in a run. The commits come from the database itself, and the rest from the callers. */
-import type { Namespace } from "../Program.js"
-import type { Read as Plan, Program, Row, Trouble } from "./Program.js"
+import type { Namespace } from "../Program.ts"
+import type { Read as Plan, Program, Row, Trouble } from "./Program.ts"
 
 /** What has not ended has the end `Infinity`. */
 export interface Span {

@@ -3,7 +3,7 @@
  * do, and what goes wrong meanwhile. It is plain JSON whose optional members may be left out. All times are
  * milliseconds.
  */
-import type { Namespace } from "../Program.js"
+import type { Namespace } from "../Program.ts"
 
 export interface Program {
   /** What a program that is kept shows. */
@@ -125,10 +125,7 @@ export type Call =
  * restart gives the database a new start time, and leaves the breaking of connections to a trouble.
  */
 export type Operation =
-  | { readonly do: "start" }
-  | { readonly do: "stop" | "crash" }
-  | { readonly do: "restore" }
-  | { readonly do: "restart" }
+  { readonly do: "start" } | { readonly do: "stop" | "crash" } | { readonly do: "restore" } | { readonly do: "restart" }
 
 export interface Read {
   readonly do: "read"

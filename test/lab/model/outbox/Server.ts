@@ -2,8 +2,8 @@
 import * as Net from "node:net"
 import { Effect, type Scope } from "effect"
 import pg from "pg"
-import * as Postgres from "../../../support/postgres.js"
-import * as Sql from "./sql.js"
+import * as Postgres from "../../../support/postgres.ts"
+import * as Sql from "./sql.ts"
 
 /** The types of the whole messages at the start of a text of bytes. */
 const typesOf = (text: string): string => {

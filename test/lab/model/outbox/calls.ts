@@ -1,14 +1,15 @@
 /** Makes the calls of a program, and records them. */
+
+import { Effect, Option, Result } from "effect"
 import { SqlClient } from "effect/sql"
-import { Effect, Result, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import type { Database } from "./Database.js"
-import * as Driver from "./driver.js"
-import { type History, type Life, type Load, type Read, textOf, type Version, type Write } from "./History.js"
-import type * as Plan from "./Program.js"
-import { appliesOwnNotes, type Call, isSelected, namedSources, type Source, selectionOf, sourcesOf } from "./Program.js"
-import { isFailure, Loader, type Service, sources, tagOf, type Value } from "./service.js"
-import * as Sql from "./sql.js"
+import type { Database } from "./Database.ts"
+import * as Driver from "./driver.ts"
+import { type History, type Life, type Load, type Read, textOf, type Version, type Write } from "./History.ts"
+import type * as Plan from "./Program.ts"
+import { appliesOwnNotes, type Call, isSelected, namedSources, type Source, selectionOf, sourcesOf } from "./Program.ts"
+import { isFailure, Loader, type Service, sources, tagOf, type Value } from "./service.ts"
+import * as Sql from "./sql.ts"
 
 /** Where a call is made. */
 export interface Scene {

@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream"
 import { Context, Effect, Exit, Layer } from "effect"
 import type * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
-import { perProcess } from "../../../../src/core/model/perProcess.js"
+import { perProcess } from "../../../../src/core/model/perProcess.ts"
 
 /** The pools of a process and of its layer. Each has two connections, so that waiting writers often fill one. */
 export const poolsOf = (wrap: typeof Outbox.driver, stream: () => Duplex, hasOwnPool: boolean) => {

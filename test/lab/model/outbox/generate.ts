@@ -2,10 +2,10 @@
  * Draws the program of a seed. It is a series of episodes, in each of which entries are read, their rows change, and
  * they are read again: at once, and when the invalidation is due at the latest.
  */
-import * as Random from "../../simulation/Random.js"
-import { type Draw, flag, maybe, several } from "../generate/draws.js"
-import type { Choices } from "../generate/setting.js"
-import { namespaces, recoveryTime } from "../Program.js"
+import * as Random from "../../simulation/Random.ts"
+import { type Draw, flag, maybe, several } from "../generate/draws.ts"
+import type { Choices } from "../generate/setting.ts"
+import { namespaces, recoveryTime } from "../Program.ts"
 import {
   type Action,
   briefTtl,
@@ -27,7 +27,7 @@ import {
   tables,
   teams,
   usualPollInterval
-} from "./Program.js"
+} from "./Program.ts"
 
 const source = (random: Draw, shareOfRules: number): Source => ({
   table: random.pick(tables),
@@ -69,6 +69,8 @@ const [polled, checked] = [1400, 5400]
 
 /** Draws one episode about a key of a store, from a time on. */
 class Episode {
+  private readonly random: Draw
+  now: number
   readonly steps: Array<Step> = []
   readonly troubles: Array<Trouble> = []
   private readonly subject: Read
@@ -83,11 +85,9 @@ class Episode {
   private readonly consistent: ReadonlyArray<number>
   private readonly updates: Draw
 
-  constructor(
-    private readonly random: Draw,
-    setting: Program,
-    public now: number
-  ) {
+  constructor(random: Draw, setting: Program, now: number) {
+    this.random = random
+    this.now = now
     const store = random.int(0, setting.stores.length - 1)
     const namespace = maybe(random, 0.4, () => ({ namespace: random.pick(namespaces) }))
     this.subject = { do: "read", store, keys: [random.pick(keys)], ...namespace }

@@ -1,13 +1,13 @@
 /** The model of the outbox, with its PostgreSQL. */
 import { Effect, type Scope } from "effect"
-import type { Choices } from "../generate/setting.js"
-import type { Model } from "../Model.js"
-import { generate } from "./generate.js"
-import { excusesOfHits, judge } from "./judges/reference.js"
-import type { Program } from "./Program.js"
-import { type Equipment, run } from "./run.js"
-import * as Server from "./Server.js"
-import { shrink } from "./shrink.js"
+import type { Choices } from "../generate/setting.ts"
+import type { Model } from "../Model.ts"
+import { generate } from "./generate.ts"
+import { excusesOfHits, judge } from "./judges/reference.ts"
+import type { Program } from "./Program.ts"
+import { type Equipment, run } from "./run.ts"
+import * as Server from "./Server.ts"
+import { shrink } from "./shrink.ts"
 
 export const make = (
   servers: ReadonlyArray<Program["server"]["kind"]>,

@@ -1,21 +1,21 @@
 /** Runs a program: makes its database, starts its processes, and lets its steps and troubles happen at their times. */
 import { hrtime } from "node:process"
-import type { SqlClient } from "effect/sql"
 import { Cause, type Context, Effect, Exit, Fiber, Layer, Predicate, Scope } from "effect"
+import type { SqlClient } from "effect/sql"
 import { type GhostDB, GhostDBOff } from "effect-ghostdb"
-import { perProcess } from "../../../../src/core/model/perProcess.js"
-import type { Process } from "../../simulation/Process.js"
-import { phase } from "../../simulation/VirtualTime.js"
-import { forgetFibers, Loop } from "../Loop.js"
-import { nodes } from "../nodes.js"
-import { redis } from "../redis.js"
-import type { Servers } from "../Servers.js"
-import * as Calls from "./calls.js"
-import * as Database from "./Database.js"
-import type { History, Life } from "./History.js"
-import { type Action, type Call, type Program, schemaOf, type Trouble } from "./Program.js"
-import type { Server } from "./Server.js"
-import * as Service from "./service.js"
+import { perProcess } from "../../../../src/core/model/perProcess.ts"
+import type { Process } from "../../simulation/Process.ts"
+import { phase } from "../../simulation/VirtualTime.ts"
+import { forgetFibers, Loop } from "../Loop.ts"
+import { nodes } from "../nodes.ts"
+import { redis } from "../redis.ts"
+import type { Servers } from "../Servers.ts"
+import * as Calls from "./calls.ts"
+import * as Database from "./Database.ts"
+import type { History, Life } from "./History.ts"
+import { type Action, type Call, type Program, schemaOf, type Trouble } from "./Program.ts"
+import type { Server } from "./Server.ts"
+import * as Service from "./service.ts"
 
 /** What programs run on. */
 export interface Equipment {
@@ -47,17 +47,30 @@ const teller = (history: History, loop: Loop) => (who: string) => (line: string)
   void history.lines.push(`${loop.time.now.toFixed(1).padStart(9)}  ${who.padEnd(9)} ${line}`)
 
 class Run {
+  private readonly history: History
+  private readonly loop: Loop
+  private readonly database: Database.Database
+  private readonly servers: Servers
+  private readonly released: Service.Code | undefined
+  private readonly isTraced: boolean
   private readonly running = new Map<number | undefined, Running>()
   private stamps = 0
 
   constructor(
-    private readonly history: History,
-    private readonly loop: Loop,
-    private readonly database: Database.Database,
-    private readonly servers: Servers,
-    private readonly released: Service.Code | undefined,
-    private readonly isTraced: boolean
-  ) {}
+    history: History,
+    loop: Loop,
+    database: Database.Database,
+    servers: Servers,
+    released: Service.Code | undefined,
+    isTraced: boolean
+  ) {
+    this.history = history
+    this.loop = loop
+    this.database = database
+    this.servers = servers
+    this.released = released
+    this.isTraced = isTraced
+  }
 
   private say(process: number | undefined, line: string): void {
     teller(this.history, this.loop)(nameOf(process))(line)

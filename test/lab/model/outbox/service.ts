@@ -1,14 +1,14 @@
 /** The code of a process, as the guide has it written: its declared tables, rules, stores and layers. */
 import type { Duplex } from "node:stream"
-import { SqlClient } from "effect/sql"
-import { Context, Duration, Effect, Layer, Redacted, Schema } from "effect"
 import { PgClient } from "@effect/sql-pg"
+import { Context, Duration, Effect, Layer, Redacted, Schema } from "effect"
+import { SqlClient } from "effect/sql"
 import * as Package from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
-import { backendOf } from "../../../../src/core/backend/Service.js"
-import type { Cache, Code as CacheCode } from "../Servers.js"
-import * as Driver from "./driver.js"
+import { backendOf } from "../../../../src/core/backend/Service.ts"
+import type { Cache, Code as CacheCode } from "../Servers.ts"
+import * as Driver from "./driver.ts"
 import {
   briefTtl,
   columnOfRule,
@@ -25,7 +25,7 @@ import {
   sourcesOf,
   type Table,
   tables
-} from "./Program.js"
+} from "./Program.ts"
 
 /** The package, from the sources or from a release. */
 export type Code = CacheCode & { readonly Outbox: typeof Outbox }
@@ -49,7 +49,10 @@ const optionsForReloads = ({ failureTtl = 0, replacesStale, ...limit }: ReloadPl
 })
 
 /** The load of a query. Its caller provides it, since the history records each load with its read. */
-export class Loader extends Context.Service<Loader, (key: number) => Effect.Effect<Value, unknown, Package.GhostDB | SqlClient.SqlClient>>()("model/Loader") {}
+export class Loader extends Context.Service<
+  Loader,
+  (key: number) => Effect.Effect<Value, unknown, Package.GhostDB | SqlClient.SqlClient>
+>()("model/Loader") {}
 
 export const tagOf = (source: Source, key: unknown): string => `${source.table}.${columnOfRule(source)}:${key}`
 

@@ -1,6 +1,6 @@
 /** Shrinks a failing program of the outbox. */
-import { type IsNeeded, Shrinker } from "../Shrinker.js"
-import type { Program } from "./Program.js"
+import { type IsNeeded, Shrinker } from "../Shrinker.ts"
+import type { Program } from "./Program.ts"
 
 /** The members that a program cannot do without. A process's `pollInterval` stays, since the default makes runs slow. */
 const needed = new Set(

@@ -1,6 +1,6 @@
 /** The SQL of a program: its tables, the triggers by which the database records its own history, and its statements. */
-import type { Touch } from "./History.js"
-import { type Alteration, counters, type Selection, type Statement, type Table, tables } from "./Program.js"
+import type { Touch } from "./History.ts"
+import { type Alteration, counters, type Selection, type Statement, type Table, tables } from "./Program.ts"
 
 /** Rows from this id on only make a statement large. Nobody reads them. */
 const firstFiller = 100

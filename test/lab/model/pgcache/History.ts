@@ -1,7 +1,7 @@
 /** What the judges know of a run. Times are milliseconds of the monotonic clock, and Infinity if they never came. */
 import { Schema } from "effect"
-import { Pace } from "./Pace.js"
-import type { ProcessPlan } from "./Program.js"
+import { Pace } from "./Pace.ts"
+import type { ProcessPlan } from "./Program.ts"
 
 /** What a load gives, as its result or in its failure. */
 export const Value = Schema.Struct({

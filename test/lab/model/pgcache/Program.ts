@@ -1,5 +1,5 @@
 /** The setting of a run, which comes from a seed. The steps of its readers and writers are drawn as they go. */
-import * as Random from "../../simulation/Random.js"
+import * as Random from "../../simulation/Random.ts"
 
 export const orgs = [1, 2, 3, 4]
 export const writers = [0, 1, 2]

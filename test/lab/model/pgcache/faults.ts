@@ -1,10 +1,10 @@
 /** Faults that a test plants in the package, to show that the judges notice them. */
 import { Effect } from "effect"
-import { Confirmations } from "../../../../src/pgcache/log/Confirmations.js"
-import { History } from "../../../../src/pgcache/memory/History.js"
-import { Memory } from "../../../../src/pgcache/memory/Memory.js"
-import { Flight } from "../../../../src/pgcache/read/Flight.js"
-import { Load } from "../../../../src/pgcache/read/Load.js"
+import { Confirmations } from "../../../../src/pgcache/log/Confirmations.ts"
+import { History } from "../../../../src/pgcache/memory/History.ts"
+import { Memory } from "../../../../src/pgcache/memory/Memory.ts"
+import { Flight } from "../../../../src/pgcache/read/Flight.ts"
+import { Load } from "../../../../src/pgcache/read/Load.ts"
 
 /** Replaces a method until the scope closes. */
 const replacing = <A extends object, Name extends keyof A>(

@@ -1,11 +1,11 @@
 /** The model of `PgCache`. Its programs run in real time, so a seed gives the same setting, but not the same run. */
 import { Effect, type Scope } from "effect"
-import type { Model, Verdict } from "../Model.js"
-import type { History } from "./History.js"
-import { needlessLoads } from "./needlessLoads.js"
-import { oldValues } from "./oldValues.js"
-import { generate, type Program } from "./Program.js"
-import { run, startServer } from "./run.js"
+import type { Model, Verdict } from "../Model.ts"
+import type { History } from "./History.ts"
+import { needlessLoads } from "./needlessLoads.ts"
+import { oldValues } from "./oldValues.ts"
+import { generate, type Program } from "./Program.ts"
+import { run, startServer } from "./run.ts"
 
 const judge = (history: History): Verdict => {
   const { commits, loads, losses, reads, surprises } = history

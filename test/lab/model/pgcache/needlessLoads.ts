@@ -2,9 +2,9 @@
  * Judges loads. A load is needless if its process has had the value, or the servers have just given it one, and nothing
  * since then excuses its loss. Each excuse goes by the order of events, so a slow machine only widens it.
  */
-import type { Finding } from "../judges/Finding.js"
-import { allRows, describe, type History, type Load, type Process, type Read, type Span } from "./History.js"
-import { lowLimits } from "./Program.js"
+import type { Finding } from "../judges/Finding.ts"
+import { allRows, describe, type History, type Load, type Process, type Read, type Span } from "./History.ts"
+import { lowLimits } from "./Program.ts"
 
 const overlap = (one: Span, other: Span) => one.began <= other.ended && other.began <= one.ended
 

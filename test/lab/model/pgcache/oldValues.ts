@@ -1,6 +1,6 @@
 /** Judges what reads have got. It knows nothing of snapshots or notes. */
-import type { Finding } from "../judges/Finding.js"
-import { describe, type History, poison } from "./History.js"
+import type { Finding } from "../judges/Finding.ts"
+import { describe, type History, poison } from "./History.ts"
 
 export const oldValues = ({ commits, loads, reads }: History): ReadonlyArray<Finding> => {
   /** When each commit was first known to be visible: by its answer, or by a read that has got it. */

@@ -1,13 +1,14 @@
 /** The queries of one process, and its callers. */
-import * as Requests from "../../../support/Requests.js"
+
+import { Cause, Context, Data, Effect, Latch, Request, Schema } from "effect"
 import { SqlClient } from "effect/sql"
-import { Cause, Context, Data, Effect, Request, Schema, Latch } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
-import type { Random } from "../../simulation/Random.js"
-import { allRows, type History, type Load, type Process, poison, type Read, Value } from "./History.js"
-import { orgs } from "./Program.js"
-import { items } from "./writers.js"
+import * as Requests from "../../../support/Requests.ts"
+import type { Random } from "../../simulation/Random.ts"
+import { allRows, type History, type Load, type Process, poison, type Read, Value } from "./History.ts"
+import { orgs } from "./Program.ts"
+import { items } from "./writers.ts"
 
 type Part = Omit<Value, "load">
 type Place = Pick<Read, "from" | "isInTransaction"> & { readonly namespace: string }
@@ -49,7 +50,8 @@ export const make = (
         yield* PgCache.reads(items.where({ org: declared }))
         for (const request of batch)
           yield* Requests.succeed(request, { cells: cells.filter(({ org }) => org === request.org), declared })
-      }))
+      })
+    )
   )
   const gathered = Latch.makeUnsafe()
   const batched = (org: number) =>
@@ -83,7 +85,10 @@ export const make = (
         const end = Effect.sync(() => {
           load.ended = history.now()
         })
-        const part = yield* Effect.ensuring(Effect.tap(partOf(org, place), () => sometimesSlow), end)
+        const part = yield* Effect.ensuring(
+          Effect.tap(partOf(org, place), () => sometimesSlow),
+          end
+        )
         const value: Value = { load: index, ...part }
         return chance(0.05) ? yield* Effect.fail(new Failed({ value })) : value
       })
@@ -102,7 +107,10 @@ export const make = (
     plain: queryOf("plain", own, (org) => direct(org)),
     local: queryOf("local", own, (org) => direct(org)),
     late: queryOf("late", none, (org) =>
-      direct(org).pipe(Effect.tap(() => sometimesSlow), Effect.tap(() => PgCache.reads(...own(org))))
+      direct(org).pipe(
+        Effect.tap(() => sometimesSlow),
+        Effect.tap(() => PgCache.reads(...own(org)))
+      )
     ),
     whole: queryOf(
       "whole",

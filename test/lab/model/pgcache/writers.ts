@@ -4,11 +4,11 @@
  */
 import { Effect } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
-import * as Names from "../../../../src/pgcache/sql/Names.js"
-import { connect } from "../../../support/plainSql.js"
-import * as Random from "../../simulation/Random.js"
-import { type History, poison } from "./History.js"
-import { lowLimits, orgs, type Program, turns, writers } from "./Program.js"
+import * as Names from "../../../../src/pgcache/sql/Names.ts"
+import { connect } from "../../../support/plainSql.ts"
+import * as Random from "../../simulation/Random.ts"
+import { type History, poison } from "./History.ts"
+import { lowLimits, orgs, type Program, turns, writers } from "./Program.ts"
 
 export const items = PgCache.table("items", { org: "integer" })
 

@@ -6,7 +6,7 @@ import { deepStrictEqual } from "node:assert/strict"
 import { test } from "node:test"
 import { PGlite } from "@electric-sql/pglite"
 import { drizzle } from "drizzle-orm/pglite"
-import { Cause, Effect, Exit, Layer, Schema, Latch } from "effect"
+import { Cause, Effect, Exit, Latch, Layer, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 

@@ -3,7 +3,7 @@ import process from "node:process"
 import { Layer } from "effect"
 import * as Client from "effect-ghostdb/Client"
 import * as FetchTransport from "effect-ghostdb/FetchTransport"
-import { contract, patient } from "../runtime.contract.js"
+import { contract, patient } from "../runtime.contract.ts"
 
 const [live = "", dead = ""] = process.argv.slice(2)
 const client = (nodes: string, options = {}) =>

@@ -2,7 +2,7 @@
 import { Layer } from "effect"
 import * as Client from "effect-ghostdb/Client"
 import * as FetchTransport from "effect-ghostdb/FetchTransport"
-import { contract, patient } from "../runtime.contract.js"
+import { contract, patient } from "../runtime.contract.ts"
 
 const client = (nodes: string, options = {}) =>
   Layer.provide(Client.layer({ ...options, nodes: nodes.split(",") }), FetchTransport.layer)

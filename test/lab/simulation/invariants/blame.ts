@@ -1,10 +1,10 @@
 /** Promises about errors, and about the nodes that they blame. */
 import * as Option from "effect/Option"
 import { type FailureReason, KeyError, NoMoreServers } from "effect-ghostdb"
-import { revivalTakes } from "../Scenario.js"
-import { isTroubled, type Trouble, troubles } from "../Troubles.js"
-import { type Entry, type History, RunFailed } from "../World.js"
-import { hasFiles, type Invariant, isKilled, isSlowed, line, memory, planOf, processOf, stalledIn } from "./common.js"
+import { revivalTakes } from "../Scenario.ts"
+import { isTroubled, type Trouble, troubles } from "../Troubles.ts"
+import { type Entry, type History, RunFailed } from "../World.ts"
+import { hasFiles, type Invariant, isKilled, isSlowed, line, memory, planOf, processOf, stalledIn } from "./common.ts"
 
 export const errorsAreTyped: Invariant = ({ entries }) =>
   entries

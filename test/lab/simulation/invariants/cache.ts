@@ -2,9 +2,9 @@
  * Two promises of the caching functions that the model test cannot judge: it has no raft clusters, which lack fences, and
  * does not see what is left on a server.
  */
-import { troubles } from "../Troubles.js"
-import type { Entry, History } from "../World.js"
-import { found, type Invariant, isAnyTroubled, keyOf, line } from "./common.js"
+import { troubles } from "../Troubles.ts"
+import type { Entry, History } from "../World.ts"
+import { found, type Invariant, isAnyTroubled, keyOf, line } from "./common.ts"
 
 /** Whether there were no faults at all, and no flush, which would drop locks. */
 const isUneventful = ({ executions, scenario }: History): boolean =>

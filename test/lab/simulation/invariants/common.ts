@@ -1,10 +1,10 @@
 /** Questions about a history that several invariants ask. */
 import * as Option from "effect/Option"
 import { Ring, type Topology } from "effect-ghostdb"
-import type { Process } from "../Process.js"
-import type { ClientPlan } from "../Scenario.js"
-import { isTroubled, type Trouble } from "../Troubles.js"
-import { type Entry, type History, show, showOutcome } from "../World.js"
+import type { Process } from "../Process.ts"
+import type { ClientPlan } from "../Scenario.ts"
+import { isTroubled, type Trouble } from "../Troubles.ts"
+import { type Entry, type History, show, showOutcome } from "../World.ts"
 
 /** A promise: returns one line for each way in which a history breaks it. */
 export type Invariant = (history: History) => ReadonlyArray<string>

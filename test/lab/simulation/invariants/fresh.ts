@@ -1,9 +1,9 @@
 /** The promise about old values, of all processes together. */
-import { longPause } from "../../../../src/server/handoff/HandoffState.js"
-import { describe, Judge, type Old } from "../../fresh/judge.js"
-import type { Fault } from "../Scenario.js"
-import type { History } from "../World.js"
-import type { Invariant } from "./common.js"
+import { longPause } from "../../../../src/server/handoff/HandoffState.ts"
+import { describe, Judge, type Old } from "../../fresh/judge.ts"
+import type { Fault } from "../Scenario.ts"
+import type { History } from "../World.ts"
+import type { Invariant } from "./common.ts"
 
 /** Faults for which a client may find a node dead that still serves others. */
 const hiding: ReadonlySet<Fault["_tag"]> = new Set(["cut", "lossy", "frozen", "slow", "garbage", "closing", "reset"])

@@ -1,6 +1,6 @@
 /** The promise about needless loss. */
-import type { History } from "../World.js"
-import { type Invariant, instant, ownerByFile } from "./common.js"
+import type { History } from "../World.ts"
+import { type Invariant, instant, ownerByFile } from "./common.ts"
 
 /** Whether a cut has held a `Settle` for so long that the peers' hints seem to begin after the owner stopped. */
 const hintsLookTooYoung = ({ executions, scenario }: History, owner: string): boolean => {

@@ -1,8 +1,8 @@
 /** Promises about time, and about resources that must not be left behind. */
-import { revivalTakes } from "../Scenario.js"
-import type { Swallowed } from "../SimulatedNode.js"
-import { isTroubled, type Trouble, troubles } from "../Troubles.js"
-import type { Entry, History, View } from "../World.js"
+import { revivalTakes } from "../Scenario.ts"
+import type { Swallowed } from "../SimulatedNode.ts"
+import { isTroubled, type Trouble, troubles } from "../Troubles.ts"
+import type { Entry, History, View } from "../World.ts"
 import {
   hasFiles,
   type Invariant,
@@ -17,7 +17,7 @@ import {
   processOf,
   stalledIn,
   valueOf
-} from "./common.js"
+} from "./common.ts"
 
 /** Whether an operation is a single command. The others, such as `getOrElse`, run several, and an effect. */
 const isOneCommand = ({ operation: { command } }: Entry): boolean =>

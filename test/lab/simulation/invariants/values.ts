@@ -1,8 +1,8 @@
 /** Promises about values that are read and written. */
-import { fallbackPrefix } from "../../../../src/server/handoff/Terms.js"
-import type { Execution } from "../SimulatedNode.js"
-import { isTroubled, troubles } from "../Troubles.js"
-import { attemptOf, type Entry, type History } from "../World.js"
+import { fallbackPrefix } from "../../../../src/server/handoff/Terms.ts"
+import type { Execution } from "../SimulatedNode.ts"
+import { isTroubled, troubles } from "../Troubles.ts"
+import { attemptOf, type Entry, type History } from "../World.ts"
 import {
   found,
   type Invariant,
@@ -16,7 +16,7 @@ import {
   planOf,
   stalledIn,
   valueOf
-} from "./common.js"
+} from "./common.ts"
 
 export const aReadValueWasWrittenToThatKey: Invariant = ({ entries }) => {
   const written = new Set(entries.map((entry) => `${keyOf(entry)} ${valueOf(entry)}`))

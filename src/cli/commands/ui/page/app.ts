@@ -1,15 +1,15 @@
 /** The page of `ghostdb ui`: events from the server, forms, and the theme. */
-import type { NodeMemory } from "../../../../core/model/NodeMemory.js"
-import type { Memories, Snapshot } from "../../../reports/MonitorSnapshot.js"
-import type { Plan, Stores, StreamStart } from "../wire.js"
-import { showCharts } from "./charts.js"
-import { address, byId, element, setText } from "./dom.js"
-import { followForms } from "./entries.js"
-import { field, messageOf, onSubmit, post } from "./forms.js"
-import { showNodes } from "./nodes.js"
-import { showPlan } from "./ring.js"
-import { showStores } from "./stores.js"
-import { summary, summaryOnRedis } from "./summary.js"
+import type { NodeMemory } from "../../../../core/model/NodeMemory.ts"
+import type { Memories, Snapshot } from "../../../reports/MonitorSnapshot.ts"
+import type { Plan, Stores, StreamStart } from "../wire.ts"
+import { showCharts } from "./charts.ts"
+import { address, byId, element, setText } from "./dom.ts"
+import { followForms } from "./entries.ts"
+import { field, messageOf, onSubmit, post } from "./forms.ts"
+import { showNodes } from "./nodes.ts"
+import { showPlan } from "./ring.ts"
+import { showStores } from "./stores.ts"
+import { summary, summaryOnRedis } from "./summary.ts"
 
 // Events
 

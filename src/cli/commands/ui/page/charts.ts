@@ -1,8 +1,8 @@
 /** The charts: a line for each node, which has the same colour and dashes in all of them. */
-import type { Known, NodeSnapshot, Snapshot } from "../../../reports/MonitorSnapshot.js"
-import { address, byId, type Child, element, setText, svg } from "./dom.js"
-import { bytes, count, duration, millis } from "./format.js"
-import { axisTop, type Point, summed, type TimeRange, timeLines, timeRange } from "./series.js"
+import type { Known, NodeSnapshot, Snapshot } from "../../../reports/MonitorSnapshot.ts"
+import { address, byId, type Child, element, setText, svg } from "./dom.ts"
+import { bytes, count, duration, millis } from "./format.ts"
+import { axisTop, type Point, summed, type TimeRange, timeLines, timeRange } from "./series.ts"
 
 const width = 240
 const height = 60

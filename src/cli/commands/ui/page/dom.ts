@@ -2,7 +2,7 @@
  * Helpers that find and create the page's elements. Text from users and nodes is never parsed as HTML, and its control
  * characters are shown as escapes.
  */
-import { escapeControlsInLines } from "../../../terminal/escape.js"
+import { escapeControlsInLines } from "../../../terminal/escape.ts"
 
 export const byId = (id: string): HTMLElement => {
   const found = document.getElementById(id)

@@ -1,7 +1,7 @@
 /** The page's section for entries: it looks a key up, writes it, expires a tag and clears a store. */
-import type { KeyLookup, ShownEntry, Written } from "../wire.js"
-import { byId, type Child, element } from "./dom.js"
-import { confirmed, field, messageOf, onSubmit, post, typed } from "./forms.js"
+import type { KeyLookup, ShownEntry, Written } from "../wire.ts"
+import { byId, type Child, element } from "./dom.ts"
+import { confirmed, field, messageOf, onSubmit, post, typed } from "./forms.ts"
 
 /**
  * Posts a request with the namespace that the user has typed, and shows the reply, as `show` renders it, or the error.

@@ -1,5 +1,5 @@
 /** How the page writes numbers. Pure. */
-import type { Known } from "../../../reports/MonitorSnapshot.js"
+import type { Known } from "../../../reports/MonitorSnapshot.ts"
 
 /** A count; `–` if it is not known. */
 export const count = (value: Known): string => (value === null ? "–" : Math.round(value).toLocaleString("en-US"))

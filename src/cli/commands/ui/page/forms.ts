@@ -1,5 +1,5 @@
 /** The page's forms, and its requests to the server. */
-import { byId, setText } from "./dom.js"
+import { byId, setText } from "./dom.ts"
 
 const form = (id: string): HTMLFormElement => {
   const found = byId(id)

@@ -1,10 +1,10 @@
 /** The table of nodes: those that need attention come first. */
-import type { NodeMemory } from "../../../../core/model/NodeMemory.js"
-import { type NodeSnapshot, type Snapshot, sickFirst } from "../../../reports/MonitorSnapshot.js"
-import { highlights, linePath } from "./charts.js"
-import { address, byId, element, setText, svg } from "./dom.js"
-import { bytes, duration, millis, share, shortCount } from "./format.js"
-import { evenly } from "./series.js"
+import type { NodeMemory } from "../../../../core/model/NodeMemory.ts"
+import { type NodeSnapshot, type Snapshot, sickFirst } from "../../../reports/MonitorSnapshot.ts"
+import { highlights, linePath } from "./charts.ts"
+import { address, byId, element, setText, svg } from "./dom.ts"
+import { bytes, duration, millis, share, shortCount } from "./format.ts"
+import { evenly } from "./series.ts"
 
 const stateText = (node: NodeSnapshot): string =>
   node.leads && node.status !== "dead" ? `${node.status}, leader` : node.status

@@ -1,7 +1,7 @@
 /** Shows each node's share of the hash ring, and which keys a change of the nodes or replicas would move. */
-import type { AssumedReplicas, Plan } from "../wire.js"
-import { address, byId, element, setText } from "./dom.js"
-import { share } from "./format.js"
+import type { AssumedReplicas, Plan } from "../wire.ts"
+import { address, byId, element, setText } from "./dom.ts"
+import { share } from "./format.ts"
 
 const shareRow = (name: string, before: number, after: number | undefined, most: number): HTMLElement => {
   const bar = document.createElement("progress")

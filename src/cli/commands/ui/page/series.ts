@@ -1,5 +1,5 @@
 /** Puts the samples of metrics ("rows") that several nodes have recorded on one time line, for the charts. Pure. */
-import type { Known, NodeSnapshot } from "../../../reports/MonitorSnapshot.js"
+import type { Known, NodeSnapshot } from "../../../reports/MonitorSnapshot.ts"
 
 /** A point of a line: its horizontal position, from 0 to 1, and its value. */
 export type Point = readonly [place: number, value: Known]

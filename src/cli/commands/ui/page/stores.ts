@@ -1,9 +1,9 @@
 /** The table of stores. Each store has a row of numbers, and a row of bars that show how its reads and loads ended. */
-import { glossary, loadParts, type Part, readParts } from "../../../reports/reasons.js"
-import type { StoreSummary } from "../../../reports/StoreSummary.js"
-import type { Stores } from "../wire.js"
-import { byId, element, setText } from "./dom.js"
-import { count, duration, millis, share } from "./format.js"
+import { glossary, loadParts, type Part, readParts } from "../../../reports/reasons.ts"
+import type { StoreSummary } from "../../../reports/StoreSummary.ts"
+import type { Stores } from "../wire.ts"
+import { byId, element, setText } from "./dom.ts"
+import { count, duration, millis, share } from "./format.ts"
 
 const columns: ReadonlyArray<readonly [title: string, text: (store: StoreSummary) => string]> = [
   ["Hit rate", ({ hitRate }) => (hitRate === null ? "–" : share(hitRate))],

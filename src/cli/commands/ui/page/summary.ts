@@ -1,7 +1,7 @@
 /** The line at the top of the page. Pure. */
-import type { Snapshot } from "../../../reports/MonitorSnapshot.js"
-import type { Stores } from "../wire.js"
-import { count, share } from "./format.js"
+import type { Snapshot } from "../../../reports/MonitorSnapshot.ts"
+import type { Stores } from "../wire.ts"
+import { count, share } from "./format.ts"
 
 const hitRateOf = (stores: Stores["stores"]): string => {
   const hits = stores.reduce((sum, store) => sum + store.hits, 0)

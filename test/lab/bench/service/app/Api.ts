@@ -2,9 +2,9 @@
 import * as HttpApi from "effect/http-api/HttpApi"
 import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"
 import * as HttpApiGroup from "effect/http-api/HttpApiGroup"
-import * as Schema from "effect/Schema"
 import * as HttpApiSchema from "effect/http-api/HttpApiSchema"
-import * as Row from "./rows.js"
+import * as Schema from "effect/Schema"
+import * as Row from "./rows.ts"
 
 /** The caller may not do this, or what the path names does not exist. */
 export class Refused extends Schema.TaggedError<Refused>()("Refused", {}) {}
@@ -29,11 +29,11 @@ export const Api = HttpApi.make("clubs").add(
       HttpApiEndpoint.get("me", "/clubs/:club/me", {
         params: InClub,
         success: Schema.Struct({
-            user: Row.User,
-            membership: Row.Membership,
-            clubs: Schema.Array(Row.ClubOfUser),
-            notifications: Messages
-          }),
+          user: Row.User,
+          membership: Row.Membership,
+          clubs: Schema.Array(Row.ClubOfUser),
+          notifications: Messages
+        }),
         error: Refused.pipe(HttpApiSchema.status(403))
       })
     )
@@ -41,12 +41,12 @@ export const Api = HttpApi.make("clubs").add(
       HttpApiEndpoint.get("dashboard", "/clubs/:club/dashboard", {
         params: InClub,
         success: Schema.Struct({
-            club: Row.Club,
-            next: Events,
-            leaders: Ranks,
-            statistics: Statistics,
-            notifications: Messages
-          }),
+          club: Row.Club,
+          next: Events,
+          leaders: Ranks,
+          statistics: Statistics,
+          notifications: Messages
+        }),
         error: Refused.pipe(HttpApiSchema.status(403))
       })
     )
@@ -68,11 +68,11 @@ export const Api = HttpApi.make("clubs").add(
       HttpApiEndpoint.get("replies", "/clubs/:club/events/:event/replies", {
         params: OfEvent,
         success: Schema.Struct({
-            event: Row.Event,
-            replies: Schema.Array(Row.Reply),
-            counts: Counts,
-            hasEnough: Schema.Boolean
-          }),
+          event: Row.Event,
+          replies: Schema.Array(Row.Reply),
+          counts: Counts,
+          hasEnough: Schema.Boolean
+        }),
         error: Refused.pipe(HttpApiSchema.status(403))
       })
     )

@@ -1,9 +1,10 @@
 /** What the service asks of a cache. Each contender implements it, and the rest of the service is the same for all. */
-import type * as SqlClient from "effect/sql/SqlClient"
+
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import type * as Schema from "effect/Schema"
-import type { Rows } from "./tables.js"
+import type * as SqlClient from "effect/sql/SqlClient"
+import type { Rows } from "./tables.ts"
 
 /** A cached read by its name, and one of its keys. */
 export type Entry = readonly [name: string, key: string]

@@ -5,9 +5,9 @@ import { redisBusDriver, redisDriver } from "bentocache/drivers/redis"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
-import { host, type Place } from "../../calls/Place.js"
-import { type Cache, capacity, ignored, ttlMillis } from "../app/Cache.js"
-import { database } from "./none.js"
+import { host, type Place } from "../../calls/Place.ts"
+import { type Cache, capacity, ignored, ttlMillis } from "../app/Cache.ts"
+import { database } from "./none.ts"
 
 export const make = (place: Place): Cache => {
   const connection = { host, port: place.redis }

@@ -2,7 +2,7 @@
 import * as Layer from "effect/Layer"
 import { Client, type GhostDB, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { host, optionsOfRedis, type Place } from "../../calls/Place.js"
+import { host, optionsOfRedis, type Place } from "../../calls/Place.ts"
 
 export const clientOf = ({ nodes = [], redis }: Place): Layer.Layer<GhostDB, unknown> => {
   const { url, ...timeouts } = optionsOfRedis(redis)

@@ -6,9 +6,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { Redis } from "ioredis"
-import { host, type Place } from "../../calls/Place.js"
-import { type Cache, ignored, ttlMillis } from "../app/Cache.js"
-import { database } from "./none.js"
+import { host, type Place } from "../../calls/Place.ts"
+import { type Cache, ignored, ttlMillis } from "../app/Cache.ts"
+import { database } from "./none.ts"
 
 export const make = (place: Place): Cache => {
   const redis = new Redis({ host, port: place.redis, enableAutoPipelining: true })

@@ -1,8 +1,8 @@
 /** The floor: decoded rows in a `Map`. A write deletes only its own process's entries, so a second one gives old rows. */
 import * as Effect from "effect/Effect"
-import type { Place } from "../../calls/Place.js"
-import { type Cache, ignored } from "../app/Cache.js"
-import { database } from "./none.js"
+import type { Place } from "../../calls/Place.ts"
+import { type Cache, ignored } from "../app/Cache.ts"
+import { database } from "./none.ts"
 
 export const make = (place: Place): Cache => {
   const stores = new Map<string, Map<string, unknown>>()

@@ -1,14 +1,15 @@
 /** A process that takes the outbox's paths: a writer's wait, a miss and a confirmed hit. `rounds.ts` says how it is asked. */
-import * as SqlClient from "effect/sql/SqlClient"
+
 import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
+import * as SqlClient from "effect/sql/SqlClient"
 import * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
-import { urlOfDatabase } from "../../calls/Place.js"
-import * as Ghostdb from "../caches/ghostdb.js"
-import { idOf } from "../data.js"
-import { readsOn } from "./reads.js"
-import { answer, calls, type Path, place, roundsOn } from "./rounds.js"
+import { urlOfDatabase } from "../../calls/Place.ts"
+import * as Ghostdb from "../caches/ghostdb.ts"
+import { idOf } from "../data.ts"
+import { readsOn } from "./reads.ts"
+import { answer, calls, type Path, place, roundsOn } from "./rounds.ts"
 
 const [local, shared] = [Ghostdb.local(place), Ghostdb.query(place)]
 const runtime = ManagedRuntime.make(local.layer)

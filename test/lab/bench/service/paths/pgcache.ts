@@ -1,10 +1,10 @@
 /** A process that takes the paths of `PgCache`: a miss, a confirmation and hits. `rounds.ts` says how it is asked. */
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import pg from "pg"
-import { urlOfDatabase } from "../../calls/Place.js"
-import * as PgCache from "../caches/pgcache.js"
-import { readsOn } from "./reads.js"
-import { answer, place, roundsOn } from "./rounds.js"
+import { urlOfDatabase } from "../../calls/Place.ts"
+import * as PgCache from "../caches/pgcache.ts"
+import { readsOn } from "./reads.ts"
+import { answer, place, roundsOn } from "./rounds.ts"
 
 const cache = PgCache.alone(place)
 const pool = new pg.Pool({ connectionString: urlOfDatabase(place), idleTimeoutMillis: 0 })

@@ -2,10 +2,10 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type pg from "pg"
-import type { Cache } from "../app/Cache.js"
-import * as Row from "../app/rows.js"
-import { idOf } from "../data.js"
-import { calls, loads, type Path, type Round } from "./rounds.js"
+import type { Cache } from "../app/Cache.ts"
+import * as Row from "../app/rows.ts"
+import { idOf } from "../data.ts"
+import { calls, loads, type Path, type Round } from "./rounds.ts"
 
 /** The 18 replies to each event. Their loads send no query, so that only the cache's work counts. */
 const replies = new Map(

@@ -4,8 +4,8 @@
  */
 import { equal } from "node:assert/strict"
 import * as Effect from "effect/Effect"
-import { meterHeap } from "../../calls/heap.js"
-import type { Place } from "../../calls/Place.js"
+import { meterHeap } from "../../calls/heap.ts"
+import type { Place } from "../../calls/Place.ts"
 
 /** Asks for one round of a path, and for its bytes or its counts for each call. */
 export interface Message {
@@ -48,7 +48,7 @@ const measures = {
   },
   counts: async (run: Path["run"]) => {
     // This module starts V8's profiler, so counts are asked for last.
-    const { countsOf } = await import("../../budget/inspection.js")
+    const { countsOf } = await import("../../budget/inspection.ts")
     const { fibers, scopes, timers } = await countsOf(place, run)
     return [fibers, scopes, timers].map((count) => count / calls)
   }

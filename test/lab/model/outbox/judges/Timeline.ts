@@ -2,8 +2,8 @@
  * When a commit takes effect on the cache: by when its invalidation is due, and until when it may come again. The numbers
  * in the comments of this folder are those of `examples/guide/specification.md`.
  */
-import { recoveryTime } from "../../Program.js"
-import type { Commit, History, Life, Read } from "../History.js"
+import { recoveryTime } from "../../Program.ts"
+import type { Commit, History, Life, Read } from "../History.ts"
 import {
   appliesOwnNotes,
   nearTtl,
@@ -12,7 +12,7 @@ import {
   schemaOf,
   type Trouble,
   usualPollInterval
-} from "../Program.js"
+} from "../Program.ts"
 
 /** The round trips of a poll or a check take no longer than this, also for rules that wait for one another. */
 const margin = 300
@@ -56,6 +56,7 @@ export interface Watched extends Source {
 export const nameOf = ({ schema, table }: Watched): string => `${schema}.${table}`
 
 export class Timeline {
+  readonly history: History
   /** R13: the troubles, each until its clients have recovered. */
   readonly #troubles: ReadonlyArray<Window>
   /** The stalls in which a channel gets nothing. They are kept apart, since they excuse no old value. */
@@ -65,7 +66,8 @@ export class Timeline {
   /** L20: the times in which a process may take notes and not finish them. */
   readonly #hitches: ReadonlyArray<Window>
 
-  constructor(readonly history: History) {
+  constructor(history: History) {
+    this.history = history
     const windowOf = ({ at, is, lasts, process }: Trouble): Window => ({
       from: at,
       until: at + lasts + (lasts < 1000 ? 1000 : recoveryTime),

@@ -1,11 +1,11 @@
 /** Judges whether a load was needed: by R9, a stored value is served until a commit invalidates it. */
-import type { Finding } from "../../judges/Finding.js"
-import type { Commit, Load, Read, Touch } from "../History.js"
-import { isSelected, type Row, type Selection, schemaOf, selectionOf } from "../Program.js"
-import { shown } from "./oldValues.js"
-import { declaresMore, mayMeet, pathOf, settling } from "./queries.js"
-import { changesNothing, mayHaveExpired, storedBy } from "./reloads.js"
-import { nameOf, type Timeline, type Watched } from "./Timeline.js"
+import type { Finding } from "../../judges/Finding.ts"
+import type { Commit, Load, Read, Touch } from "../History.ts"
+import { isSelected, type Row, type Selection, schemaOf, selectionOf } from "../Program.ts"
+import { shown } from "./oldValues.ts"
+import { declaresMore, mayMeet, pathOf, settling } from "./queries.ts"
+import { changesNothing, mayHaveExpired, storedBy } from "./reloads.ts"
+import { nameOf, type Timeline, type Watched } from "./Timeline.ts"
 
 /** L23: a write with more values in a column invalidates all loads that name the column. */
 const mostValues = 200

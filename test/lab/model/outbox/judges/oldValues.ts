@@ -1,8 +1,8 @@
 /** Judges what a read has got against the rows that the database had: R7, and R8 and R24 with their exceptions. */
-import type { Finding } from "../../judges/Finding.js"
-import { type Commit, type Read, type Touch, textOf } from "../History.js"
-import { isSelected, schemaOf, selectionOf, sourcesOf } from "../Program.js"
-import { nameOf, type Timeline, type Watched } from "./Timeline.js"
+import type { Finding } from "../../judges/Finding.ts"
+import { type Commit, type Read, type Touch, textOf } from "../History.ts"
+import { isSelected, schemaOf, selectionOf, sourcesOf } from "../Program.ts"
+import { nameOf, type Timeline, type Watched } from "./Timeline.ts"
 
 export const shown = ({ began, key, life, namespace, store }: Read): string =>
   `process ${life.process}'s read of ${namespace ? `${namespace}/` : ""}s${store}:${key} at ${began.toFixed(1)}`

@@ -1,7 +1,7 @@
 /** Which entry the read of a query uses, and whether it may refuse that entry for its declaration. */
-import type { Read } from "../History.js"
-import { namedSources } from "../Program.js"
-import type { Timeline } from "./Timeline.js"
+import type { Read } from "../History.ts"
+import { namedSources } from "../Program.ts"
+import type { Timeline } from "./Timeline.ts"
 
 /** A channel is opened, and a tag's version is written and reported, within this time. */
 export const settling = 50

@@ -1,10 +1,10 @@
 /** All that the judges have to say against a run. They read its history, and know only what the guide promises. */
-import type { Finding } from "../../judges/Finding.js"
-import type { History } from "../History.js"
-import { excuseOf, needlessLoads } from "./needlessLoads.js"
-import { oldValues } from "./oldValues.js"
-import { reloads } from "./reloads.js"
-import { Timeline } from "./Timeline.js"
+import type { Finding } from "../../judges/Finding.ts"
+import type { History } from "../History.ts"
+import { excuseOf, needlessLoads } from "./needlessLoads.ts"
+import { oldValues } from "./oldValues.ts"
+import { reloads } from "./reloads.ts"
+import { Timeline } from "./Timeline.ts"
 
 export const judge = (history: History): ReadonlyArray<Finding> => {
   const { lives, loads, mishaps, reads, waits } = history

@@ -1,12 +1,12 @@
 /** Judges the reloads of stale values, shared and local alike: R10, R12, R26 and R27. */
-import type { Finding } from "../../judges/Finding.js"
-import { type Demand, Limit } from "../../judges/Limit.js"
-import { longestBackoff } from "../../judges/needlessLoads.js"
-import type { Load, Read } from "../History.js"
-import { briefTtl, type ReloadPlan } from "../Program.js"
-import { shown } from "./oldValues.js"
-import { settling } from "./queries.js"
-import type { Timeline } from "./Timeline.js"
+import type { Finding } from "../../judges/Finding.ts"
+import { type Demand, Limit } from "../../judges/Limit.ts"
+import { longestBackoff } from "../../judges/needlessLoads.ts"
+import type { Load, Read } from "../History.ts"
+import { briefTtl, type ReloadPlan } from "../Program.ts"
+import { shown } from "./oldValues.ts"
+import { settling } from "./queries.ts"
+import type { Timeline } from "./Timeline.ts"
 
 const optionsOf = (timeline: Timeline, { store }: Read): ReloadPlan | undefined =>
   timeline.history.program.stores[store]?.query?.reloads
