@@ -1,13 +1,8 @@
-/**
- * Runs before each test file. Files share their process, and so the module cache. `layer` of @effect/vitest replaces the methods
- * of the shared `it`, which would then provide that layer to the tests of the next file too.
- */
+/** Runs before each test file. */
 import { setImmediate } from "node:timers/promises"
-import { afterEach, chai, it, makeMethods } from "@effect/vitest"
+import { afterEach, chai } from "@effect/vitest"
 import { Option } from "effect"
 import * as FastCheck from "fast-check"
-
-makeMethods(it)
 
 // Properties try the same values in every run: one that fails, fails again. Remove it to try others.
 FastCheck.configureGlobal({ seed: 1 })

@@ -4,6 +4,7 @@ import * as FastCheck from "fast-check"
 import { wrap } from "../../src/cli/line/help.ts"
 import { firstInexact } from "../../src/cli/line/numbers.ts"
 import * as HostileServer from "../support/HostileServer.ts"
+import { prop } from "../support/prop.ts"
 import * as RawServer from "../support/RawServer.ts"
 import { cliFor, cluster, expectEnd, live } from "./scene.ts"
 import { runHere } from "./support.ts"
@@ -30,7 +31,7 @@ describe("numbers that a server cannot hold", () => {
   for (const text of inexact) it(`${text} is found`, () => assert.isDefined(firstInexact(text)))
   for (const text of exact) it(`${text} is none`, () => assert.isUndefined(firstInexact(text)))
 
-  it.prop("numbers written by JavaScript are exact", [FastCheck.jsonValue()], ([value]) => {
+  prop("numbers written by JavaScript are exact", [FastCheck.jsonValue()], ([value]) => {
     assert.isUndefined(firstInexact(JSON.stringify(value)))
   })
 
@@ -50,7 +51,7 @@ describe("numbers that a server cannot hold", () => {
 })
 
 describe("help", () => {
-  it.prop(
+  prop(
     "wraps between words",
     [FastCheck.array(FastCheck.stringMatching(/^[a-z]{1,12}$/), { minLength: 1 })],
     ([words]) => {

@@ -1,4 +1,5 @@
 /** What people type: the message names the cause, and the command that works. */
+
 import { execFileSync } from "node:child_process"
 import { mkdtempSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -8,6 +9,7 @@ import * as FastCheck from "fast-check"
 import { commands } from "../../src/cli/commands/definitions.ts"
 import { read } from "../../src/cli/line/arguments.ts"
 import { commandLine, withQuotes } from "../../src/cli/line/shell.ts"
+import { prop } from "../support/prop.ts"
 import { cliFor, cluster, expectEnd, folder, live } from "./scene.ts"
 import { runHere } from "./support.ts"
 
@@ -52,7 +54,7 @@ describe("a value whose quotes the shell has changed", () => {
     }
   })
 
-  it.prop(
+  prop(
     "any words come back from the shell as they were",
     [FastCheck.array(FastCheck.string({ minLength: 1 }))],
     ([all]) => {
@@ -183,10 +185,10 @@ describe("the words of a command line", () => {
   )
   const word = FastCheck.oneof(
     FastCheck.constantFrom("put", "help", "--", "-h", "--help", "-1", "-", "", "--=", "--ttl=", ...options),
-    FastCheck.fullUnicodeString()
+    FastCheck.string({ unit: "binary" })
   )
 
-  it.prop("are a request or one error, and no argument is lost or changed", [FastCheck.array(word)], ([words]) => {
+  prop("are a request or one error, and no argument is lost or changed", [FastCheck.array(word)], ([words]) => {
     const request = read(words, commands)
     if (Result.isFailure(request)) return assert.notStrictEqual(request.failure.message, "")
     if (request.success._tag !== "Run") return
@@ -194,7 +196,7 @@ describe("the words of a command line", () => {
     for (const { name } of command.arguments) if (given.has(name)) assert.include(words, given.get(name))
   })
 
-  it.prop("after -- are the arguments", [FastCheck.fullUnicodeString(), FastCheck.jsonValue()], ([key, json]) => {
+  prop("after -- are the arguments", [FastCheck.string({ unit: "binary" }), FastCheck.jsonValue()], ([key, json]) => {
     const value = JSON.stringify(json)
     const line = Result.getOrThrow(read(["put", "--json", "--", key, value], commands))
     assert(line._tag === "Run")

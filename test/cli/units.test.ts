@@ -9,6 +9,7 @@ import * as values from "../../src/cli/line/values.ts"
 import { type CliError, NegativeAnswer, outcome, Stopped, UsageError } from "../../src/cli/terminal/exit.ts"
 import * as output from "../../src/cli/terminal/output.ts"
 import { hitRate, rates, requests } from "../../src/client/operator/Rates.ts"
+import { prop } from "../support/prop.ts"
 
 describe("the command line", () => {
   const args = (...words: ReadonlyArray<string>): unknown => {
@@ -122,14 +123,14 @@ describe("values", () => {
 describe("output", () => {
   const control = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/
 
-  it.prop("no control character reaches the terminal", [FastCheck.fullUnicodeString()], ([text]) => {
+  prop("no control character reaches the terminal", [FastCheck.string({ unit: "binary" })], ([text]) => {
     assert.notMatch(output.escapeControls(text), control)
     assert.notMatch(output.escapeControlsInLines(text).replace(/[\n\t]/g, ""), control)
   })
 
-  it.prop(
+  prop(
     "values printed as JSON parse to the same value",
-    [FastCheck.jsonValue(), FastCheck.fullUnicodeString()],
+    [FastCheck.jsonValue(), FastCheck.string({ unit: "binary" })],
     ([value, text]) => {
       const printed = output.toJson({ value, text, escape: "\u001b[2J\u009b\u202e" })
       assert.notMatch(printed, control)

@@ -1,4 +1,5 @@
 /** Many keys as one operation, in which each key has its own result, whatever happens to the others. */
+
 import { assert, describe, expect, it } from "@effect/vitest"
 import {
   Array as Arr,
@@ -29,6 +30,7 @@ import * as FastCheck from "fast-check"
 import { clientOf, topologyNow } from "../support/clients.ts"
 import * as HostileServer from "../support/HostileServer.ts"
 import { host } from "../support/host.ts"
+import { effectProp } from "../support/prop.ts"
 import { recording } from "../support/recordedSpans.ts"
 import { recorder } from "../support/recorder.ts"
 import { client, impatient } from "../support/scene.ts"
@@ -308,7 +310,7 @@ describe("compared with single gets, under faults", () => {
       return yield* use(cluster)
     }).pipe(Effect.provide(TestCluster.layer({ client: { replicas: 20, ...client } })))
 
-  it.effect.prop(
+  effectProp(
     "getMany equals the map of get",
     {
       injected: faults,
@@ -340,7 +342,7 @@ describe("compared with single gets, under faults", () => {
     { fastCheck: { numRuns: 40 } }
   )
 
-  it.effect.prop(
+  effectProp(
     "no key has another's value, and only keys whose get fails have an error",
     { injected: faults },
     ({ injected }) =>

@@ -1,11 +1,10 @@
 /** Finds the programs in a page of the manual, for the tests that run them. */
-import { importingRoot } from "../../src/build/imports.js"
 
 /** The line of a position in a text, from 1. */
 export const lineOf = (text: string, index: number): number => text.slice(0, index).split("\n").length
 
-/** A TypeScript block. The first group is there if the block is folded, and the second is the code. */
-const block = /^(<summary>With Effect 3<\/summary>\n\n)?```ts\n(.*?)^```$/gms
+/** A TypeScript block. */
+const block = /^```ts\n(.*?)^```$/gms
 
 /** A file that a reader pastes together. */
 interface Pasted {
@@ -13,18 +12,12 @@ interface Pasted {
   readonly blocks: Array<string>
 }
 
-/**
- * The files of a page. A block that imports nothing from the package continues the one before it. A reader with Effect 3
- * drops `/v4`, and takes a folded block in place of the one above it.
- */
-const filesOf = (text: string, edition: 3 | 4): ReadonlyArray<Pasted> => {
+/** The files of a page. A block that imports nothing from the package continues the one before it. */
+const filesOf = (text: string): ReadonlyArray<Pasted> => {
   const files: Array<Pasted> = []
-  for (const { 1: fold, 2: written = "", index } of text.matchAll(block)) {
+  for (const { 1: code = "", index } of text.matchAll(block)) {
     const last = files.at(-1)
-    const code = edition === 3 ? importingRoot(written) : written
-    if (fold !== undefined) {
-      if (edition === 3) last?.blocks.splice(-1, 1, written)
-    } else if (last !== undefined && !code.includes('from "effect-ghostdb')) last.blocks.push(code)
+    if (last !== undefined && !code.includes('from "effect-ghostdb')) last.blocks.push(code)
     else files.push({ line: lineOf(text, index) + 1, blocks: [code] })
   }
   return files
@@ -33,12 +26,10 @@ const filesOf = (text: string, edition: 3 | 4): ReadonlyArray<Pasted> => {
 const isSuite = ({ blocks }: Pasted) => blocks.some((code) => code.includes('from "@effect/vitest"'))
 
 /** The files of a page that run by themselves. */
-export const programsOf = (text: string, edition: 3 | 4 = 4): ReadonlyArray<Pasted> =>
-  filesOf(text, edition).filter((file) => !isSuite(file))
+export const programsOf = (text: string): ReadonlyArray<Pasted> => filesOf(text).filter((file) => !isSuite(file))
 
 /** The files of a page that vitest runs. */
-export const suitesOf = (text: string, edition: 3 | 4 = 4): ReadonlyArray<Pasted> =>
-  filesOf(text, edition).filter(isSuite)
+export const suitesOf = (text: string): ReadonlyArray<Pasted> => filesOf(text).filter(isSuite)
 
 /** Whether a program connects to PostgreSQL as soon as it starts. `postgresql.test.ts` runs those. */
 export const needsDatabase = (code: string): boolean => code.includes("DATABASE_URL") && /^await /m.test(code)

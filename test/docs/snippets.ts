@@ -1,9 +1,7 @@
 /** The code in the documentation: TypeScript blocks of the documents and the examples of doc comments. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
-import { createRequire } from "node:module"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { importingRoot } from "../../src/build/imports.js"
 import { lineOf, programsOf, suitesOf } from "./programs.ts"
 
 /** The project's folder. */
@@ -24,20 +22,15 @@ export const published = (): ReadonlyArray<string> => [
   ...["src", "examples"].flatMap(below).filter((file) => file.endsWith(".md") && !file.startsWith(join("src", "build")))
 ]
 
-/** The version of Effect that this suite runs on. */
-const edition = createRequire(import.meta.url)("effect/package.json").version.startsWith("3.") ? 3 : 4
-
-/** In the project, the edition under test is always at the package's root. */
 const inDocuments = (filesOf: typeof programsOf) => (): ReadonlyArray<Snippet> =>
   published().flatMap((document) =>
-    filesOf(readFileSync(join(root, document), "utf8"), edition).map(({ blocks, line }) => ({
+    filesOf(readFileSync(join(root, document), "utf8")).map(({ blocks, line }) => ({
       source: `${document}:${line}`,
-      code: importingRoot(blocks.join("\n"))
+      code: blocks.join("\n")
     }))
   )
 
-/** The examples in `src/effect4` are found in the translated project, where their modules replace the others. */
-const sources = () => below("src").filter((file) => file.endsWith(".ts") && !/^src.(build|effect4)\b/.test(file))
+const sources = () => below("src").filter((file) => file.endsWith(".ts") && !/^src.build\b/.test(file))
 
 const comments = (): ReadonlyArray<Snippet> =>
   sources().flatMap((file) => {
@@ -51,7 +44,7 @@ const comments = (): ReadonlyArray<Snippet> =>
 /** Whether the example of a doc comment starts by itself, and so needs a process of its own. */
 export const isProgram = ({ code }: Snippet): boolean => code.includes("runMain")
 
-/** An example is named without its line, which differs between the editions. */
+/** An example is named without its line. */
 const programs = (): ReadonlyArray<Snippet> => [
   ...inDocuments(programsOf)(),
   ...comments()

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
 import { BlockMemory } from "../../src/server/production/BlockMemory.ts"
+import { prop } from "../support/prop.ts"
 import { randomOf } from "../support/workloads.ts"
 
 /** A memory whose owner knows what each record begins and ends with. */
@@ -45,7 +46,7 @@ const owned = (bytes: number) => {
 }
 
 describe("BlockMemory", () => {
-  it.prop(
+  prop(
     "never gives a block to two records, and joins all that was released",
     [fc.array(fc.tuple(fc.integer({ min: 2, max: 1000 }), fc.nat()), { minLength: 50, maxLength: 200 })],
     ([steps]) => {

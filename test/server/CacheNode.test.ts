@@ -8,6 +8,7 @@ import * as RaftGroup from "../../src/server/RaftGroup.ts"
 import wireRaft from "../fixtures/wire-raft.json" with { type: "json" }
 import wireV1 from "../fixtures/wire-v1.json" with { type: "json" }
 import wireV2 from "../fixtures/wire-v2.json" with { type: "json" }
+import { prop } from "../support/prop.ts"
 import * as TestClock from "../support/TestClock.ts"
 
 interface Exchange {
@@ -205,7 +206,7 @@ describe("CacheNode", () => {
     }
   })
 
-  it.prop(
+  prop(
     "answers any command and any body",
     [
       fc.constantFrom("get", "put", "add", "delete", "ping", "nodeSize", "", "\u0000<'>"),
@@ -281,7 +282,7 @@ describe("CacheNode", () => {
       })
     )
 
-    it.prop("keeps the most recent keys", [fc.array(fc.integer({ min: 0, max: 9 }), { maxLength: 60 })], ([touched]) =>
+    prop("keeps the most recent keys", [fc.array(fc.integer({ min: 0, max: 9 }), { maxLength: 60 })], ([touched]) =>
       Effect.gen(function* () {
         const node = yield* CacheNode.make({ keyspaceSize: 4 })
         for (const key of touched) yield* node.handle("put", put(`${key}`))

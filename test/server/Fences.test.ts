@@ -5,6 +5,7 @@ import * as FastCheck from "fast-check"
 import { Fences } from "../../src/server/node/Fences.ts"
 import { WriteHistory } from "../../src/server/node/WriteHistory.ts"
 import { OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
+import { prop } from "../support/prop.ts"
 import * as TestClock from "../support/TestClock.ts"
 
 describe("fences", () => {
@@ -47,7 +48,7 @@ describe("fences", () => {
     expect(names().filter((name, at) => name === before[at])).toEqual([])
   })
 
-  it.prop("are the same for all ways to write a key", { key: FastCheck.fullUnicodeString() }, ({ key }) => {
+  prop("are the same for all ways to write a key", { key: FastCheck.string({ unit: "binary" }) }, ({ key }) => {
     const fences = new Fences(0)
     const before = fences.next()
     fences.written(key)
@@ -78,17 +79,13 @@ describe("the history of writes", () => {
   })
 
   const hash = FastCheck.tuple(FastCheck.nat(3), FastCheck.nat(1)).map(([high, low]) => (high << 16) | low)
-  it.prop(
-    "is exact for keys that share a bucket",
-    { hashes: FastCheck.array(hash), asked: hash },
-    ({ asked, hashes }) => {
-      const history = new WriteHistory()
-      for (const one of hashes) history.add(one)
-      for (let since = 0; since <= hashes.length; since++) {
-        expect(history.isWritten(asked, since)).toBe(hashes.includes(asked, since))
-      }
+  prop("is exact for keys that share a bucket", { hashes: FastCheck.array(hash), asked: hash }, ({ asked, hashes }) => {
+    const history = new WriteHistory()
+    for (const one of hashes) history.add(one)
+    for (let since = 0; since <= hashes.length; since++) {
+      expect(history.isWritten(asked, since)).toBe(hashes.includes(asked, since))
     }
-  )
+  })
 })
 
 const bodyOf = (dialect: Dialect, key: string, value: unknown, fence?: string) => {

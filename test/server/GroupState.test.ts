@@ -1,6 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
 import * as GroupState from "../../src/server/simulation/GroupState.ts"
+import { prop } from "../support/prop.ts"
 
 type State = GroupState.GroupState
 type Step = readonly [now: number, transition: (state: State) => State]
@@ -365,7 +366,7 @@ describe("GroupState", () => {
     fc.constantFrom(GroupState.stepDown, nothing)
   )
 
-  it.prop(
+  prop(
     "a leader reaches a majority in both directions, and its followers hold what it holds",
     [fc.array(fc.tuple(fc.integer({ min: 0, max: 800 }), transition), { maxLength: 40 })],
     ([steps]) => {

@@ -3,6 +3,7 @@ import * as fc from "fast-check"
 import { goJson, goString } from "../../src/server/node/GoJson.ts"
 import { JsonDocument, nameOf } from "../../src/server/node/JsonDocument.ts"
 import { afterPlain, givenUp } from "../../src/server/node/PlainJson.ts"
+import { prop } from "../support/prop.ts"
 
 const byCharacters = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b))
 
@@ -117,7 +118,7 @@ describe("a request's JSON", () => {
   // One document reads them all, as in a node: what it refuses must leave nothing behind.
   const document = new JsonDocument()
 
-  it.prop(
+  prop(
     "is refused where JSON.parse refuses it, and has the same value otherwise",
     [fc.oneof(damaged(respelt), jumbled)],
     ([json]) => {
@@ -132,7 +133,7 @@ describe("a request's JSON", () => {
     seeded(5000)
   )
 
-  it.prop(
+  prop(
     "has the members that JSON.parse finds",
     [fc.array(fc.tuple(fc.constantFrom("a", "\\u0061", "ab", "b", ""), respelt), { maxLength: 4 }), respelt],
     ([members, other]) => {
@@ -182,7 +183,7 @@ describe("the fast path", () => {
 
   const sample = String.raw`{"a":[0,-0,-12.50,3e-7,true,false,null,{},[]],"":{"b":"é日😀 !#[]\n\"\\\u001f\ud7ff\uE000"},"c":1}`
 
-  it.prop(
+  prop(
     "gives the verdict, the bytes and the count of the full scan",
     [fc.oneof(damaged(value.map((one) => JSON.stringify(one))), damaged(fc.constant(sample)), jumbled)],
     ([json]) => !disagrees(json),
@@ -216,7 +217,7 @@ describe("the fast path", () => {
 })
 
 describe("JSON in Go's notation", () => {
-  it.prop(
+  prop(
     "does not depend on the spelling",
     [respelt],
     ([json]) => {

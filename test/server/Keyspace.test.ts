@@ -1,6 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
 import * as Keyspace from "../../src/server/node/Keyspace.ts"
+import { prop } from "../support/prop.ts"
 
 const never = Number.POSITIVE_INFINITY
 const entry = (value: string | Uint8Array, expiresAt = never): Keyspace.NodeEntry => ({ value, expiresAt })
@@ -53,7 +54,7 @@ describe("Keyspace", () => {
     expect(keys(entries)).toEqual(["c", "d"])
   })
 
-  it.prop(
+  prop(
     "never exceeds its limits, and never drops an entry that fits",
     [fc.array(fc.tuple(fc.constantFrom("a", "b", "c", "d", "e"), fc.integer({ min: 0, max: 400 })), { maxLength: 80 })],
     ([puts]) => {

@@ -3,6 +3,7 @@ import * as fc from "fast-check"
 import type { Write } from "../../src/server/node/Keyspace.ts"
 import { BlockMemory } from "../../src/server/production/BlockMemory.ts"
 import { bucketsAtOnce, OffHeapKeyspace } from "../../src/server/production/OffHeapKeyspace.ts"
+import { prop } from "../support/prop.ts"
 
 const never = Number.POSITIVE_INFINITY
 
@@ -72,7 +73,7 @@ const step = fc.oneof(
 )
 
 describe("OffHeapKeyspace", () => {
-  it.prop(
+  prop(
     "does what a Map does",
     [fc.array(step, { maxLength: 200 }), fc.constantFrom(3, 6, never)],
     ([steps, keyspaceSize]) => {
@@ -139,7 +140,7 @@ describe("OffHeapKeyspace", () => {
     expect([onDone.mock.calls, entries.length, text(entries.use("2", 0)?.value)]).toEqual([[[10_000]], 10_001, "new"])
   })
 
-  it.prop(
+  prop(
     "values of all sizes share one memory: it is never exceeded, and the most recent entries stay",
     [fc.array(fc.tuple(fc.integer({ min: 0, max: 20 }), fc.integer({ min: 0, max: 30_000 })), { maxLength: 100 })],
     ([puts]) => {

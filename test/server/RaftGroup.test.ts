@@ -3,6 +3,7 @@ import { Effect, Exit, Option } from "effect"
 import { CacheNode } from "effect-ghostdb"
 import * as fc from "fast-check"
 import * as RaftGroup from "../../src/server/RaftGroup.ts"
+import { effectProp } from "../support/prop.ts"
 import * as TestClock from "../support/TestClock.ts"
 
 const put = (key: string, value: number, ttl = -1) => `{"Gobj":{"Key":"${key}","Value":${value},"TTL":"${ttl}"}}`
@@ -295,7 +296,7 @@ describe.concurrent("RaftGroup", () => {
   )
   const delays = fc.constantFrom(...(["0 millis", "100 millis", "700 millis"] as const))
 
-  it.effect.prop(
+  effectProp(
     "as long as one member is up, no acknowledged write is lost, whatever happens to the others",
     [fc.integer({ min: 1, max: 5 }), delays, fc.array(step, { maxLength: 60 })],
     ([size, replicationDelay, steps]) =>
@@ -404,7 +405,7 @@ describe.concurrent("RaftGroup", () => {
     { weight: 5, arbitrary: fc.record({ _tag: of("adjust"), millis: fc.constantFrom(50, 500, 1000) }) }
   )
 
-  it.effect.prop(
+  effectProp(
     "under any partition, at most one member accepts writes, and no acknowledged write is lost",
     [fc.integer({ min: 1, max: 5 }), delays, fc.array(disturbance, { maxLength: 60 })],
     ([size, replicationDelay, disturbances]) =>

@@ -9,6 +9,7 @@ import { Dialect } from "../../../src/core/model/Dialect.ts"
 import { FailureReason, type Fault } from "../../../src/core/model/GhostDBError.ts"
 import type { Topology } from "../../../src/core/model/Topology.ts"
 import * as Ring from "../../../src/core/ring/Ring.ts"
+import { prop } from "../../support/prop.ts"
 
 const refused: Fault = { reason: "Refused", detail: "ECONNREFUSED" }
 const reset: Fault = { reason: "Reset", detail: "" }
@@ -219,7 +220,7 @@ const keys = Array.from({ length: 12 }, (_, i) => `key-${i * 7919}`)
 
 describe("ClusterState", () => {
   describe("random histories", () => {
-    it.prop(
+    prop(
       "agree with the model",
       { nodes: anyNodes, rules: anyRules, history: anyHistory },
       ({ history, nodes, rules }) => {

@@ -6,6 +6,7 @@ import * as Lines from "../../../src/client/discovery/Lines.ts"
 import * as Parse from "../../../src/client/discovery/Parse.ts"
 import { NodesFileError } from "../../../src/core/model/GhostDBError.ts"
 import { parseAddress } from "../../../src/core/model/NodeAddress.ts"
+import { prop } from "../../support/prop.ts"
 
 const failure = <A>(result: Result.Result<A, NodesFileError>): NodesFileError => Result.getOrThrow(Result.flip(result))
 
@@ -112,7 +113,7 @@ const validAddress = FastCheck.tuple(
   text: port === undefined ? host : `${host}:${port}`
 }))
 
-const blanks = FastCheck.stringOf(FastCheck.constantFrom(" ", "\t"), { maxLength: 3 })
+const blanks = FastCheck.string({ unit: FastCheck.constantFrom(" ", "\t"), maxLength: 3 })
 
 describe("parse", () => {
   for (const [what, address] of good) {
@@ -184,7 +185,7 @@ describe("parse", () => {
     assert.match(warnings[0]!.reason, /line 1/)
   })
 
-  it.prop(
+  prop(
     "parses what was rendered to the same nodes",
     {
       lines: FastCheck.uniqueArray(FastCheck.tuple(validAddress, blanks, blanks, FastCheck.boolean()), {
@@ -207,13 +208,13 @@ describe("parse", () => {
   )
 
   const ipLike = (characters: string) =>
-    FastCheck.stringOf(FastCheck.constantFrom(...characters), { minLength: 1, maxLength: 20 })
+    FastCheck.string({ unit: FastCheck.constantFrom(...characters), minLength: 1, maxLength: 20 })
 
-  it.prop("agrees with node:net on IPv4", { text: FastCheck.oneof(ipLike("0129."), FastCheck.ipV4()) }, ({ text }) => {
+  prop("agrees with node:net on IPv4", { text: FastCheck.oneof(ipLike("0129."), FastCheck.ipV4()) }, ({ text }) => {
     assert.strictEqual(Result.isSuccess(Parse.parse("f", text)), isIPv4(text))
   })
 
-  it.prop(
+  prop(
     "agrees with node:net on IPv6",
     {
       text: FastCheck.oneof(
@@ -235,13 +236,17 @@ describe("parse", () => {
     { fastCheck: { numRuns: 1000 } }
   )
 
-  it.prop("never throws, and names the line at fault", { content: FastCheck.fullUnicodeString() }, ({ content }) => {
-    Result.match(Parse.parse("f", content), {
-      onFailure: ({ line, text }) =>
-        assert.strictEqual(text, line === undefined ? undefined : content.split(/\r\n|\n|\r/)[line - 1]),
-      onSuccess: ({ nodes }) => assert.isAbove(nodes.length, 0)
-    })
-  })
+  prop(
+    "never throws, and names the line at fault",
+    { content: FastCheck.string({ unit: "binary" }) },
+    ({ content }) => {
+      Result.match(Parse.parse("f", content), {
+        onFailure: ({ line, text }) =>
+          assert.strictEqual(text, line === undefined ? undefined : content.split(/\r\n|\n|\r/)[line - 1]),
+        onSuccess: ({ nodes }) => assert.isAbove(nodes.length, 0)
+      })
+    }
+  )
 })
 
 describe("validate", () => {

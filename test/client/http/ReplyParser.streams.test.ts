@@ -5,6 +5,7 @@ import { runInNewContext } from "node:vm"
 import { describe, expect, it } from "@effect/vitest"
 import * as FastCheck from "fast-check"
 import { ReplyParser } from "../../../src/client/http/ReplyParser.ts"
+import { prop } from "../../support/prop.ts"
 import {
   chunk,
   chunkedHead,
@@ -32,7 +33,7 @@ describe("streams of replies", () => {
   const cutsOf = (length: number) =>
     FastCheck.array(FastCheck.nat({ max: length }), { maxLength: 20 }).map((cuts) => cuts.sort((a, b) => a - b))
 
-  it.prop(
+  prop(
     "pipelined replies are parsed correctly, however they are split",
     [
       pipeline.chain((replies) => {
@@ -75,7 +76,7 @@ describe("streams of replies", () => {
     FastCheck.oneof(FastCheck.nat({ max: 255 }), FastCheck.constantFrom(...Buffer.from("\r\n :;,0159afHxk\t")))
   )
 
-  it.prop(
+  prop(
     "damaged bytes never throw, never yield more replies than requests, and never change replies before the damage",
     [
       FastCheck.tuple(pipeline, FastCheck.array(mutation, { minLength: 1, maxLength: 4 })).chain(
@@ -109,7 +110,7 @@ describe("streams of replies", () => {
     { fastCheck: { numRuns: 500 } }
   )
 
-  it.prop(
+  prop(
     "noise yields no replies",
     [FastCheck.uint8Array({ minLength: 1, maxLength: 200 }), FastCheck.nat({ max: 200 })],
     ([noise, at]) => {

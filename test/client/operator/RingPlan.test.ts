@@ -1,13 +1,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Ring, RingPlan } from "effect-ghostdb"
 import * as FastCheck from "fast-check"
+import { prop } from "../../support/prop.ts"
 
 const nodes = FastCheck.uniqueArray(FastCheck.ipV4(), { minLength: 2, maxLength: 8 })
 const replicas = FastCheck.integer({ min: 1, max: 12 })
 const keys = Array.from({ length: 4000 }, (_, i) => `key-${i}`)
 
 describe("RingPlan", () => {
-  it.prop(
+  prop(
     "a new node takes exactly its share of the keys, and no other key moves",
     [nodes, replicas],
     ([all, replicas]) => {
@@ -34,7 +35,7 @@ describe("RingPlan", () => {
     }
   })
 
-  it.prop(
+  prop(
     "the keys of a dead node go to its heirs, and the busiest node then has the largest share",
     [nodes, replicas],
     ([all, n]) => {
@@ -47,7 +48,7 @@ describe("RingPlan", () => {
     }
   )
 
-  it.prop("RingPlan.deaths equals RingPlan.death for each node", [nodes, replicas], ([all, n]) => {
+  prop("RingPlan.deaths equals RingPlan.death for each node", [nodes, replicas], ([all, n]) => {
     const ring = Ring.make(all, { replicas: n })
     assert.deepStrictEqual(
       RingPlan.deaths(ring),

@@ -7,6 +7,8 @@ import { Hit } from "../../../src/core/model/Answer.ts"
 import type { Dialect } from "../../../src/core/model/Dialect.ts"
 import { SnitchMetrics, WatchdogMetrics } from "../../../src/core/model/Metrics.ts"
 import type { Reply } from "../../../src/core/model/Wire.ts"
+import { prop } from "../../support/prop.ts"
+import { anyUnits } from "../../support/strings.ts"
 import {
   type AnyRequest,
   type Command,
@@ -116,7 +118,11 @@ const edits = FastCheck.array(
   FastCheck.tuple(
     where,
     FastCheck.nat(8),
-    FastCheck.oneof(FastCheck.fullUnicode(), words, FastCheck.constantFrom(...'{}[]",:\\0e-\u0000\u2028\ufeff'))
+    FastCheck.oneof(
+      FastCheck.string({ unit: "binary", minLength: 1, maxLength: 1 }),
+      words,
+      FastCheck.constantFrom(...'{}[]",:\\0e-\u0000\u2028\ufeff')
+    )
   ),
   { minLength: 1, maxLength: 6 }
 )
@@ -183,7 +189,7 @@ const spliced = FastCheck.tuple(
 const anyBody = FastCheck.oneof(
   { weight: 1, arbitrary: body },
   { weight: 1, arbitrary: FastCheck.json() },
-  { weight: 1, arbitrary: FastCheck.oneof(FastCheck.string(), FastCheck.string16bits(), words) },
+  { weight: 1, arbitrary: FastCheck.oneof(FastCheck.string(), anyUnits, words) },
   { weight: 1, arbitrary: truncated },
   { weight: 1, arbitrary: concatenated },
   { weight: 2, arbitrary: edited },
@@ -200,7 +206,7 @@ describe("a reply", () => {
   for (const dialect of dialects) {
     const protocol = Dialects.protocols[dialect]
 
-    it.prop(
+    prop(
       `${dialect}: any body is read as the naive decoder reads it`,
       { body: anyBody, status: anyStatus },
       ({ body, status }) => {
@@ -212,7 +218,7 @@ describe("a reply", () => {
       { fastCheck: { numRuns: 500 } }
     )
 
-    it.prop(
+    prop(
       `${dialect}: a fault reveals nothing of the body`,
       { body: anyBody, status: anyStatus },
       ({ body, status }) => {
@@ -246,7 +252,7 @@ describe("a reply", () => {
     }
   })
 
-  it.prop(
+  prop(
     "the type of the TTL in a pong reveals the dialect",
     { message: FastCheck.string(), status: FastCheck.integer() },
     ({ message, status }) => {

@@ -4,6 +4,7 @@ import * as FastCheck from "fast-check"
 import * as Dialects from "../../../src/client/protocol/Dialects.ts"
 import { miss } from "../../../src/core/model/Answer.ts"
 import { stringOf } from "../../../src/core/model/JsonCodec.ts"
+import { prop } from "../../support/prop.ts"
 import { dialects, words } from "./wire.ts"
 
 for (const dialect of dialects) {
@@ -22,11 +23,11 @@ for (const dialect of dialects) {
       strictEqual(protocol.dialect, dialect)
     })
 
-    it.prop(
+    prop(
       "hold key, value and TTL in one JSON document",
       {
-        key: FastCheck.oneof(FastCheck.string(), FastCheck.fullUnicodeString(), words),
-        value: FastCheck.jsonValue({ stringUnit: FastCheck.fullUnicode() }),
+        key: FastCheck.oneof(FastCheck.string(), FastCheck.string({ unit: "binary" }), words),
+        value: FastCheck.jsonValue({ stringUnit: "binary" }),
         ttl: FastCheck.oneof(FastCheck.constant(-1), FastCheck.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }))
       },
       ({ key, ttl, value }) => {

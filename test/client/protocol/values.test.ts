@@ -7,6 +7,7 @@ import type * as Protocol from "../../../src/client/protocol/Protocol.ts"
 import { Hit, toOption } from "../../../src/core/model/Answer.ts"
 import type { Dialect } from "../../../src/core/model/Dialect.ts"
 import { jsonText, stringOf } from "../../../src/core/model/JsonCodec.ts"
+import { prop } from "../../support/prop.ts"
 import { dialects, every, read, reply } from "./wire.ts"
 
 // How a server treats a value
@@ -54,9 +55,9 @@ for (const dialect of dialects) {
   const protocol = Dialects.protocols[dialect]
 
   describe(`${dialect}: values`, () => {
-    it.prop(
+    prop(
       "are read back unchanged",
-      { key: FastCheck.string(), value: FastCheck.jsonValue({ stringUnit: FastCheck.fullUnicode() }) },
+      { key: FastCheck.string(), value: FastCheck.jsonValue({ stringUnit: "binary" }) },
       ({ key, value }) => {
         const json = JSON.stringify(value)
         const body = stored(

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { Chunk, Effect, Fiber } from "effect"
+import { Effect, Fiber } from "effect"
 import { GhostDBConfig, SocketTransport, Transport } from "effect-ghostdb"
 import { all, numbers } from "../../support/posts.ts"
 import { echo, http, listen } from "../../support/RawServer.ts"
@@ -81,15 +81,15 @@ describe("idleTimeout", () => {
     Effect.gen(function* () {
       const servers = [yield* listen(echo), yield* listen(echo), yield* listen(echo)]
       const { connections } = yield* watched()
-      expect(Chunk.size(yield* TestClock.sleeps())).toBe(0)
+      expect((yield* TestClock.sleeps).length).toBe(0)
       for (const server of servers) yield* all(connections, server, ["1"])
       // That of the attempts ends by itself.
       yield* TestClock.adjust(late)
       yield* until(() => true)
-      expect(Chunk.size(yield* TestClock.sleeps())).toBe(1)
+      expect((yield* TestClock.sleeps).length).toBe(1)
       yield* TestClock.adjust(idleTimeout)
       for (const server of servers) yield* until(() => server.sockets.size === 0)
-      expect(Chunk.size(yield* TestClock.sleeps())).toBe(0)
+      expect((yield* TestClock.sleeps).length).toBe(0)
     })
   )
 

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer"
 import * as Net from "node:net"
 import { describe, expect, it, vi } from "@effect/vitest"
-import { Chunk, Effect, Exit, Fiber, Redacted, Scope } from "effect"
+import { Effect, Exit, Fiber, Redacted, Scope } from "effect"
 import { mockedResolver } from "../../support/mockResolver.ts"
 import { all, bodiesOf, closing, connect, numbers, outcome } from "../../support/posts.ts"
 import { echo, http, listen } from "../../support/RawServer.ts"
@@ -389,7 +389,7 @@ describe("release and close", () => {
       expect(yield* all(connections, server, ["more"])).toEqual(["Reset"])
       expect(server.accepted()).toBe(1)
       yield* TestClock.adjust("1 hour")
-      expect(Chunk.toArray(yield* TestClock.sleeps())).toEqual([])
+      expect(yield* TestClock.sleeps).toEqual([])
     })
   )
 })

@@ -1,6 +1,6 @@
 import * as Net from "node:net"
 import { describe, expect, it, vi } from "@effect/vitest"
-import { Chunk, Effect, Fiber, Option } from "effect"
+import { Effect, Fiber, Option } from "effect"
 import { all, bodiesOf, closing, connect } from "../../support/posts.ts"
 import { echo, http, listen, silent } from "../../support/RawServer.ts"
 import * as TestClock from "../../support/TestClock.ts"
@@ -203,19 +203,19 @@ describe("time limits", () => {
         if (request.body !== "slow") echo(request, socket)
       })
       const connections = yield* connect({ attemptTimeout, idleTimeout: Number.POSITIVE_INFINITY })
-      expect(Chunk.toArray(yield* TestClock.sleeps())).toEqual([])
+      expect(yield* TestClock.sleeps).toEqual([])
       for (const body of ["fast", "slow"]) {
         const fiber = yield* Effect.forkChild(all(connections, server, [body]))
         yield* until(() => server.requests.at(-1)?.body === body)
-        expect(Chunk.size(yield* TestClock.sleeps())).toBe(1)
+        expect((yield* TestClock.sleeps).length).toBe(1)
         yield* TestClock.adjust(late)
         yield* Fiber.join(fiber)
-        while (Chunk.size(yield* TestClock.sleeps()) > 0) {
+        while ((yield* TestClock.sleeps).length > 0) {
           yield* TestClock.adjust(late)
           yield* until(() => true)
         }
         yield* TestClock.adjust("1 hour")
-        expect(Chunk.toArray(yield* TestClock.sleeps())).toEqual([])
+        expect(yield* TestClock.sleeps).toEqual([])
       }
     })
   )

@@ -22,6 +22,8 @@ import * as FastCheck from "fast-check"
 import { isOtherForm } from "../../../src/core/model/DurationForms.ts"
 import * as Backoff from "../../../src/core/runtime/Backoff.ts"
 import * as Fibers from "../../../src/core/runtime/Fibers.ts"
+import { prop } from "../../support/prop.ts"
+import { anyUnits } from "../../support/strings.ts"
 
 /** Options as untyped code passes them. */
 const untyped = (options: object): GhostDBOptions => options
@@ -378,9 +380,9 @@ describe("GhostDBConfig", () => {
         strictEqual(problem({ headers: { [name]: "a" } }), `headers: ${name} is set by the transport`)
     })
 
-    it.prop(
+    prop(
       "that are accepted take up one line of the request",
-      { name: FastCheck.fullUnicodeString(), value: FastCheck.string16bits() },
+      { name: FastCheck.string({ unit: "binary" }), value: anyUnits },
       ({ name, value }) => {
         Result.match(GhostDBConfig.resolve({ headers: { [name]: value } }), {
           onFailure: (problem) => assertFalse(/[\r\n]/.test(problem)),

@@ -21,11 +21,12 @@ import {
   NoMoreServers,
   Transport
 } from "effect-ghostdb"
-import * as FastCheck from "fast-check"
 import { stringOf } from "../../../src/core/model/JsonCodec.ts"
 import { textOf } from "../../../src/core/model/Wire.ts"
 import { annotationsOf } from "../../support/annotations.ts"
 import { printed } from "../../support/printed.ts"
+import { prop } from "../../support/prop.ts"
+import { anyUnits } from "../../support/strings.ts"
 
 const refused: NodeFailure = { node: "10.0.0.1", reason: "Refused", detail: "ECONNREFUSED" }
 const timeout: NodeFailure = { node: "[::1]:8000", reason: "AttemptTimeout", detail: "no reply in 1000 ms" }
@@ -195,7 +196,7 @@ describe("KeyError", () => {
     })
   }
 
-  it.prop("of a string survives JSON, a lone surrogate included", { key: FastCheck.string16bits() }, ({ key }) => {
+  prop("of a string survives JSON, a lone surrogate included", { key: anyUnits }, ({ key }) => {
     strictEqual(sent(KeyError, new KeyError({ key, reason: "NotWellFormed" })).key, key)
   })
 })

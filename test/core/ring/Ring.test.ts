@@ -4,6 +4,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Option, Schema } from "effect"
 import * as FastCheck from "fast-check"
 import * as Ring from "../../../src/core/ring/Ring.ts"
+import { prop } from "../../support/prop.ts"
+import { anyUnits } from "../../support/strings.ts"
 
 const Vectors = Schema.fromJsonString(
   Schema.Struct({
@@ -41,7 +43,7 @@ const position = (hash: string) =>
         1
       )
 
-const key = FastCheck.oneof(FastCheck.string(), FastCheck.string16bits(), FastCheck.fullUnicodeString())
+const key = FastCheck.oneof(FastCheck.string(), anyUnits, FastCheck.string({ unit: "binary" }))
 const keys = FastCheck.array(key, { minLength: 50, maxLength: 50 })
 const address = FastCheck.oneof(FastCheck.ipV4(), FastCheck.domain(), key)
 const addresses = FastCheck.uniqueArray(address, { maxLength: 12 })
@@ -61,11 +63,11 @@ describe("Ring", () => {
     })
   }
 
-  it.prop("hashes UTF-8, a lone surrogate as U+FFFD", { key }, ({ key }) => {
+  prop("hashes UTF-8, a lone surrogate as U+FFFD", { key }, ({ key }) => {
     assert.strictEqual(Ring.crc32(key) >>> 0, zlibCrc32(Buffer.from(new TextEncoder().encode(key))))
   })
 
-  it.prop(
+  prop(
     "orders hashes as their hexadecimal strings",
     // the shift makes short hashes as frequent as long ones
     { hashes: FastCheck.array(FastCheck.tuple(FastCheck.integer(), FastCheck.nat(31))) },
@@ -80,7 +82,7 @@ describe("Ring", () => {
     }
   )
 
-  it.prop("agrees with a naive ring of strings", { addresses, replicas, keys }, ({ addresses, keys, replicas }) => {
+  prop("agrees with a naive ring of strings", { addresses, replicas, keys }, ({ addresses, keys, replicas }) => {
     const ring = Ring.make(addresses, { replicas })
     const expected = reference(addresses, replicas)
     for (const key of keys) {
@@ -89,7 +91,7 @@ describe("Ring", () => {
     }
   })
 
-  it.prop("is the same whether built at once or node by node", { addresses, replicas }, ({ addresses, replicas }) => {
+  prop("is the same whether built at once or node by node", { addresses, replicas }, ({ addresses, replicas }) => {
     assert.deepStrictEqual(addresses.reduce(Ring.add, Ring.make([], { replicas })), Ring.make(addresses, { replicas }))
   })
 
@@ -102,7 +104,7 @@ describe("Ring", () => {
     assert.deepStrictEqual([wrong, points.length, new Set(owners).size], [-1, nodes.length, nodes.length])
   })
 
-  it.prop("remove undoes add", { addresses, replicas, address }, ({ address, addresses, replicas }) => {
+  prop("remove undoes add", { addresses, replicas, address }, ({ address, addresses, replicas }) => {
     const ring = Ring.make(
       addresses.filter((other) => other !== address),
       { replicas }
@@ -111,7 +113,7 @@ describe("Ring", () => {
     assert.strictEqual(Ring.remove(ring, address), ring)
   })
 
-  it.prop("add changes nothing if the node is already there", { addresses, replicas }, ({ addresses, replicas }) => {
+  prop("add changes nothing if the node is already there", { addresses, replicas }, ({ addresses, replicas }) => {
     const ring = Ring.make(addresses, { replicas })
     for (const node of addresses) {
       assert.strictEqual(Ring.add(ring, node), ring)
@@ -119,7 +121,7 @@ describe("Ring", () => {
     assert.deepStrictEqual(Ring.make([...addresses, ...addresses], { replicas }), ring)
   })
 
-  it.prop(
+  prop(
     "removing nodes in any order leaves the ring of the rest",
     { addresses, replicas },
     ({ addresses, replicas }) => {
@@ -131,7 +133,7 @@ describe("Ring", () => {
     }
   )
 
-  it.prop("moves only the keys of a removed node", { addresses, replicas, keys }, ({ addresses, keys, replicas }) => {
+  prop("moves only the keys of a removed node", { addresses, replicas, keys }, ({ addresses, keys, replicas }) => {
     const ring = Ring.make(addresses, { replicas })
     for (const node of addresses) {
       const without = Ring.remove(ring, node)
@@ -144,7 +146,7 @@ describe("Ring", () => {
     }
   })
 
-  it.prop(
+  prop(
     "owners are the nodes that take over as earlier ones are removed",
     { addresses, replicas, key },
     ({ addresses, key, replicas }) => {
@@ -198,14 +200,14 @@ describe("Ring", () => {
   })
 
   describe("shares", () => {
-    it.prop("add up to the whole hash space", { addresses, replicas }, ({ addresses, replicas }) => {
+    prop("add up to the whole hash space", { addresses, replicas }, ({ addresses, replicas }) => {
       const shares = Ring.shares(Ring.make(addresses, { replicas }))
       assert.deepStrictEqual(Array.from(shares.keys()), addresses)
       const total = Array.from(shares.values()).reduce((sum, share) => sum + share, 0)
       assert.strictEqual(total, addresses.length === 0 ? 0 : 1)
     })
 
-    it.prop("count the hashes since the previous point", { addresses, replicas }, ({ addresses, replicas }) => {
+    prop("count the hashes since the previous point", { addresses, replicas }, ({ addresses, replicas }) => {
       const expected = new Map(addresses.map((node) => [node, 0]))
       const points = pointsOf(addresses, replicas)
       points.forEach(({ hash, node }, i) => {
