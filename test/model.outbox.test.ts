@@ -20,11 +20,7 @@ describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("with the outbox", 
   })
 
   it.each([
-    [
-      "crowds of writers, layers with their own SQL client, and processes of the previous release",
-      firstCrowdedSeed,
-      crowdedSeeds
-    ],
+    ["crowds of writers and layers with their own SQL client", firstCrowdedSeed, crowdedSeeds],
     ["shared and local queries", seedsOfQueries.first, querySeeds],
     ["such queries with stale values, limited reloads and replacing failures", firstStaleSeed, staleSeeds]
   ])("nor do %s", async (_, first, seeds) => {
