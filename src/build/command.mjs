@@ -19,7 +19,7 @@ const { metafile } = await build({
   splitting: true,
   format: "esm",
   platform: "node",
-  target: "node20.15",
+  target: "node26",
   // A package of the user's own, for `serve --store`.
   external: ["ioredis"],
   // Names are kept, so that stack traces stay readable.
