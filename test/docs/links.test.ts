@@ -33,13 +33,17 @@ describe("the guide", () => {
   })
 })
 
-describe("the README", () => {
-  it("has all its programs for Effect 4", () => {
-    const imports = [...text("README.md").matchAll(/^import .* from "(effect-ghostdb.*?)"/gm)]
-    assert.isNotEmpty(imports)
-    for (const [, name = ""] of imports) assert.match(name, /^effect-ghostdb\/v4/)
+describe("the import `effect-ghostdb/v4`", () => {
+  it("is on the page of upgrades alone, among the users' pages", () => {
+    const pages = documents.filter((file) => /^(README\.md|examples)/.test(file))
+    assert.deepStrictEqual(
+      pages.filter((file) => text(file).includes("/v4")),
+      ["examples/guide/upgrading.md"]
+    )
   })
+})
 
+describe("the README", () => {
   it("shows pictures that exist", () => {
     const pictures = [...text("README.md").matchAll(/ src(?:set)?="(.*?)"/g)].map(([, file = ""]) => file)
     assert.isNotEmpty(pictures)

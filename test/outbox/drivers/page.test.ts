@@ -45,7 +45,7 @@ describe.skipIf(!Postgres.isInstalled || !Redis.isInstalled)("the outbox's set-u
     it.effect("prints what it says with Drizzle, and its test fails without a declaration", () =>
       Effect.gen(function* () {
         const { call, text } = yield* prepare
-        assert.strictEqual(yield* call(drizzle!, "main"), /^\$ npx tsx .*?\n(.*?)^```/ms.exec(text)![1])
+        assert.strictEqual(yield* call(drizzle!, "main"), /^\$ node .*?\n(.*?)^```/ms.exec(text)![1])
         assert.strictEqual(yield* call(drizzle!, "test"), "")
         const forgetful = drizzle!.replace(/\.js$/, "-forgetful.js")
         writeFileSync(forgetful, readFileSync(drizzle!, "utf8").replace(/yield\* .*reads\(userRows.*/, ""))
