@@ -17,18 +17,12 @@ const none = (reason: string): Effect.Effect<Invalidations> =>
   } satisfies Invalidations)
 
 export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scope.Scope> => {
-  const { channel, isOff, isolatesCallers, scope } = backend.context
+  const { channel, isOff, isolatesCallers } = backend.context
   if (isOff === true) return none("its client is GhostDBOff")
   if (isolatesCallers) return none("this runtime keeps no connection between requests")
   if (channel !== undefined) return channel
   if (backend.connect !== undefined) return ThroughNodes.make(backend)
-  if (scope === undefined) {
-    return none(
-      "the service of your own beneath it hides its client. Write that service as { ...client, get }, or put it above the near cache"
-    )
-  }
-  // COMPAT(0.7.0, programs): A Redis client of a copy of that release has no `channel`.
   return none(
-    "its client comes from another copy of this package, and offers no channel. Pass invalidations: Redis.invalidations(…)"
+    "the service of your own beneath it hides its client. Write that service as { ...client, get }, or put it above the near cache"
   )
 }

@@ -316,7 +316,7 @@ const make = Effect.fnUntraced(function* (backend: Backend, clock: Clock.Clock, 
     // answer differently.
     wrapper: backend.wrapper && { spreads: undefined }
   })
-  const [{ local }, memory] = [tier, near.peek?.memory]
+  const [{ local }, memory] = [tier, near.memory]
   if (local !== undefined && memory !== undefined) {
     LocalPath.provide(memory, local.pathOn(memory))
     // Another process may have made the write that a hidden tag has waited for, and its report may be on its way.

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
-import type { Backend, EveryCommand, KeyResult, Read, WriteOptions } from "../core/backend/Backend.ts"
+import type { Backend, Commands, KeyResult, Read, WriteOptions } from "../core/backend/Backend.ts"
 import { type AroundWrite, aroundWrites, withMiddleware } from "../core/backend/Middleware.ts"
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import * as WarningLog from "../core/backend/WarningLog.ts"
@@ -17,16 +17,21 @@ export interface Tier extends ForReads {
   readonly publish: (keys: ReadonlyArray<string>) => Effect.Effect<void>
 }
 
-type Commands = EveryCommand & NearReads.Reads
+type NearCommands = Commands & NearReads.Reads
 
-export const make = (backend: Backend, tier: Tier): Commands =>
+export const make = (backend: Backend, tier: Tier): NearCommands =>
   backend.wrapper === undefined
     ? commands(confirmingBesideFills(backend, tier), NearReads.make(backend, tier), dropping(tier))
     : onWrapper(backend, tier)
 
-const commands = (backend: Backend, { get, getMany, peek }: NearReads.Reads, around: AroundWrite): Commands => ({
+const commands = (
+  backend: Backend,
+  { get, getMany, memory, peek }: NearReads.Reads,
+  around: AroundWrite
+): NearCommands => ({
   get,
   getMany,
+  memory,
   peek,
   ...aroundWrites(backend, around),
   fences: backend.fences,
@@ -97,7 +102,7 @@ const drop = (
  *
  * Each command carries the option `beneathWrapper`, by which the client that the wrapper calls lets the near cache in.
  */
-const onWrapper = (backend: Backend, tier: Tier): Commands => {
+const onWrapper = (backend: Backend, tier: Tier): NearCommands => {
   /**
    * The context of the only client whose entries are held, since entries are held by key alone. If the wrapper was made
    * as `{ ...client, get }`, it is that client, and otherwise the first client that the wrapper calls.
@@ -120,9 +125,9 @@ const onWrapper = (backend: Backend, tier: Tier): Commands => {
    */
   const beneath = <O extends WriteOptions>(options: O | undefined, onReach: () => void) => ({
     ...options,
-    beneathWrapper: (client: Backend, isRenamed: boolean) => {
+    beneathWrapper: (client: Backend) => {
       if (client.wrapper === undefined) onReach()
-      return options?.beneathWrapper?.(nearOf(client), isRenamed) ?? nearOf(client)
+      return options?.beneathWrapper?.(nearOf(client)) ?? nearOf(client)
     }
   })
 

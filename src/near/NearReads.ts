@@ -23,7 +23,7 @@ const isNear = (key: string): boolean =>
  */
 export const isInLoad = (caller: AnyFiber): boolean => EnclosingLoads.of(caller).length > 0
 
-export type Reads = Pick<Backend, "get" | "getMany" | "peek">
+export type Reads = Pick<Backend, "get" | "getMany" | "memory" | "peek">
 
 export const make = (backend: Backend, tier: Tier): Reads => {
   const { confirmations } = tier
@@ -68,12 +68,7 @@ export const make = (backend: Backend, tier: Tier): Reads => {
     accessOf: (caller) =>
       isInLoad(caller) ? "closed" : confirmations?.covers(caller) === false ? "unconfirmed" : "open",
     confirm: (readTimeout) =>
-      Effect.withFiber((caller) => confirmations?.confirm(caller, readTimeout) ?? Effect.succeed(true)),
-    // COMPAT(0.8.0, programs): Only the stores of a copy of that release bypass a consistent near cache.
-    bypassing: (readTimeout, read) =>
-      confirmations === undefined
-        ? read
-        : Effect.withFiber((caller) => (isInLoad(caller) ? read : confirmations.beside(caller, readTimeout, read)))
+      Effect.withFiber((caller) => confirmations?.confirm(caller, readTimeout) ?? Effect.succeed(true))
   }
 
   /** Runs a read of these keys if memory may answer the caller, or else with an option that bypasses memory. */
@@ -105,7 +100,8 @@ export const make = (backend: Backend, tier: Tier): Reads => {
       : held(key, undefined)
 
   return {
-    peek: Object.assign(peek, { memory }),
+    peek,
+    memory,
     get: (key, options) => admitted([key], options, (options) => get(key, options)),
     getMany: (keys, options) => {
       const ordinary = admitted(keys, options, (options) => getMany(keys, options))

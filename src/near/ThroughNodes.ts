@@ -89,101 +89,102 @@ const keysOf = (invalidation: Invalidation): ReadonlyArray<string> | null => {
 const routesOf = ({ live }: Topology): string =>
   live.map(({ node, since }) => `${node} ${DateTime.toEpochMillis(since)}`).join()
 
-export const make = (backend: Backend): Effect.Effect<Invalidations, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const { admin, connect } = backend
-    const limits = { attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }
-    const lines = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
-    const clock = yield* Clock.Clock
-    const followed = new Map<string, NodeWrites.NodeWrites>()
-    const sources = new Sources(() => {
-      for (const writes of followed.values()) writes.hurry()
-    })
-    const { subscribers } = sources
-    const heardOfAll = yield* Deferred.make<void>()
-    const board = new NoticeBoard(backend, clock, (report) => {
-      sources.board = report
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+  backend: Backend
+): Effect.fn.Return<Invalidations, never, Scope.Scope> {
+  const { admin, connect } = backend
+  const limits = { attemptTimeout: trustTime, maxReplyBytes: 1024 * 1024 }
+  const lines = connect && { polls: yield* connect(limits), confirmations: yield* connect(limits) }
+  const clock = yield* Clock.Clock
+  const followed = new Map<string, NodeWrites.NodeWrites>()
+  const sources = new Sources(() => {
+    for (const writes of followed.values()) writes.hurry()
+  })
+  const { subscribers } = sources
+  const heardOfAll = yield* Deferred.make<void>()
+  const board = new NoticeBoard(backend, clock, (report) => {
+    sources.board = report
+    update(report._tag === "Told" ? report.keys : [])
+  })
+  yield* Effect.addFinalizer(() => board.leave())
+  const fibers = yield* FiberMap.make<string | NoticeBoard>()
+  const run = yield* FiberMap.runtime(fibers)<never>()
+
+  let usesBoard = false
+  const update = (keys: ReadonlyArray<string> | null): void => {
+    sources.update(keys)
+    if (!sources.reports.includes(undefined)) Lacking.doneLater(heardOfAll, Effect.void)
+    if (usesBoard === sources.needsBoard) return
+    usesBoard = !usesBoard
+    sources.board = undefined
+    run(board, usesBoard ? Effect.interruptible(board.run()) : Effect.void)
+  }
+
+  const listenTo = (node: string): Effect.Effect<void> => {
+    const report = (report: Report) => {
+      sources.nodes.set(node, report)
       update(report._tag === "Told" ? report.keys : [])
-    })
-    yield* Effect.addFinalizer(() => board.leave())
-    const fibers = yield* FiberMap.make<string | NoticeBoard>()
-    const run = yield* FiberMap.runtime(fibers)<never>()
-
-    let usesBoard = false
-    const update = (keys: ReadonlyArray<string> | null): void => {
-      sources.update(keys)
-      if (!sources.reports.includes(undefined)) Lacking.doneLater(heardOfAll, Effect.void)
-      if (usesBoard === sources.needsBoard) return
-      usesBoard = !usesBoard
-      sources.board = undefined
-      run(board, usesBoard ? Effect.interruptible(board.run()) : Effect.void)
     }
+    if (lines === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
+    const writes = NodeWrites.make(lines, node, clock, {
+      check: Effect.ignore(admin.nodeSize(node)),
+      report,
+      allConfirm: () => subscribers.allConfirm
+    })
+    followed.set(node, writes)
+    return writes.listen
+  }
 
-    const listenTo = (node: string): Effect.Effect<void> => {
-      const report = (report: Report) => {
-        sources.nodes.set(node, report)
-        update(report._tag === "Told" ? report.keys : [])
-      }
-      if (lines === undefined) return Effect.sync(() => report({ _tag: "Unable" }))
-      const writes = NodeWrites.make(lines, node, clock, {
-        check: Effect.ignore(admin.nodeSize(node)),
-        report,
-        allConfirm: () => subscribers.allConfirm
+  const runFork = Effect.runForkWith(yield* Effect.context())
+  // Every live node is asked, since any of them may have taken a write as a fallback node.
+  const confirm: Confirm = (ticket, refuse) => {
+    if (sources.needsBoard) return refuse(unable)
+    if (sources.until === undefined) return refuse()
+    let open = followed.size
+    const count = (outcome: NodeWrites.Confirmation) => {
+      if (outcome !== "Confirmed") refuse(outcome === "Unable" ? unable : undefined)
+      else if (--open === 0) sources.tell({ _tag: "Keys", keys: [], confirms: ticket })
+    }
+    for (const writes of followed.values()) runFork(Effect.map(writes.confirm, count))
+  }
+
+  let routes: string | undefined
+  const follow = Effect.fnUntraced(function* (topology: Topology) {
+    const isPartial = topology.dead.length > 0
+    if (routes === routesOf(topology) && isPartial === sources.isPartial) return
+    // The board's entry may have moved to another node, where others have not read this process's notices. So it
+    // posts a notice for all keys.
+    if (usesBoard) board.add(null)
+    routes = routesOf(topology)
+    const live = new Set(topology.live.map(({ node }) => node))
+    const added = [...live].filter((node) => !sources.nodes.has(node))
+    for (const node of added) sources.nodes.set(node, undefined)
+    const gone = [...sources.nodes.keys()].filter((node) => !live.has(node))
+    for (const node of gone) yield* FiberMap.remove(fibers, node)
+    // Nothing waits from here on, so no confirmation leaves a node out before the near caches know of that.
+    for (const node of gone) {
+      sources.nodes.delete(node)
+      followed.delete(node)
+    }
+    sources.isPartial = isPartial
+    update(null)
+    for (const node of added) run(node, listenTo(node))
+  })
+
+  yield* Fibers.forkScoped(Stream.runForEach(admin.topology, follow))
+  yield* Effect.timeoutOption(Deferred.await(heardOfAll), trustTime)
+  sources.hasDropped = false
+  const stream = subscribers.stream()
+  return {
+    isImmediate: true,
+    confirm,
+    stream,
+    direct: { replaces: stream, listen: (receive: Receive) => subscribers.listen(receive) },
+    publish: (invalidation: Invalidation) =>
+      Effect.sync(() => {
+        if (!usesBoard && sources.until !== undefined) return
+        board.add(keysOf(invalidation))
+        sources.tell({ ...sources.message(keysOf(invalidation)), from: invalidation.from })
       })
-      followed.set(node, writes)
-      return writes.listen
-    }
-
-    const runFork = Effect.runForkWith(yield* Effect.context())
-    // Every live node is asked, since any of them may have taken a write as a fallback node.
-    const confirm: Confirm = (ticket, refuse) => {
-      if (sources.needsBoard) return refuse(unable)
-      if (sources.until === undefined) return refuse()
-      let open = followed.size
-      const count = (outcome: NodeWrites.Confirmation) => {
-        if (outcome !== "Confirmed") refuse(outcome === "Unable" ? unable : undefined)
-        else if (--open === 0) sources.tell({ _tag: "Keys", keys: [], confirms: ticket })
-      }
-      for (const writes of followed.values()) runFork(Effect.map(writes.confirm, count))
-    }
-
-    let routes: string | undefined
-    const follow = Effect.fnUntraced(function* (topology: Topology) {
-      const isPartial = topology.dead.length > 0
-      if (routes === routesOf(topology) && isPartial === sources.isPartial) return
-      // The board's entry may have moved to another node, where others have not read this process's notices. So it
-      // posts a notice for all keys.
-      if (usesBoard) board.add(null)
-      routes = routesOf(topology)
-      const live = new Set(topology.live.map(({ node }) => node))
-      const added = [...live].filter((node) => !sources.nodes.has(node))
-      for (const node of added) sources.nodes.set(node, undefined)
-      const gone = [...sources.nodes.keys()].filter((node) => !live.has(node))
-      for (const node of gone) yield* FiberMap.remove(fibers, node)
-      // Nothing waits from here on, so no confirmation leaves a node out before the near caches know of that.
-      for (const node of gone) {
-        sources.nodes.delete(node)
-        followed.delete(node)
-      }
-      sources.isPartial = isPartial
-      update(null)
-      for (const node of added) run(node, listenTo(node))
-    })
-
-    yield* Fibers.forkScoped(Stream.runForEach(admin.topology, follow))
-    yield* Effect.timeoutOption(Deferred.await(heardOfAll), trustTime)
-    sources.hasDropped = false
-    const stream = subscribers.stream()
-    return {
-      isImmediate: true,
-      confirm,
-      stream,
-      direct: { replaces: stream, listen: (receive: Receive) => subscribers.listen(receive) },
-      publish: (invalidation: Invalidation) =>
-        Effect.sync(() => {
-          if (!usesBoard && sources.until !== undefined) return
-          board.add(keysOf(invalidation))
-          sources.tell({ ...sources.message(keysOf(invalidation)), from: invalidation.from })
-        })
-    }
-  }).pipe(Effect.withTracerEnabled(false))
+  }
+}, Effect.withTracerEnabled(false))

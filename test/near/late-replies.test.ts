@@ -185,7 +185,7 @@ describe("a consistent near cache", () => {
       const upper = yield* nearCacheOn(lower.db, { capacity: 1, consistent: true })
       yield* Effect.all([db.put("key", 1), lower.db.get("key"), db.put("key", 2), settle])
       const near = Service.backendOf(upper.db)
-      const batch = Effect.andThen(near.peek!.memory!.confirm(500), near.getMany(["key", ReservedKeys.tag("tag")]))
+      const batch = Effect.andThen(near.memory!.confirm(500), near.getMany(["key", ReservedKeys.tag("tag")]))
       const [read] = yield* NearCache.together(batch)
       expect(Result.getOrThrow(read!)).toMatchObject({ value: 2 })
     })

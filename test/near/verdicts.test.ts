@@ -13,7 +13,7 @@ import type { Call } from "./writers.ts"
 
 /** The verdict that a near cache keeps for the price of tea. */
 const verdictIn = (db: GhostDBService) => {
-  const memory = Service.backendOf(db).peek!.memory!
+  const memory = Service.backendOf(db).memory!
   const held = memory.find("price:tea", memory.now())
   return held?._tag === "Hit" ? held.kept : undefined
 }

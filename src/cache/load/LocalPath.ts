@@ -49,4 +49,4 @@ const paths = /* @__PURE__ */ perProcess("LocalPath/1", () => new WeakMap<Memory
 export const provide = (memory: Memory, path: LocalPath): void => void paths.set(memory, path)
 
 /** The local path of a back end. There is none if a wrapper is above or beneath its near cache. */
-export const of = ({ peek }: Backend): LocalPath | undefined => peek?.memory && paths.get(peek.memory)
+export const of = ({ memory }: Backend): LocalPath | undefined => memory && paths.get(memory)

@@ -165,8 +165,7 @@ const decode = <A, R>(
   const result = decoded === undefined ? undefined : Fibers.resultOf(value)
   if (decoded !== undefined && result !== undefined && Result.isSuccess(result)) {
     JsonValue.freezeData(result.success)
-    if (decoded.makeRoom?.(result.success) !== false)
-      Object.assign(decoded, { store: entries.decode, value: result.success })
+    if (decoded.makeRoom(result.success)) Object.assign(decoded, { store: entries.decode, value: result.success })
   }
   return value
 }

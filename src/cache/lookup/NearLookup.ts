@@ -27,7 +27,7 @@ export const consult = <A, E, R, B, F, S>(
   next: (held: Held, options: ReadOptions) => Effect.Effect<B, F, S>
 ): Effect.Effect<B, F, S> => {
   const { backend, entries, readOptions } = call
-  const memory = backend.peek?.memory
+  const { memory } = backend
   if (memory === undefined || readOptions.fresh === true || keys.length === 0) return next(none, readOptions)
   const access = memory.accessOf(fiber)
   if (access === "open") return next(serve(call, memory, keys), readOptions)
@@ -76,14 +76,14 @@ const withNamedTags = <A, E, R>(
  * come from the servers too. Versions from such memory would be read twice more: to trust a mismatch, and for the load.
  */
 export const onServers = <A, E, R, B, F>(
-  { asked, backend, entries, mayStore }: Call<A, E, R>,
+  { asked, backend, mayStore }: Call<A, E, R>,
   { guessed, named }: Expected,
   options: ReadOptions,
   read: (options: ReadOptions) => Effect.Effect<B, F>
 ): Effect.Effect<B, F> => {
-  const memory = backend.peek?.memory
+  const { memory } = backend
   const mayLoadWithTags = mayStore && asked.way !== "get" && named.length + guessed.length > 0
-  return memory !== undefined && memory.isConsistent !== true && options.fresh !== true && mayLoadWithTags
-    ? memory.bypassing(entries.settings.readTimeout, read({ ...options, skipsMemory: true }))
+  return memory !== undefined && !memory.isConsistent && options.fresh !== true && mayLoadWithTags
+    ? read({ ...options, skipsMemory: true })
     : read(options)
 }

@@ -13,7 +13,7 @@ const namesOf = (ring: Ring.Ring) => [...Ring.nodes(ring)].sort().join(" ")
 /** The names are compared too, because all rings of a single node have the same id. */
 const changeOf = (before: Ring.Ring, after: Ring.Ring): RingChange | undefined => {
   if (namesOf(before) === namesOf(after) && idOf(before) === idOf(after)) return undefined
-  return namesOf(before) === "" ? "first" : "replicas"
+  return namesOf(before) === "" ? "first" : "moved"
 }
 
 export const make = (ref: StateRef): RingReports => {

@@ -274,8 +274,8 @@ export const noMoreServers = (failures: ReadonlyArray<NodeFailure>): NoMoreServe
 /**
  * Lets a failure wait as an answer would. A command can fail without any I/O, as when its node is dead, silent or
  * congested. A caller in a loop would then starve the timers and sockets of the process, also those that would end the
- * trouble. `Effect.yieldNow` is only a microtask in Effect 3, which is enough only for nodes in this process: their
- * answers take no turn of the event loop either.
+ * trouble. `Effect.yieldNow` would never end under a test's fake timers. Nodes in this process use it all the same, since
+ * their answers go through Effect's scheduler too, which a simulation replaces.
  */
 export const beforeFailing = (isInProcess: boolean): Effect.Effect<void> =>
   isInProcess ? Effect.yieldNow : Effect.callback<void>((resume) => EventLoop.inLaterTurn(() => resume(Effect.void)))

@@ -38,7 +38,7 @@ export const commands = (
   env: Environment,
   withReadTimeout: (millis: number) => Environment,
   forkWrite: ForkWrite
-): Commands => {
+): Omit<Commands, "count"> => {
   const recorders = {
     get: Telemetry.recorder("get", env.registry),
     put: Telemetry.recorder("put", env.registry),

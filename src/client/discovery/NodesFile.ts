@@ -14,11 +14,14 @@
  */
 
 import * as Effect from "effect/Effect"
-import type * as FileSystem from "effect/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import type * as HttpClient from "effect/http/HttpClient"
-import type * as Path from "effect/Path"
+import * as Path from "effect/Path"
+import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../../core/model/GhostDBError.ts"
+import type { Changes } from "./Files.ts"
 import type { WatchFileOptions } from "./FileWatch.ts"
+import * as FileWatch from "./FileWatch.ts"
 import type { Parsed } from "./Parse.ts"
 import type { WatchUrlOptions } from "./UrlWatch.ts"
 import type { Watched } from "./Watched.ts"
@@ -31,9 +34,7 @@ export { isUrl, redact } from "./PathOrUrl.ts"
 export type { WatchUrlOptions } from "./UrlWatch.ts"
 export type { RemovalOptions, Watched } from "./Watched.ts"
 
-// These modules are loaded on demand, because they import @effect/platform, which takes as long to load as the whole
-// client.
-const files = /* @__PURE__ */ Effect.promise(() => import("./PlatformFile.ts"))
+// The watcher of URLs is loaded on demand, because `HttpClient` takes long to load, and most programs read a file.
 const urls = /* @__PURE__ */ Effect.promise(() => import("./UrlWatch.ts"))
 
 /**
@@ -43,7 +44,7 @@ const urls = /* @__PURE__ */ Effect.promise(() => import("./UrlWatch.ts"))
  * @since 0.1.0
  */
 export const readFile = (file: string): Effect.Effect<Parsed, NodesFileError, FileSystem.FileSystem> =>
-  Effect.flatMap(files, ({ readFile }) => readFile(file))
+  Effect.flatMap(FileSystem.FileSystem, (fs) => FileWatch.read(fs, file))
 
 /**
  * Watches the nodes file at a path. Fails if the file is missing or does not parse at first; later that is logged and
@@ -57,11 +58,15 @@ export const readFile = (file: string): Effect.Effect<Parsed, NodesFileError, Fi
  * @category reading
  * @since 0.1.0
  */
-export const watchFile = (
+export const watchFile = /* @__PURE__ */ Effect.fnUntraced(function* (
   file: string,
   options?: WatchFileOptions
-): Effect.Effect<Watched, NodesFileError, FileSystem.FileSystem | Path.Path> =>
-  Effect.flatMap(files, ({ watchFile }) => watchFile(file, options))
+): Effect.fn.Return<Watched, NodesFileError, FileSystem.FileSystem | Path.Path> {
+  const fs = yield* FileSystem.FileSystem
+  const changes: Changes = (directory, matters) => Stream.filter(fs.watch(directory), ({ path }) => matters(path))
+  const path = yield* Path.Path
+  return yield* FileWatch.watch(fs, changes, path, FileWatch.pin(path, file), options)
+})
 
 /**
  * Polls the nodes file at an `http://` or `https://` URL. Fails if it cannot be fetched or does not parse at first;

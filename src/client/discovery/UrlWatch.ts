@@ -17,7 +17,6 @@ import * as Result from "effect/Result"
 import type * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { fromEither } from "../../core/model/fromEither.ts"
 import type { NodesFileError } from "../../core/model/GhostDBError.ts"
 import * as HttpError from "../../core/model/HttpError.ts"
 import { isRedisUrl, ofRedis } from "../../core/model/NodeAddress.ts"
@@ -143,7 +142,7 @@ const fetchUrl = (
           : Effect.succeed([size, bytes] as const)
       }),
       Stream.runCollect,
-      Effect.map((chunks) => decodeText(concat(Array.from(chunks))))
+      Effect.map((chunks) => decodeText(concat(chunks)))
     )
   const fetch = (
     from: NodesUrl,
@@ -220,7 +219,7 @@ export const watchUrl = Effect.fnUntraced(function* (
   url: string,
   options?: WatchUrlOptions
 ): Effect.fn.Return<Watched, NodesFileError, HttpClient.HttpClient> {
-  const source = yield* fromEither(parseUrl(url))
+  const source = yield* Effect.fromResult(parseUrl(url))
   const client = HttpClient.withScope(
     // Tracing is off, since the spans would contain the whole URL with its secrets.
     HttpClient.transformResponse(
@@ -250,7 +249,7 @@ export const watchUrl = Effect.fnUntraced(function* (
 })
 
 /**
- * {@link watchUrl} with `fetch`. The layer is fresh because Effect 4 would reuse one that another service has built,
+ * {@link watchUrl} with `fetch`. The layer is fresh because Effect would reuse one that another service has built,
  * with that service's `Fetch` and its credentials.
  */
 export const fetchNodes = (url: string, options?: WatchUrlOptions): Effect.Effect<Watched, NodesFileError> =>

@@ -10,7 +10,6 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
-import { fromEither } from "../../core/model/fromEither.ts"
 import type { NodesFileError } from "../../core/model/GhostDBError.ts"
 import * as NodeList from "../../core/model/NodeList.ts"
 import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
@@ -63,7 +62,7 @@ export interface RemovalOptions {
 
 /** Parses what was read and logs the parser's warnings. */
 export const load = (file: string, content: string): Effect.Effect<Parsed, NodesFileError> =>
-  Effect.tap(fromEither(parse(file, content)), ({ warnings }) =>
+  Effect.tap(Effect.fromResult(parse(file, content)), ({ warnings }) =>
     Effect.forEach(summaries(warnings), (text) => Effect.logWarning(`${file}:${text}`))
   )
 
@@ -142,7 +141,7 @@ export const watched = Effect.fnUntraced(function* (
     removals: NodeRemovals.make(nodes)
   }
   const parsed = (reading: Reading, present: ReadonlyArray<string>) =>
-    fromEither(reading).pipe(
+    Effect.fromResult(reading).pipe(
       Effect.flatMap((content) => load(file, content)),
       Effect.flatMap(({ nodes }) => {
         const reason = doubt?.(present, nodes)

@@ -1,6 +1,7 @@
 /** Asks a node of this package, or a gateway, how long it keeps an entry and which server holds it. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import type { Fault } from "../../core/model/GhostDBError.ts"
 import { request } from "../cluster/request.ts"
 import { fromJson, ok } from "../protocol/Decode.ts"
 import { greet } from "../protocol/Dialects.ts"
@@ -22,8 +23,8 @@ const read = (document: unknown): Located => ({
   server: hasServer(document) ? document.Server : undefined
 })
 
-export const locate = (connections: Connections, node: string, key: string): Effect.Effect<Located> =>
-  Effect.gen(function* () {
+export const locate = /* @__PURE__ */ Effect.fnUntraced(
+  function* (connections: Connections, node: string, key: string): Effect.fn.Return<Located, Fault> {
     // Only nodes of this package are asked, because a published raft server would write the unknown command into its
     // log.
     if (!(yield* request(connections, node, greet)).replaces) return {}
@@ -32,4 +33,6 @@ export const locate = (connections: Connections, node: string, key: string): Eff
       encode: () => JSON.stringify({ Key: key }),
       decode: fromJson((document) => ok(read(document)))
     })
-  }).pipe(Effect.orElseSucceed(() => ({})))
+  },
+  Effect.orElseSucceed((): Located => ({}))
+)

@@ -118,13 +118,12 @@ export const make = Effect.fnUntraced(function* ({
     )
   yield* Effect.forEach(nodes, follow, { discard: true })
 
-  const reload = (next: ReadonlyArray<string>) =>
-    Effect.gen(function* () {
-      const left = [...state.current.nodes.keys()].filter((node) => !next.includes(node))
-      yield* state.update((self, now) => MonitorState.reloaded(self, next, now))
-      yield* Effect.forEach(left, (node) => Effect.andThen(FiberMap.remove(loops, node), probe.release(node)))
-      yield* Effect.forEach(next, follow, { discard: true })
-    })
+  const reload = Effect.fnUntraced(function* (next: ReadonlyArray<string>) {
+    const left = [...state.current.nodes.keys()].filter((node) => !next.includes(node))
+    yield* state.update((self, now) => MonitorState.reloaded(self, next, now))
+    yield* Effect.forEach(left, (node) => Effect.andThen(FiberMap.remove(loops, node), probe.release(node)))
+    yield* Effect.forEach(next, follow, { discard: true })
+  })
   yield* Fibers.forkScoped(Stream.runForEach(changes, reload))
   yield* state
     .update(MonitorState.ticked)

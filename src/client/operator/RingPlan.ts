@@ -61,7 +61,7 @@ interface Moving {
  */
 export const compare = (before: Ring.Ring, after: Ring.Ring): Change => {
   const moving = new Map<number, Moving>()
-  const lastOf = ({ points }: Ring.Ring) => points[points.length - 1] ?? 0
+  const lastOf = ({ points }: Ring.Ring) => points.at(-1) ?? 0
   let reached = Ring.rank(Math.max(lastOf(before), lastOf(after))) - space
   // This walks the points of both rings in order. In each ring, all hashes between two consecutive points of the walk
   // belong to the owner of that ring's next point.
@@ -159,7 +159,7 @@ const inheritances = ({ addresses, owners, points }: Ring.Ring): ReadonlyArray<R
  */
 export const deaths = (ring: Ring.Ring): ReadonlyArray<Death> => {
   const shares = Array.from(Ring.shares(ring), ([node, share]) => ({ node, share }))
-  const [first, second] = [...shares].sort((a, b) => b.share - a.share)
+  const [first, second] = shares.toSorted((a, b) => b.share - a.share)
   return inheritances(ring).map((inherited, dead) => {
     const { node } = shares[dead]!
     const heirs = Array.from(inherited, ([heir, hashes]) => ({ node: shares[heir]!.node, share: hashes / space, heir }))
@@ -219,6 +219,6 @@ export interface Evenness {
 export const evenness = (nodes: ReadonlyArray<string>, replicas: ReadonlyArray<number>): ReadonlyArray<Evenness> =>
   replicas.map((replicas) => {
     const shares = Float64Array.from(Ring.shares(Ring.make(nodes, { replicas })).values()).sort()
-    const [smallest = Number.NaN, largest = Number.NaN] = [shares[0], shares[shares.length - 1]]
+    const [smallest = Number.NaN, largest = Number.NaN] = [shares[0], shares.at(-1)]
     return { replicas, smallest, largest, imbalance: largest * shares.length }
   })

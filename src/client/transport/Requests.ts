@@ -218,11 +218,9 @@ const encodeAndSend = async (
  */
 const bound = <A = void>(isolatesCallers: boolean, f: (a: A) => void): ((a: A) => void) => {
   if (!isolatesCallers) return AsyncContext.bind(f)
-  let call = f
-  void new Promise<A>((resolve) => {
-    call = resolve
-  }).then(f)
-  return call
+  const { promise, resolve } = Promise.withResolvers<A>()
+  void promise.then(f)
+  return resolve
 }
 
 /**

@@ -88,12 +88,12 @@ const connections = (
     )
   return {
     ...others,
-    // Each request runs in its own fiber, which nobody has to wait for, with the caller's span and fiber refs. It is
+    // Each request runs in its own fiber, which nobody has to wait for, with the caller's span and services. It is
     // interruptible even if the caller is not.
     post: (...request) =>
-      Effect.flatMap(Effect.context<never>(), (runtime) => {
+      Effect.flatMap(Effect.context<never>(), (services) => {
         const send: Requests.Send = (url, json, signal, onProgress) =>
-          Effect.runPromiseExitWith(runtime)(Effect.interruptible(exchange(url, json, onProgress)), { signal })
+          Effect.runPromiseExitWith(services)(Effect.interruptible(exchange(url, json, onProgress)), { signal })
         return post(send, ...request)
       })
   }

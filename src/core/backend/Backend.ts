@@ -1,9 +1,6 @@
 /**
  * The interface between the cache layer and whatever stores its entries. Nodes and Redis implement it, middleware such
  * as the near cache turns one back end into another, and `Service.ts` derives the public service from it.
- *
- * A back end and the stores that use it may come from different copies of the package, as in a workspace with two
- * versions. So members may only be added, as optional ones. Any other change takes the next {@link version}.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -19,7 +16,11 @@ import type { Ttl } from "../model/Ttl.ts"
 import type { Reply } from "../model/Wire.ts"
 import type { ClientContext } from "./ClientContext.ts"
 
-export const version = "Backend/1"
+/**
+ * The name under which all copies of the package in a process find a service's back end. A change of the interface takes
+ * the next number, so that another release treats the service as one that a user has written.
+ */
+export const version = "Backend/2"
 
 /**
  * The commands of a back end that take keys. A command on many keys gives one result for each key, in the order of the
@@ -58,15 +59,8 @@ export interface Commands {
    * Counts a rate limit on the server. An outage is always an error. The back end of a user's wrapper around the
    * service lacks this command, since the wrapper may rename keys.
    */
-  readonly count?: Counter | undefined
+  readonly count: Counter | undefined
 }
-
-/**
- * The type of a back end's commands in which every command must be listed, even an optional one. A new command is
- * optional in {@link Commands}, because a back end of another copy of the package may lack it. Back ends and middleware
- * of this copy have this type, so the compiler makes each of them say what it does with every command.
- */
-export type EveryCommand = { readonly [Name in keyof Required<Commands>]: Commands[Name] }
 
 /** A key with the fence that was taken for it. */
 export interface Fenced {
@@ -115,15 +109,10 @@ export interface Backend extends Commands {
   /**
    * Returns the entry that the near cache holds for a key, or undefined. It is synchronous, which saves the reader a
    * step of its fiber.
-   *
-   * COMPAT(0.7.0, programs): `memory` hangs on this function, which the near cache of a copy of that release replaces.
-   * So that near cache also hides the memory of one beneath it.
    */
-  readonly peek?:
-    | (((key: string, caller?: Fiber.Fiber<unknown, unknown>) => Read | undefined) & {
-        readonly memory?: Memory | undefined
-      })
-    | undefined
+  readonly peek?: ((key: string, caller?: Fiber.Fiber<unknown, unknown>) => Read | undefined) | undefined
+  /** The memory of the outermost near cache. */
+  readonly memory?: Memory | undefined
   /** Names the server of a key, and says for how many milliseconds the server keeps the entry, if it knows. */
   readonly locate?:
     | ((key: string) => Effect.Effect<{ readonly server: string; readonly keptFor: number | undefined }>)
@@ -137,19 +126,17 @@ export interface Backend extends Commands {
 /** A near cache's memory, in which a store finds an entry and the versions of its tags in one synchronous step. */
 export interface Memory {
   /** True if the near cache is consistent, and heeds the option `trustsMemory`. */
-  readonly isConsistent?: boolean | undefined
+  readonly isConsistent: boolean
   /** Whether memory may answer the running fiber now, only after {@link confirm}, or not at all, as inside a load. */
   readonly accessOf: (caller: Fiber.Fiber<unknown, unknown>) => "open" | "unconfirmed" | "closed"
   /** Waits for a confirmation, and says whether it has come. `readTimeout` is in milliseconds. */
   readonly confirm: (readTimeout: number | undefined) => Effect.Effect<boolean>
-  /** Runs a read with `skipsMemory` in the place of one from memory, so that the caller's read group goes on as after that. */
-  readonly bypassing: <A, E>(readTimeout: number | undefined, read: Effect.Effect<A, E>) => Effect.Effect<A, E>
   /** The time of the near cache's monotonic clock. */
   readonly now: () => number
   /** What is held for a key at that time. A held answer is never changed, only replaced. */
   readonly find: (key: string, now: number) => HeldRead | undefined
   /** Watches keys that {@link find} has just found. */
-  readonly watch?: ((keys: ReadonlyArray<string>) => Watch) | undefined
+  readonly watch: (keys: ReadonlyArray<string>) => Watch
   /** Sets the member `kept` of a held entry, if there is room for so many bytes. */
   readonly keep: (key: string, kept: object, bytes: number) => void
   /** Counts keys as hits, which {@link find} does not do. */
@@ -175,12 +162,9 @@ export interface Options {
   readonly readTimeout?: number | undefined
   /**
    * Chooses the back end that runs the command when a user's wrapper around the service passes it on to a client. It
-   * gets that client's back end, and whether the wrapper has changed the key. In this way, a near cache above the
-   * wrapper can answer in the client's place.
-   *
-   * COMPAT(0.3.0, programs): Only the near cache of a copy of that release reads `isRenamed`.
+   * gets that client's back end. In this way, a near cache above the wrapper can answer in the client's place.
    */
-  readonly beneathWrapper?: ((client: Backend, isRenamed: boolean) => Backend) | undefined
+  readonly beneathWrapper?: ((client: Backend) => Backend) | undefined
 }
 
 export interface ReadOptions extends Options {
@@ -294,7 +278,7 @@ export interface Decoded {
   store: object | undefined
   value: unknown
   /** Counts a value towards the near cache's memory, and says whether it fits. */
-  readonly makeRoom?: ((value: unknown) => boolean) | undefined
+  readonly makeRoom: (value: unknown) => boolean
 }
 
 export type Hit = Answer.Hit & Pick<Located, "origin"> & { readonly decoded?: Decoded | undefined }

@@ -20,8 +20,8 @@ export interface ClientContext {
   readonly scope: Scope.Scope | undefined
   /** Starts a write in the background. Closing the client waits for it. */
   readonly forkWrite: BackgroundWrites.ForkWrite
-  /** The background fibers that {@link fork} has started. Read it through {@link tasksOf}. */
-  readonly tasks?: Tasks | undefined
+  /** The background fibers that {@link fork} has started. `GhostDB.awaitIdle` waits for them. */
+  readonly tasks: Tasks
   /** A command takes at most this many milliseconds. */
   readonly deadline: number
   readonly requestLimit?: RequestLimit | undefined
@@ -125,26 +125,10 @@ export const slot = <A>(make: (context: ClientContext) => A): ((context: ClientC
 type Place = Pick<ClientContext, "scope" | "tasks">
 
 /**
- * COMPAT(0.2.0, programs): The tasks of clients that a copy of that release has made, since such clients keep no tasks
- * themselves.
- */
-const ofOlderClients = /* @__PURE__ */ new WeakMap<Place, Tasks>()
-
-/** The background work that `GhostDB.awaitIdle` waits for. */
-export const tasksOf = (context: Place): Tasks => {
-  if (context.tasks !== undefined) return context.tasks
-  const tasks = ofOlderClients.get(context) ?? new Tasks()
-  ofOlderClients.set(context, tasks)
-  return tasks
-}
-
-/**
  * Whether something will end the background work at shutdown: the client's own scope or, for a user's wrapper, the
  * closing of a client that it wraps.
  */
-export const willClose = (context: Place): boolean =>
-  // COMPAT(0.3.0, programs): A wrapper's context lacks `hasOpenClient` if a copy of that release has made it.
-  context.scope !== undefined || tasksOf(context).hasOpenClient?.() === true
+export const willClose = ({ scope, tasks }: Place): boolean => scope !== undefined || tasks.hasOpenClient()
 
 /**
  * Runs the effect in the background until the client's scope closes, as a task that can be waited for. If the scope has
@@ -159,7 +143,7 @@ export const fork = <A, E, R>(
   const own = Effect.interruptible(effect)
   return Effect.tap(scope === undefined ? Effect.forkDetach(own) : Effect.forkIn(own, scope), (fiber) =>
     Effect.sync(() => {
-      tasksOf(context).add(fiber)
+      context.tasks.add(fiber)
       fiber.addObserver(onEnd)
     })
   )

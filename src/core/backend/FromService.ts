@@ -22,7 +22,6 @@ import type {
   CommandError,
   Doubt,
   Entry,
-  EveryCommand,
   Options,
   Origin,
   Read,
@@ -73,7 +72,7 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
   const context = spreads?.context ?? ClientContext.standalone()
   const adapted: Adapted = { service, context, spreads, hasClient: spreads !== undefined, rewritesValues: false }
   const get = (key: string, options?: ReadOptions) => read(adapted, key, options)
-  const backend: Backend & EveryCommand = {
+  const backend: Backend = {
     context,
     admin: adminOf(service),
     failsOpen: spreads?.failsOpen ?? false,
@@ -121,8 +120,8 @@ export const make = (service: GhostDBService, spreads: Backend | undefined): Bac
   return announcingWrites(backend, ({ origin }) => isElsewhere(origin))
 }
 
-const beneath = (options: Options | undefined, backend: Backend, isRenamed: boolean): Backend =>
-  options?.beneathWrapper?.(backend, isRenamed) ?? backend
+const beneath = (options: Options | undefined, backend: Backend): Backend =>
+  options?.beneathWrapper?.(backend) ?? backend
 
 /** Sends a write that a wrapper has passed on to a client. */
 type Send = <A>(backend: Backend, to: string, write: (via: Backend) => Results<A>) => Results<A>
@@ -143,7 +142,7 @@ const writing = <A, E>(
   Effect.suspend(() => {
     let isAnnounced = options?.fill !== undefined
     const send: Send = (backend, to, write) => {
-      const sent = () => write(beneath(options, backend, to !== key))
+      const sent = () => write(beneath(options, backend))
       if (options?.fill !== undefined) return sent()
       isAnnounced = true
       // The write goes on to an inner wrapper, which announces it to the same flights, and knows better where it ends
@@ -204,7 +203,7 @@ const call = <A, E>(
     const changed = { ...Interception.direct, ...changes }
     // Whoever waits for the wrapper's background work also waits for the background work of the clients behind it.
     const reached = (backend: Backend) => {
-      ClientContext.tasksOf(context).reach(ClientContext.tasksOf(backend.context))
+      context.tasks.reach(backend.context.tasks)
       return backend
     }
     const interceptor: Interception.Interceptor = {
@@ -224,7 +223,7 @@ const read = Effect.fnUntraced(function* (adapted: Adapted, key: string, options
   const get: Interception.Interceptor["get"] = (backend, to) => {
     const step: Step = { backend, key: to }
     steps.push(step)
-    return Effect.mapBoth(beneath(options, backend, to !== key).get(to, options), {
+    return Effect.mapBoth(beneath(options, backend).get(to, options), {
       onFailure: (error) => {
         if (isOutage(error)) step.further = originOf(error)
         return error
@@ -293,7 +292,7 @@ const doubtOf = (key: string, steps: ReadonlyArray<Step>): Doubt | undefined => 
  * The id of a client. All copies of the package share it, since one copy's write is announced to another copy's loads
  * in flight.
  */
-const clientId = /* @__PURE__ */ perOwner("Backend/1/clientId", () => crypto.randomUUID())
+const clientId = /* @__PURE__ */ perOwner("clientId", () => crypto.randomUUID())
 
 const nameOf = ({ backend, key }: Place) => [clientId(backend.context), key]
 

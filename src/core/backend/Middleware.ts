@@ -5,14 +5,14 @@
 import * as Effect from "effect/Effect"
 import type { Ttl } from "../model/Ttl.ts"
 import * as Fibers from "../runtime/Fibers.ts"
-import type { Backend, Commands, EveryCommand, Results, WriteOptions } from "./Backend.ts"
+import type { Backend, Commands, Results, WriteOptions } from "./Backend.ts"
 import type { ClientContext, Spares } from "./ClientContext.ts"
 import * as ReadGroups from "./ReadGroups.ts"
 
 /**
  * The members of a back end that a middleware replaces. It must list every command, even one that it only passes on.
  */
-export type Middleware = EveryCommand & Partial<Omit<Backend, keyof Commands>>
+export type Middleware = Commands & Partial<Omit<Backend, keyof Commands>>
 
 /**
  * Applies middleware to a back end. Use this instead of a spread, with which the compiler would not report a new

@@ -10,9 +10,5 @@ export interface RingChanges {
   readonly listeners: Set<(change: RingChange) => void>
 }
 
-/**
- * The client has got its `"first"` nodes, or its ring has other `"replicas"`: those of other nodes, or another number.
- *
- * COMPAT(0.10.0, programs): The outbox of a second copy of that release always invalidates for that word.
- */
-export type RingChange = "first" | "replicas"
+/** The client has got its `"first"` nodes, or keys have `"moved"`: it has other nodes, or another number of replicas. */
+export type RingChange = "first" | "moved"

@@ -11,15 +11,7 @@ import { checkTtl, logWarnings } from "../model/misuse.ts"
 import { perProcess } from "../model/perProcess.ts"
 import { Ttl } from "../model/Ttl.ts"
 import * as Callers from "../runtime/Callers.ts"
-import {
-  type Backend,
-  type Entry,
-  type EveryCommand,
-  type KeyResult,
-  type Read,
-  type Results,
-  version
-} from "./Backend.ts"
+import { type Backend, type Entry, type KeyResult, type Read, type Results, version } from "./Backend.ts"
 import * as Batch from "./Batch.ts"
 import * as ClientContext from "./ClientContext.ts"
 import * as FailOpen from "./FailOpen.ts"
@@ -40,7 +32,7 @@ interface Derived {
 
 /** Makes the service of a new client, with the middleware that its options ask for. */
 export const ofClient = (
-  parts: Omit<Backend, "failsOpen" | "isNear"> & EveryCommand,
+  parts: Omit<Backend, "failsOpen" | "isNear">,
   options: { readonly failOpen: boolean }
 ): GhostDBService => {
   const backend = announcingWrites({ ...parts, failsOpen: false, isNear: false })

@@ -92,21 +92,20 @@ export const mastersOf = (env: CallEnvironment): Effect.Effect<ReadonlyArray<Ser
   )
 
 /** Runs `f` on all servers at once. Fails if it fails on all. */
-export const onAll = <A>(
+export const onAll = /* @__PURE__ */ Effect.fnUntraced(function* <A>(
   env: CallEnvironment,
   f: (master: Server) => Effect.Effect<A, NoMoreServers>
-): Effect.Effect<ReadonlyArray<{ readonly master: Server; readonly answer: Option.Option<A> }>, NoMoreServers> =>
-  Effect.gen(function* () {
-    const masters = yield* mastersOf(env)
-    const results = yield* Effect.forEach(
-      masters,
-      (master) => Effect.map(Effect.result(f(master)), (result) => ({ master, result })),
-      { concurrency: "unbounded" }
-    )
-    const failures = results.flatMap(({ result }) => (Result.isFailure(result) ? result.failure.failures : []))
-    if (results.every(({ result }) => Result.isFailure(result))) return yield* noMoreServers(failures)
-    return results.map(({ master, result }) => ({ master, answer: Option.getSuccess(result) }))
-  })
+): Effect.fn.Return<ReadonlyArray<{ readonly master: Server; readonly answer: Option.Option<A> }>, NoMoreServers> {
+  const masters = yield* mastersOf(env)
+  const results = yield* Effect.forEach(
+    masters,
+    (master) => Effect.map(Effect.result(f(master)), (result) => ({ master, result })),
+    { concurrency: "unbounded" }
+  )
+  const failures = results.flatMap(({ result }) => (Result.isFailure(result) ? result.failure.failures : []))
+  if (results.every(({ result }) => Result.isFailure(result))) return yield* noMoreServers(failures)
+  return results.map(({ master, result }) => ({ master, answer: Option.getSuccess(result) }))
+})
 
 /**
  * Finds the server of an entry, and its remaining TTL in milliseconds. The user may lack the ACL permission to ask for

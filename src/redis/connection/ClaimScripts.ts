@@ -7,8 +7,7 @@
  * - On an entry, a claim is random white space after the JSON, which readers ignore. Any write replaces it, even one
  *   of the same value. It stays until then, for all later loads.
  *
- * COMPAT(0.11.0, neighbour): That release runs its own scripts on the same keys, so `inspectKey` must find the same in
- * both releases.
+ * During a deploy, two releases run their scripts on the same keys, so `inspectKey` must find the same in both.
  */
 import { createHash } from "node:crypto"
 import type { OnReply, ServerConnection } from "./Connection.ts"

@@ -8,7 +8,7 @@ import type * as Scope from "effect/Scope"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { Server } from "../servers/Server.ts"
 
-/** The server of a client's commands. Other copies of the package read these members by their names. */
+/** The server of a client's commands. */
 export type CommandServer = Pick<Server, "connection" | "name" | "process">
 
 export const otherServer: Fault = {

@@ -1,7 +1,7 @@
 import * as NodePath from "@effect/platform-node/NodePath"
 import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Effect, FileSystem, Layer, Option, PlatformError, Queue, Stream } from "effect"
-import * as PlatformFile from "../../../src/client/discovery/PlatformFile.ts"
+import * as NodesFile from "../../../src/client/discovery/NodesFile.ts"
 import * as TestClock from "../../support/TestClock.ts"
 import { observe } from "./observe.ts"
 
@@ -26,7 +26,7 @@ const scripted = Effect.gen(function* () {
       content = text
       return Queue.offer(events, { _tag: "Update", path: "gdb.conf" })
     })
-  const { seen } = yield* Effect.provide(observe(PlatformFile.watchFile("/gdb.conf")), platform)
+  const { seen } = yield* Effect.provide(observe(NodesFile.watchFile("/gdb.conf")), platform)
   yield* TestClock.adjust("1 second")
   /** The lists since the last call, each sorted. */
   const lists = Effect.map(Queue.clear(seen), (lists) => Arr.map(Arr.fromIterable(lists), (list) => [...list].sort()))

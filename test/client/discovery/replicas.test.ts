@@ -6,7 +6,6 @@ import { Config, Effect, Layer } from "effect"
 import { Client, GhostDB, GhostDBLive, NodeServer, NodesFile, Ring, SocketTransport } from "effect-ghostdb"
 import * as Lines from "../../../src/client/discovery/Lines.ts"
 import * as NodeRemovals from "../../../src/client/discovery/NodeRemovals.ts"
-import { fromEither } from "../../../src/core/model/fromEither.ts"
 import { host } from "../../support/host.ts"
 import { recorder } from "../../support/recorder.ts"
 import { listen } from "./listen.ts"
@@ -125,7 +124,7 @@ describe("a program", () => {
       const { file, placesBy, text, write } = yield* scene
       write()
       const url = `http://${yield* listen((_, response) => response.end(text()))}`
-      const { nodes } = yield* fromEither(NodesFile.parse(file, text()))
+      const { nodes } = yield* Effect.fromResult(NodesFile.parse(file, text()))
       const configured = Client.layerConfig(Config.succeed({ ...patient, nodes }))
       yield* Effect.provide(placesBy(40), GhostDBLive(file, { ...patient, replicas: undefined }))
       yield* Effect.provide(placesBy(40), GhostDBLive(url, patient))

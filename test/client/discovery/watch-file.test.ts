@@ -16,7 +16,7 @@ import {
   Stream
 } from "effect"
 import * as LocalFile from "../../../src/client/discovery/LocalFile.ts"
-import * as PlatformFile from "../../../src/client/discovery/PlatformFile.ts"
+import * as NodesFile from "../../../src/client/discovery/NodesFile.ts"
 import * as TestClock from "../../support/TestClock.ts"
 import { hasMkfifo } from "../../support/tools.ts"
 import { logged, makeLogs, never, observe, unconfirmed } from "./observe.ts"
@@ -35,7 +35,7 @@ describe.concurrent("watchFile", () => {
 
   /** Watches a file by events alone. */
   const byEvents = (file: string) =>
-    observe(PlatformFile.watchFile(file, { ...unconfirmed, debounce: "5 millis", poll: never }))
+    observe(NodesFile.watchFile(file, { ...unconfirmed, debounce: "5 millis", poll: never }))
 
   /**
    * Nothing shows when the system's watch is in place. After two observed changes it is, because the start of the
@@ -226,10 +226,10 @@ describe.concurrent("watchFile", () => {
       const little = Buffer.from("\ufeff[::1]:7991 # a name: 中Ċ\r\n10.0.0.2\r\n", "utf16le")
       for (const bytes of [little, Buffer.from(little).swap16()]) {
         yield* fs.writeFile(file, bytes)
-        assert.deepStrictEqual((yield* PlatformFile.readFile(file)).nodes, ["[::1]:7991", "10.0.0.2"])
+        assert.deepStrictEqual((yield* NodesFile.readFile(file)).nodes, ["[::1]:7991", "10.0.0.2"])
       }
       yield* fs.writeFile(file, little.subarray(2))
-      assert.match((yield* Effect.flip(PlatformFile.readFile(file))).message, /gdb\.conf:1: not UTF-8 text/)
+      assert.match((yield* Effect.flip(NodesFile.readFile(file))).message, /gdb\.conf:1: not UTF-8 text/)
     }).pipe(Effect.provide(NodeServices.layer))
   )
 
@@ -238,7 +238,7 @@ describe.concurrent("watchFile", () => {
       const { file, write } = yield* files
       const logs = yield* makeLogs
       yield* write("10.0.0.1\n10.0.0.2\n".repeat(1000))
-      yield* Effect.provide(PlatformFile.readFile(file), logs.layer)
+      yield* Effect.provide(NodesFile.readFile(file), logs.layer)
       const [line = "", ...others] = Arr.fromIterable(yield* Queue.clear(logs.lines))
       assert.match(
         line,
@@ -256,10 +256,10 @@ describe.concurrent("watchFile", () => {
         execFileSync("mkfifo", [file])
         // One more than the process has threads for files.
         for (let reads = 0; reads < 5; reads++) {
-          const { message } = yield* Effect.flip(PlatformFile.watchFile(file, { timeout: "50 millis" }))
+          const { message } = yield* Effect.flip(NodesFile.watchFile(file, { timeout: "50 millis" }))
           assert.match(message, /gdb\.conf: cannot be read within 50ms$/)
         }
-        const reading = yield* Effect.forkChild(PlatformFile.readFile(file))
+        const reading = yield* Effect.forkChild(NodesFile.readFile(file))
         yield* Effect.sleep("20 millis")
         yield* Fiber.interrupt(reading)
         assert.isTrue(yield* (yield* FileSystem.FileSystem).exists(file))
@@ -269,7 +269,7 @@ describe.concurrent("watchFile", () => {
   it.live("says in one line what to do about a path without a file, and shows no secret of a misspelt URL", () =>
     Effect.gen(function* () {
       const pretty = (file: string) =>
-        Effect.map(Effect.flip(Effect.sandbox(PlatformFile.readFile(file))), (cause) => Cause.pretty(cause))
+        Effect.map(Effect.flip(Effect.sandbox(NodesFile.readFile(file))), (cause) => Cause.pretty(cause))
       const missing = yield* pretty("/no/such/gdb.conf")
       assert.match(
         missing,
@@ -315,7 +315,7 @@ describe.concurrent("watchFile", () => {
     Effect.gen(function* () {
       const { file, write } = yield* files
       yield* write("before")
-      const { changes, nodes } = yield* PlatformFile.watchFile(file, {
+      const { changes, nodes } = yield* NodesFile.watchFile(file, {
         ...unconfirmed,
         debounce: "0 millis",
         poll: never
@@ -343,7 +343,7 @@ describe.concurrent("watchFile", () => {
           )
       }
       const observing = yield* observe(
-        PlatformFile.watchFile(file, { ...unconfirmed, debounce: "0 millis", poll: never })
+        NodesFile.watchFile(file, { ...unconfirmed, debounce: "0 millis", poll: never })
       ).pipe(Effect.provideService(FileSystem.FileSystem, slow), Effect.forkChild)
       yield* Deferred.succeed(yield* Queue.take(reads), "old")
       const started = yield* Queue.take(reads)
@@ -435,7 +435,7 @@ describe.concurrent("watchFile", () => {
         watch: (path) => Stream.unwrap(Effect.map(Queue.offer(watches, path), () => outcomes.shift() ?? Stream.never))
       }
       const { lines, seen } = yield* Effect.provideService(
-        observe(PlatformFile.watchFile(file)),
+        observe(NodesFile.watchFile(file)),
         FileSystem.FileSystem,
         failing
       )
@@ -463,7 +463,7 @@ describe.concurrent("watchFile", () => {
         const all = yield* files
         yield* all.write("a")
         const observed = yield* observe(
-          PlatformFile.watchFile(all.file, { ...unconfirmed, debounce: "5 millis", poll: Schedule.spaced("50 millis") })
+          NodesFile.watchFile(all.file, { ...unconfirmed, debounce: "5 millis", poll: Schedule.spaced("50 millis") })
         )
         return { ...all, ...observed }
       })
@@ -479,14 +479,14 @@ describe.concurrent("watchFile", () => {
   it.live("fails if the file initially is missing, is not a file, or does not parse", () =>
     Effect.gen(function* () {
       const { directory, file, write } = yield* files
-      for (const read of [Effect.asVoid(PlatformFile.watchFile(file)), Effect.asVoid(PlatformFile.readFile(file))]) {
+      for (const read of [Effect.asVoid(NodesFile.watchFile(file)), Effect.asVoid(NodesFile.readFile(file))]) {
         const error = yield* Effect.flip(read)
         assert.strictEqual(error.file, file)
         assert.match(error.message, /gdb\.conf: cannot be read: ENOENT/)
       }
-      assert.match((yield* Effect.flip(PlatformFile.watchFile(directory))).message, /cannot be read: EISDIR/)
+      assert.match((yield* Effect.flip(NodesFile.watchFile(directory))).message, /cannot be read: EISDIR/)
       yield* write("10.0.0.1\n1.2.3\n")
-      for (const read of [Effect.asVoid(PlatformFile.watchFile(file)), Effect.asVoid(PlatformFile.readFile(file))]) {
+      for (const read of [Effect.asVoid(NodesFile.watchFile(file)), Effect.asVoid(NodesFile.readFile(file))]) {
         const { line, text } = yield* Effect.flip(read)
         assert.deepStrictEqual([line, text], [2, "1.2.3"])
       }
@@ -498,7 +498,7 @@ describe.concurrent("watchFile", () => {
       const { file, write } = yield* files
       const logs = yield* makeLogs
       yield* write("\ufeff10.0.0.1\n10.0.0.2\n10.0.0.1")
-      const { nodes } = yield* Effect.provide(PlatformFile.readFile(file), logs.layer)
+      const { nodes } = yield* Effect.provide(NodesFile.readFile(file), logs.layer)
       assert.deepStrictEqual(nodes, ["10.0.0.1", "10.0.0.2"])
       assert.match(yield* Queue.take(logs.lines), /gdb\.conf:3/)
     }).pipe(Effect.provide(NodeServices.layer))

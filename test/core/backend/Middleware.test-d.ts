@@ -7,11 +7,9 @@ declare const backend: Backend
 
 describe("middleware", () => {
   it("lists every command, also one that a back end may lack", () => {
-    const { count, ...required } = backend
-    withMiddleware(backend, { ...required, count })
+    const { count, ...others } = backend
+    withMiddleware(backend, { ...others, count })
     // @ts-expect-error It does not say what it does with `count`.
-    withMiddleware(backend, required)
-    // @ts-expect-error A spread does not say it either.
-    withMiddleware(backend, { ...backend })
+    withMiddleware(backend, others)
   })
 })
