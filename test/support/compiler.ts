@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url"
 /** The project's folder, with a slash at its end. */
 export const root = fileURLToPath(new URL("../..", import.meta.url))
 
-const compiler = join(root, "node_modules", "@typescript", "native-preview", "bin", "tsgo")
+const compiler = join(root, "node_modules", "@typescript", "native", "bin", "tsc")
 
 export interface Problem {
   readonly line: number
