@@ -59,125 +59,129 @@ export interface Drain {
   readonly requestRetry: Effect.Effect<unknown>
 }
 
-export const make = ({ batches, health, lanes, pollInterval }: Settings): Effect.Effect<Drain> =>
-  Effect.gen(function* () {
-    const clock = yield* Clock.Clock
-    const [wake, isWaiting] = [yield* Latch.make(false), yield* Latch.make(false)]
-    const workers = new Map<Lane, Fiber.Fiber<unknown>>()
-    const busy = new Set<Lane>()
-    let hasMore = false
-    let nextSweep = -Infinity
-    /** How many sweeps in a row have failed while the other polls have worked. */
-    let failedSweeps = 0
-    const onFailure = (cause: Cause.Cause<unknown>) =>
-      health.failed("a poll for changes has failed, and will be retried", cause)
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+  batches,
+  health,
+  lanes,
+  pollInterval
+}: Settings): Effect.fn.Return<Drain> {
+  const clock = yield* Clock.Clock
+  const [wake, isWaiting] = [yield* Latch.make(false), yield* Latch.make(false)]
+  const workers = new Map<Lane, Fiber.Fiber<unknown>>()
+  const busy = new Set<Lane>()
+  let hasMore = false
+  let nextSweep = -Infinity
+  /** How many sweeps in a row have failed while the other polls have worked. */
+  let failedSweeps = 0
+  const onFailure = (cause: Cause.Cause<unknown>) =>
+    health.failed("a poll for changes has failed, and will be retried", cause)
 
-    /**
-     * Waits until the workers of earlier rules have finished their batches, but at most `retryDelay`, in case one
-     * hangs.
-     */
-    const afterEarlier = ({ earlier, isPostponed }: Lane) => {
-      const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
-      return Effect.timeoutOption(
-        Effect.forEach(ahead, ([, worker]) => Fiber.await(worker)),
-        retryDelay
-      )
-    }
+  /**
+   * Waits until the workers of earlier rules have finished their batches, but at most `retryDelay`, in case one
+   * hangs.
+   */
+  const afterEarlier = ({ earlier, isPostponed }: Lane) => {
+    const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
+    return Effect.timeoutOption(
+      Effect.forEach(ahead, ([, worker]) => Fiber.await(worker)),
+      retryDelay
+    )
+  }
 
-    /**
-     * Takes and applies one batch of a lane, and a second batch if notes had to wait for earlier rules. After a full
-     * batch, the next poll comes at once.
-     */
-    const work = (found: PendingLane) =>
-      Effect.gen(function* () {
-        let worked = yield* batches.ofLane(found)
-        if (worked.isBlocked && !(worked.isFull && worked.hasProgressed)) {
-          yield* afterEarlier(found.lane)
-          worked = yield* batches.ofLane(found)
-        }
-        if (worked.hasPostponed && !worked.hasProgressed) yield* Effect.sleep(retryDelay)
-        return worked.hasProgressed && worked.isFull
-      }).pipe(
-        Effect.catchCause((cause) => Effect.as(Effect.andThen(onFailure(cause), Effect.sleep(retryDelay)), false)),
-        Effect.flatMap((wasFull) => {
-          busy.delete(found.lane)
-          hasMore ||= wasFull
-          return wasFull ? wake.open : Effect.void
-        })
-      )
-
-    /**
-     * Takes the notes of all lanes at once, when they are few, and applies them in the background. It gives the lanes
-     * that still have notes. The loop waits for the query, so that it sends no more of them than the database answers.
-     */
-    const take = Effect.fnUntraced(function* (since: number, before: number, isLeased: boolean) {
-      const { rest, taken } = yield* lanes.take({ since, before, isLeased, awaitsReplicas: true })
-      // Leased notes are deleted at once, since their writers wait for that.
-      if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchCause(batches.ofPeek(taken, !isLeased), onFailure))
-      return rest?.found ?? []
-    })
-
-    /**
-     * Takes the notes that a poll has found in `took` milliseconds. A writer needs two round trips to apply and delete
-     * its own, so it gets that time first. Applying them again would end the entries that it has just loaded.
-     *
-     * A lease keeps the polls of other processes from applying a note too, but writers then wait for its delete. On a
-     * slow database that would happen to most of them, so it leases only if a note needs that, as a large one does.
-     */
-    const takeAll = Effect.fnUntraced(function* ({ found, next }: PollResult, took: number) {
-      // A note from another server's dump may name a later transaction.
-      const before = found.some(({ position }) => position >= next) ? Cursor.maxXid : next
-      yield* RealTime.sleep(Math.min(2 * took, longestGrace))
-      if (took < timeLimits.leasingPoll) return yield* Effect.asVoid(take(0, before, true))
-      const rest = yield* take(0, before, false)
-      if (rest.length > 0) yield* take(Math.min(...rest.map(({ position }) => position)), before, true)
-    })
-
-    const poll = Effect.fnUntraced(function* (isSweep: boolean) {
-      const askedAt = RealTime.now()
-      const result = yield* isSweep ? lanes.sweep : lanes.poll
-      const { found, isPartial, needsWork } = result
-      if (isSweep) failedSweeps = 0
-      if (found.length > 0 && !needsWork && !batches.hasWaited(slowCache)) {
-        yield* Effect.catchCause(takeAll(result, RealTime.now() - askedAt), onFailure)
-      } else {
-        for (const one of found.filter(({ lane }) => !busy.has(lane))) {
-          busy.add(one.lane)
-          workers.set(one.lane, yield* Fibers.forkScoped(work(one)))
-        }
+  /**
+   * Takes and applies one batch of a lane, and a second batch if notes had to wait for earlier rules. After a full
+   * batch, the next poll comes at once.
+   */
+  const work = (found: PendingLane) =>
+    Effect.gen(function* () {
+      let worked = yield* batches.ofLane(found)
+      if (worked.isBlocked && !(worked.isFull && worked.hasProgressed)) {
+        yield* afterEarlier(found.lane)
+        worked = yield* batches.ofLane(found)
       }
-      const ages = new Map<string, number>()
-      for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
-      // Older notes may be waiting, so a partial poll does not make the layer healthy.
-      if (!isPartial) yield* health.polled(ages)
-      if (found.length > 0 || isPartial) yield* isWaiting.open
-    })
+      if (worked.hasPostponed && !worked.hasProgressed) yield* Effect.sleep(retryDelay)
+      return worked.hasProgressed && worked.isFull
+    }).pipe(
+      Effect.catchCause((cause) => Effect.as(Effect.andThen(onFailure(cause), Effect.sleep(retryDelay)), false)),
+      Effect.flatMap((wasFull) => {
+        busy.delete(found.lane)
+        hasMore ||= wasFull
+        return wasFull ? wake.open : Effect.void
+      })
+    )
 
-    const pause =
-      pollInterval > retryDelay
-        ? Effect.race(wake.await, Effect.andThen(isWaiting.await, Effect.sleep(retryDelay)))
-        : wake.await
-
-    const run = Effect.gen(function* () {
-      while (true) {
-        yield* Effect.andThen(wake.close, isWaiting.close)
-        hasMore = false
-        const began = Fibers.now(clock)
-        const isSweep = began >= nextSweep
-        if (isSweep) nextSweep = began + sweepInterval
-        yield* Effect.catchCause(poll(isSweep), (cause) => {
-          const now = Fibers.now(clock)
-          // A sweep that is too slow must leave time for the other polls, and more with each attempt. Any other failure
-          // brings the sweep forward, since the next answer may come from a server whose transactions have other ids.
-          const wait = isSweep ? 2 * retryDelay + (now - began) * 2 ** failedSweeps : sweepRetry
-          nextSweep = Math.min(nextSweep, now + wait)
-          failedSweeps = isSweep ? Math.min(failedSweeps + 1, 16) : 0
-          return Effect.all([onFailure(cause), Effect.sleep(retryDelay), isWaiting.open])
-        })
-        yield* Effect.timeoutOption(pause, pollInterval)
-        const rest = began + Math.min(shortestPause, pollInterval) - Fibers.now(clock)
-        if (!hasMore && rest > 0) yield* Effect.sleep(rest)
-      }
-    })
-    return { run, wake: wake.open, requestRetry: isWaiting.open }
+  /**
+   * Takes the notes of all lanes at once, when they are few, and applies them in the background. It gives the lanes
+   * that still have notes. The loop waits for the query, so that it sends no more of them than the database answers.
+   */
+  const take = Effect.fnUntraced(function* (since: number, before: number, isLeased: boolean) {
+    const { rest, taken } = yield* lanes.take({ since, before, isLeased, awaitsReplicas: true })
+    // Leased notes are deleted at once, since their writers wait for that.
+    if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchCause(batches.ofPeek(taken, !isLeased), onFailure))
+    return rest?.found ?? []
   })
+
+  /**
+   * Takes the notes that a poll has found in `took` milliseconds. A writer needs two round trips to apply and delete
+   * its own, so it gets that time first. Applying them again would end the entries that it has just loaded.
+   *
+   * A lease keeps the polls of other processes from applying a note too, but writers then wait for its delete. On a
+   * slow database that would happen to most of them, so it leases only if a note needs that, as a large one does.
+   */
+  const takeAll = Effect.fnUntraced(function* ({ found, next }: PollResult, took: number) {
+    // A note from another server's dump may name a later transaction.
+    const before = found.some(({ position }) => position >= next) ? Cursor.maxXid : next
+    yield* RealTime.sleep(Math.min(2 * took, longestGrace))
+    if (took < timeLimits.leasingPoll) return yield* Effect.asVoid(take(0, before, true))
+    const rest = yield* take(0, before, false)
+    if (rest.length > 0) yield* take(Math.min(...rest.map(({ position }) => position)), before, true)
+  })
+
+  const poll = Effect.fnUntraced(function* (isSweep: boolean) {
+    const askedAt = RealTime.now()
+    const result = yield* isSweep ? lanes.sweep : lanes.poll
+    const { found, isPartial, needsWork } = result
+    if (isSweep) failedSweeps = 0
+    if (found.length > 0 && !needsWork && !batches.hasWaited(slowCache)) {
+      yield* Effect.catchCause(takeAll(result, RealTime.now() - askedAt), onFailure)
+    } else {
+      for (const one of found.filter(({ lane }) => !busy.has(lane))) {
+        busy.add(one.lane)
+        workers.set(one.lane, yield* Fibers.forkScoped(work(one)))
+      }
+    }
+    const ages = new Map<string, number>()
+    for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
+    // Older notes may be waiting, so a partial poll does not make the layer healthy.
+    if (!isPartial) yield* health.polled(ages)
+    if (found.length > 0 || isPartial) yield* isWaiting.open
+  })
+
+  const pause =
+    pollInterval > retryDelay
+      ? Effect.race(wake.await, Effect.andThen(isWaiting.await, Effect.sleep(retryDelay)))
+      : wake.await
+
+  const run = Effect.gen(function* () {
+    while (true) {
+      yield* Effect.andThen(wake.close, isWaiting.close)
+      hasMore = false
+      const began = Fibers.now(clock)
+      const isSweep = began >= nextSweep
+      if (isSweep) nextSweep = began + sweepInterval
+      yield* Effect.catchCause(poll(isSweep), (cause) => {
+        const now = Fibers.now(clock)
+        // A sweep that is too slow must leave time for the other polls, and more with each attempt. Any other failure
+        // brings the sweep forward, since the next answer may come from a server whose transactions have other ids.
+        const wait = isSweep ? 2 * retryDelay + (now - began) * 2 ** failedSweeps : sweepRetry
+        nextSweep = Math.min(nextSweep, now + wait)
+        failedSweeps = isSweep ? Math.min(failedSweeps + 1, 16) : 0
+        return Effect.all([onFailure(cause), Effect.sleep(retryDelay), isWaiting.open])
+      })
+      yield* Effect.timeoutOption(pause, pollInterval)
+      const rest = began + Math.min(shortestPause, pollInterval) - Fibers.now(clock)
+      if (!hasMore && rest > 0) yield* Effect.sleep(rest)
+    }
+  })
+  return { run, wake: wake.open, requestRetry: isWaiting.open }
+})

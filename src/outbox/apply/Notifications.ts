@@ -2,8 +2,8 @@
  * Lets commits wake the layer, and warns where they cannot. The migration adds `NOTIFY` only when asked to, since that
  * makes commits wait for each other.
  *
- * COMPAT(0.2.0, programs): That release's layer listened by default, so a program may have a long `pollInterval` and no
- * `listen`. Such a layer listens if its triggers notify, which costs the writers nothing more.
+ * A layer with a long `pollInterval` and no option `listen` listens if its triggers notify, which costs the writers
+ * nothing more.
  */
 
 import * as Duration from "effect/Duration"
@@ -35,71 +35,73 @@ export interface Settings {
 }
 
 /** Listens in the background until the scope closes. */
-export const start = (settings: Settings): Effect.Effect<void, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const { listen, pollInterval, rules, withoutNotify, sql } = settings
-    const isSlow = pollInterval > defaultPollInterval
-    if (listen === false || (listen !== true && !isSlow)) return
-    const warn = (reason: string, remedy: string) =>
-      Effect.logWarning(
-        `GhostDB outbox: ${reason}, so a change may wait for the pollInterval of ${Duration.format(Duration.millis(pollInterval))}: ${remedy}, shorten pollInterval, or accept that with listen: false`
-      )
-    if (sql === undefined || !(yield* Listen.isPossible(sql))) {
-      return yield* warn(
-        `the ${sql === undefined ? "layer's driver" : "SQL client"} cannot LISTEN`,
-        "use @effect/sql-pg with more than one connection"
-      )
-    }
+export const start = /* @__PURE__ */ Effect.fnUntraced(function* (
+  settings: Settings
+): Effect.fn.Return<void, never, Scope.Scope> {
+  const { listen, pollInterval, rules, withoutNotify, sql } = settings
+  const isSlow = pollInterval > defaultPollInterval
+  if (listen === false || (listen !== true && !isSlow)) return
+  const warn = (reason: string, remedy: string) =>
+    Effect.logWarning(
+      `GhostDB outbox: ${reason}, so a change may wait for the pollInterval of ${Duration.format(Duration.millis(pollInterval))}: ${remedy}, shorten pollInterval, or accept that with listen: false`
+    )
+  if (sql === undefined || !(yield* Listen.isPossible(sql))) {
+    return yield* warn(
+      `the ${sql === undefined ? "layer's driver" : "SQL client"} cannot LISTEN`,
+      "use @effect/sql-pg with more than one connection"
+    )
+  }
 
-    const anyLacksNotify = () => withoutNotify().length > 0
-    const warnOfMissingNotify = Effect.suspend(() =>
-      warn(
-        `the triggers of ${describe(...named(rules, withoutNotify()))} send no NOTIFY`,
-        "give listen: true to Outbox.migration and Outbox.layer and run the migration again"
-      )
+  const anyLacksNotify = () => withoutNotify().length > 0
+  const warnOfMissingNotify = Effect.suspend(() =>
+    warn(
+      `the triggers of ${describe(...named(rules, withoutNotify()))} send no NOTIFY`,
+      "give listen: true to Outbox.migration and Outbox.layer and run the migration again"
     )
-    yield* anyLacksNotify()
-      ? warnOfMissingNotify
-      : Fibers.forkScoped(Effect.andThen(until(anyLacksNotify), warnOfMissingNotify))
+  )
+  yield* anyLacksNotify()
+    ? warnOfMissingNotify
+    : Fibers.forkScoped(Effect.andThen(until(anyLacksNotify), warnOfMissingNotify))
 
-    const warnOfFailure = yield* Effect.cached(
-      isSlow ? warn("LISTEN has failed", "look for the cause in the debug log") : Effect.void
-    )
-    // A notification only saves time: the next poll finds what a lost notification would have announced.
-    yield* until(() => listen === true || withoutNotify().length < rules.length).pipe(
-      Effect.flatMap(() => listenOnce(sql, settings)),
-      Effect.catchCause((cause) =>
-        Effect.andThen(warnOfFailure, Effect.logDebug("GhostDB outbox: LISTEN has failed", cause))
-      ),
-      Effect.andThen(Effect.sleep("1 second")),
-      Effect.forever,
-      Fibers.forkScoped
-    )
-  })
+  const warnOfFailure = yield* Effect.cached(
+    isSlow ? warn("LISTEN has failed", "look for the cause in the debug log") : Effect.void
+  )
+  // A notification only saves time: the next poll finds what a lost notification would have announced.
+  yield* until(() => listen === true || withoutNotify().length < rules.length).pipe(
+    Effect.flatMap(() => listenOnce(sql, settings)),
+    Effect.catchCause((cause) =>
+      Effect.andThen(warnOfFailure, Effect.logDebug("GhostDB outbox: LISTEN has failed", cause))
+    ),
+    Effect.andThen(Effect.sleep("1 second")),
+    Effect.forever,
+    Fibers.forkScoped
+  )
+})
 
 /**
  * Runs `LISTEN` until no notification has come for `maxPollsWithoutNotify` poll intervals. Commits from before the
- * `LISTEN` are not announced, and not every driver tells when it has taken effect. So the layer sends itself a
+ * `LISTEN` are not announced, and not every client tells when it has taken effect. So the layer sends itself a
  * `NOTIFY`, at growing intervals, until it hears one or the interval reaches `pollInterval`.
  */
-const listenOnce = (sql: SqlClient.SqlClient, { pollInterval, wake }: Settings): Effect.Effect<void, unknown> =>
-  Effect.gen(function* () {
-    let wasNotified = false
-    yield* Effect.gen(function* () {
-      for (let pause = defaultPollInterval; pause < pollInterval; pause *= 2) {
-        yield* Effect.sleep(pause)
-        if (wasNotified) return
-        yield* Effect.ignore(Session.make(Pool.ofClient(sql))("select pg_notify($1, 'listening')::text", Names.channel))
-      }
-    }).pipe(Effect.withTracerEnabled(false), Fibers.forkScoped)
-    const onNotification = Effect.suspend(() => {
-      wasNotified = true
-      return wake
-    })
-    yield* Listen.untilIdle(sql, Names.channel, maxPollsWithoutNotify * pollInterval, onNotification)
-  }).pipe(Effect.scoped)
-
-const until = (holds: () => boolean): Effect.Effect<void> =>
-  Effect.gen(function* () {
-    while (!holds()) yield* Effect.sleep("1 second")
+const listenOnce = /* @__PURE__ */ Effect.fnUntraced(function* (
+  sql: SqlClient.SqlClient,
+  { pollInterval, wake }: Settings
+): Effect.fn.Return<void, unknown, Scope.Scope> {
+  let wasNotified = false
+  yield* Effect.gen(function* () {
+    for (let pause = defaultPollInterval; pause < pollInterval; pause *= 2) {
+      yield* Effect.sleep(pause)
+      if (wasNotified) return
+      yield* Effect.ignore(Session.make(Pool.ofClient(sql))("select pg_notify($1, 'listening')::text", Names.channel))
+    }
+  }).pipe(Effect.withTracerEnabled(false), Fibers.forkScoped)
+  const onNotification = Effect.suspend(() => {
+    wasNotified = true
+    return wake
   })
+  yield* Listen.untilIdle(sql, Names.channel, maxPollsWithoutNotify * pollInterval, onNotification)
+}, Effect.scoped)
+
+const until = /* @__PURE__ */ Effect.fnUntraced(function* (holds: () => boolean): Effect.fn.Return<void> {
+  while (!holds()) yield* Effect.sleep("1 second")
+})

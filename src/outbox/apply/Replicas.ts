@@ -30,31 +30,31 @@ const nothing: ReadonlySet<string> = new Set()
 const checkerOf = (replica: () => Notes, index: number, health: Health, scope: Scope.Scope) => {
   let isSuspect = false
   let running = 0
-  return (keys: ReadonlyArray<PrimaryKey>, isUrgent: boolean): Effect.Effect<ReadonlySet<string>> =>
-    Effect.gen(function* () {
-      const wasSuspect = isSuspect
-      if (wasSuspect && running > 0) return nothing
-      running++
-      const answer = yield* replica()
-        .present(keys)
-        .pipe(
-          Effect.map((present) => new Set(present.map(nameOf))),
-          Effect.catchCause((cause) =>
-            Effect.as(health.failed("a replica cannot be read", cause, `${index}`), nothing)
-          ),
-          Effect.tap((present) =>
-            Effect.sync(() => {
-              running--
-              isSuspect = present === nothing
-            })
-          ),
-          Fibers.forkIn(scope)
-        )
-      if (!isUrgent && !wasSuspect) return yield* Fiber.join(answer)
-      const present = yield* RealTime.joinWithin(answer, timeLimits.replica)
-      if (Option.isNone(present) && running > 1) isSuspect = true
-      return Option.getOrElse(present, () => nothing)
-    })
+  return Effect.fnUntraced(function* (
+    keys: ReadonlyArray<PrimaryKey>,
+    isUrgent: boolean
+  ): Effect.fn.Return<ReadonlySet<string>> {
+    const wasSuspect = isSuspect
+    if (wasSuspect && running > 0) return nothing
+    running++
+    const answer = yield* replica()
+      .present(keys)
+      .pipe(
+        Effect.map((present) => new Set(present.map(nameOf))),
+        Effect.catchCause((cause) => Effect.as(health.failed("a replica cannot be read", cause, `${index}`), nothing)),
+        Effect.tap((present) =>
+          Effect.sync(() => {
+            running--
+            isSuspect = present === nothing
+          })
+        ),
+        Fibers.forkIn(scope)
+      )
+    if (!isUrgent && !wasSuspect) return yield* Fiber.join(answer)
+    const present = yield* RealTime.joinWithin(answer, timeLimits.replica)
+    if (Option.isNone(present) && running > 1) isSuspect = true
+    return Option.getOrElse(present, () => nothing)
+  })
 }
 
 export const make = (replicas: ReadonlyArray<() => Notes>, health: Health, scope: Scope.Scope): CheckReplicas => {

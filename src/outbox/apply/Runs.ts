@@ -62,62 +62,65 @@ const release = ({ writers }: SharedRun, reason: string | undefined, before = In
 }
 
 /** The runs are fibers of the scope, so that no writer's interruption ends one. */
-export const make = ({ concurrency, execute, mayOvertake }: Settings): Effect.Effect<Join, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const runFork = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
-    const hasQueued = yield* Latch.make(false)
-    const running = new Set<SharedRun>()
-    let next = emptyRun()
-    let latest = { run: next, startedAt: 0 }
-    let [hasQueryFailed, isClosed] = [false, false]
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+  concurrency,
+  execute,
+  mayOvertake
+}: Settings): Effect.fn.Return<Join, never, Scope.Scope> {
+  const runFork = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
+  const hasQueued = yield* Latch.make(false)
+  const running = new Set<SharedRun>()
+  let next = emptyRun()
+  let latest = { run: next, startedAt: 0 }
+  let [hasQueryFailed, isClosed] = [false, false]
 
-    const mayStart = () =>
-      running.size < concurrency ||
-      ((!running.has(latest.run) || RealTime.now() - latest.startedAt >= headStart) && mayOvertake())
+  const mayStart = () =>
+    running.size < concurrency ||
+    ((!running.has(latest.run) || RealTime.now() - latest.startedAt >= headStart) && mayOvertake())
 
-    const startNext = () => {
-      if (next.writers.size === 0 || isClosed || !mayStart()) return
-      const run = next
-      next = emptyRun()
-      running.add(run)
-      latest = { run, startedAt: RealTime.now() }
-      const work = Effect.map(execute(run), (reason) => {
-        running.delete(run)
-        hasQueryFailed = reason === queryFailed
-        startNext()
-        release(run, reason)
-      })
-      run.fiber = AsyncContext.outside(() => runFork(Effect.interruptible(work)))
-    }
-
-    const unanswered = () =>
-      [...running, next].filter(({ unapplied, writers }) => unapplied === undefined && writers.size > 0)
-
-    yield* Effect.gen(function* () {
-      yield* hasQueued.await
-      yield* RealTime.sleep(checkInterval)
+  const startNext = () => {
+    if (next.writers.size === 0 || isClosed || !mayStart()) return
+    const run = next
+    next = emptyRun()
+    running.add(run)
+    latest = { run, startedAt: RealTime.now() }
+    const work = Effect.map(execute(run), (reason) => {
+      running.delete(run)
+      hasQueryFailed = reason === queryFailed
       startNext()
-      // On a database that hangs, a writer would otherwise wait for an earlier run's timeout, and then for its own.
-      if (hasQueryFailed) for (const run of unanswered()) release(run, queryFailed, RealTime.now() - timeLimits.query)
-      if (unanswered().length === 0) hasQueued.closeUnsafe()
-    }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
+      release(run, reason)
+    })
+    run.fiber = AsyncContext.outside(() => runFork(Effect.interruptible(work)))
+  }
 
-    yield* Effect.addFinalizer(() =>
-      Effect.gen(function* () {
-        isClosed = true
-        yield* Fiber.interruptAll([...running].flatMap(({ fiber }) => fiber ?? []))
-        for (const run of [...running, next]) release(run, layerEnded)
-      })
-    )
+  const unanswered = () =>
+    [...running, next].filter(({ unapplied, writers }) => unapplied === undefined && writers.size > 0)
 
-    return (since, onJoined) =>
-      Effect.callback<string | undefined>((resume) => {
-        const run = next
-        run.since = Math.min(run.since, since)
-        onJoined(run)
-        if (isClosed) return resume(Effect.succeed(layerEnded))
-        run.writers.add({ joinedAt: RealTime.now(), resume })
-        startNext()
-        if (next === run) Lacking.openLater(hasQueued)
-      })
-  })
+  yield* Effect.gen(function* () {
+    yield* hasQueued.await
+    yield* RealTime.sleep(checkInterval)
+    startNext()
+    // On a database that hangs, a writer would otherwise wait for an earlier run's timeout, and then for its own.
+    if (hasQueryFailed) for (const run of unanswered()) release(run, queryFailed, RealTime.now() - timeLimits.query)
+    if (unanswered().length === 0) hasQueued.closeUnsafe()
+  }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
+
+  yield* Effect.addFinalizer(() =>
+    Effect.gen(function* () {
+      isClosed = true
+      yield* Fiber.interruptAll([...running].flatMap(({ fiber }) => fiber ?? []))
+      for (const run of [...running, next]) release(run, layerEnded)
+    })
+  )
+
+  return (since, onJoined) =>
+    Effect.callback<string | undefined>((resume) => {
+      const run = next
+      run.since = Math.min(run.since, since)
+      onJoined(run)
+      if (isClosed) return resume(Effect.succeed(layerEnded))
+      run.writers.add({ joinedAt: RealTime.now(), resume })
+      startNext()
+      if (next === run) Lacking.openLater(hasQueued)
+    })
+})

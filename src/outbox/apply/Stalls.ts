@@ -22,17 +22,18 @@ export interface Stalls {
   readonly isStalled: () => boolean
 }
 
-export const make = (session: Pick<Session, "unanswered">): Effect.Effect<Stalls, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const isWatched = yield* Latch.make(false)
-    /** For each of the last ticks, the oldest first, whether a query from before it is still unanswered. */
-    const tests: Array<() => boolean> = Array.from({ length: ticks + 1 }, () => () => false)
-    yield* Effect.gen(function* () {
-      const isUnanswered = yield* Effect.andThen(isWatched.await, Effect.sync(session.unanswered))
-      tests.shift()
-      tests.push(isUnanswered)
-      if (!isUnanswered()) yield* isWatched.close
-      yield* RealTime.sleep(timeLimits.stall / ticks)
-    }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
-    return { watch: isWatched.open, isStalled: () => tests[0]?.() === true }
-  })
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+  session: Pick<Session, "unanswered">
+): Effect.fn.Return<Stalls, never, Scope.Scope> {
+  const isWatched = yield* Latch.make(false)
+  /** For each of the last ticks, the oldest first, whether a query from before it is still unanswered. */
+  const tests: Array<() => boolean> = Array.from({ length: ticks + 1 }, () => () => false)
+  yield* Effect.gen(function* () {
+    const isUnanswered = yield* Effect.andThen(isWatched.await, Effect.sync(session.unanswered))
+    tests.shift()
+    tests.push(isUnanswered)
+    if (!isUnanswered()) yield* isWatched.close
+    yield* RealTime.sleep(timeLimits.stall / ticks)
+  }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
+  return { watch: isWatched.open, isStalled: () => tests[0]?.() === true }
+})

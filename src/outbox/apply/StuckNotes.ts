@@ -58,66 +58,70 @@ const hull = (one: XidRange, other = one): XidRange => ({
 })
 
 /** Makes the list of stuck notes, which hides their tables until the scope closes at the latest. */
-export const make = ({ cache, health, rules, unapplied }: Settings): Effect.Effect<StuckNotes, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const unsent = PendingRemovals.of(cache)
-    const tables = rules.filter(({ kinds }) => kinds !== undefined)
-    /** Each report replaces a table's state, so that a query which began before the report cannot end it. */
-    const stuck = new Map<Rule, { range: XidRange; readonly sender: PendingRemovals.Sender }>()
-    const hasStuck = yield* Latch.make(false)
-    let isClosed = false
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+  cache,
+  health,
+  rules,
+  unapplied
+}: Settings): Effect.fn.Return<StuckNotes, never, Scope.Scope> {
+  const unsent = PendingRemovals.of(cache)
+  const tables = rules.filter(({ kinds }) => kinds !== undefined)
+  /** Each report replaces a table's state, so that a query which began before the report cannot end it. */
+  const stuck = new Map<Rule, { range: XidRange; readonly sender: PendingRemovals.Sender }>()
+  const hasStuck = yield* Latch.make(false)
+  let isClosed = false
 
-    const add: StuckNotes["add"] = (range, queues) => {
-      if (isClosed) return
-      for (const table of queues === undefined ? tables : named(tables, queues)) {
-        const { range: earlier, sender = PendingRemovals.withoutRetries() } = stuck.get(table) ?? {}
-        stuck.set(table, { range: hull(range, earlier), sender })
-        for (const key of TableTags.keysOfAllReaders(table)) unsent.add(key, sender)
-        Lacking.openLater(hasStuck)
-      }
+  const add: StuckNotes["add"] = (range, queues) => {
+    if (isClosed) return
+    for (const table of queues === undefined ? tables : named(tables, queues)) {
+      const { range: earlier, sender = PendingRemovals.withoutRetries() } = stuck.get(table) ?? {}
+      stuck.set(table, { range: hull(range, earlier), sender })
+      for (const key of TableTags.keysOfAllReaders(table)) unsent.add(key, sender)
+      Lacking.openLater(hasStuck)
     }
+  }
 
-    const remove = (table: Rule, sender: PendingRemovals.Sender) => {
-      stuck.delete(table)
-      for (const key of TableTags.keysOfAllReaders(table)) unsent.delete(key, sender)
-      // A near cache's earlier confirmation does not cover what another process has applied since.
-      ReadGroups.restartAll()
+  const remove = (table: Rule, sender: PendingRemovals.Sender) => {
+    stuck.delete(table)
+    for (const key of TableTags.keysOfAllReaders(table)) unsent.delete(key, sender)
+    // A near cache's earlier confirmation does not cover what another process has applied since.
+    ReadGroups.restartAll()
+  }
+
+  const check = Effect.gen(function* () {
+    if (stuck.size === 0) return
+    const asked = [...stuck]
+    const answer = yield* unapplied(new Map(asked.map(([{ name }, { range }]) => [name, range])))
+    if (answer === undefined) return
+    for (const [table, state] of asked) {
+      if (stuck.get(table) !== state) continue
+      const { range, sender } = state
+      // After a failover, the transactions may have lower ids than their writers expected.
+      if (answer.next < range.since) state.range = { since: 0, before: answer.next }
+      else if (answer.rules.includes(table.name))
+        state.range = { ...range, before: Math.min(endOf(range), answer.next) }
+      else remove(table, sender)
     }
+  }).pipe(Effect.catchCause((cause) => health.failed("stuck invalidations cannot be checked", cause)))
 
-    const check = Effect.gen(function* () {
-      if (stuck.size === 0) return
-      const asked = [...stuck]
-      const answer = yield* unapplied(new Map(asked.map(([{ name }, { range }]) => [name, range])))
-      if (answer === undefined) return
-      for (const [table, state] of asked) {
-        if (stuck.get(table) !== state) continue
-        const { range, sender } = state
-        // After a failover, the transactions may have lower ids than their writers expected.
-        if (answer.next < range.since) state.range = { since: 0, before: answer.next }
-        else if (answer.rules.includes(table.name))
-          state.range = { ...range, before: Math.min(endOf(range), answer.next) }
-        else remove(table, sender)
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      isClosed = true
+      for (const [table, { sender }] of stuck) remove(table, sender)
+    })
+  )
+  yield* Effect.gen(function* () {
+    yield* Effect.andThen(hasStuck.await, hasStuck.close)
+    while (stuck.size > 0) {
+      for (const table of [...stuck.keys()]) {
+        yield* health.warn(
+          `invalidations for ${describe(table)} are stuck`,
+          "this process's reads of it miss until they are applied"
+        )
       }
-    }).pipe(Effect.catchCause((cause) => health.failed("stuck invalidations cannot be checked", cause)))
-
-    yield* Effect.addFinalizer(() =>
-      Effect.sync(() => {
-        isClosed = true
-        for (const [table, { sender }] of stuck) remove(table, sender)
-      })
-    )
-    yield* Effect.gen(function* () {
-      yield* Effect.andThen(hasStuck.await, hasStuck.close)
-      while (stuck.size > 0) {
-        for (const table of [...stuck.keys()]) {
-          yield* health.warn(
-            `invalidations for ${describe(table)} are stuck`,
-            "this process's reads of it miss until they are applied"
-          )
-        }
-        yield* check
-        yield* RealTime.sleep(pause)
-      }
-    }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
-    return { add, check }
-  })
+      yield* check
+      yield* RealTime.sleep(pause)
+    }
+  }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
+  return { add, check }
+})

@@ -39,85 +39,81 @@ const reasons = {
 }
 
 /** `backends` are the strict back ends that the outbox invalidates. The probes end with the scope. */
-export const make = (
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
   backends: ReadonlyArray<Backend>,
   health: Health,
   stalls: Stalls
-): Effect.Effect<GivingWay, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const distinct = [...new Map(backends.map((backend) => [backend.context, backend])).values()]
-    const isAwaited = yield* Latch.make(false)
-    let [isUnresponsive, firstKey] = [false, 0]
-    /** Why the last writer has given way, until that is logged. */
-    let unlogged: string | undefined
+): Effect.fn.Return<GivingWay, never, Scope.Scope> {
+  const distinct = [...new Map(backends.map((backend) => [backend.context, backend])).values()]
+  const isAwaited = yield* Latch.make(false)
+  let [isUnresponsive, firstKey] = [false, 0]
+  /** Why the last writer has given way, until that is logged. */
+  let unlogged: string | undefined
 
-    const onRedis = distinct.filter((backend) => backend.takesClaims !== undefined)
-    const scope = yield* Effect.scope
-    let [removedAt, isRemoving] = [Number.NEGATIVE_INFINITY, false]
+  const onRedis = distinct.filter((backend) => backend.takesClaims !== undefined)
+  const scope = yield* Effect.scope
+  let [removedAt, isRemoving] = [Number.NEGATIVE_INFINITY, false]
 
-    /** Starts a removal, unless the last one is running or recent. */
-    const remove = (keys: ReadonlyArray<string>, readTimeout: number) =>
-      Effect.suspend(() => {
-        if (onRedis.length === 0 || isRemoving || RealTime.now() - removedAt < readTimeout) return Effect.void
-        removedAt = RealTime.now()
-        isRemoving = true
-        const end = Effect.sync(() => {
-          isRemoving = false
-        })
-        const removals = Effect.forEach(onRedis, (backend) => backend.delete(keys), { concurrency: "unbounded" })
-        return Effect.forkIn(Effect.ensuring(removals, end), scope)
+  /** Starts a removal, unless the last one is running or recent. */
+  const remove = (keys: ReadonlyArray<string>, readTimeout: number) =>
+    Effect.suspend(() => {
+      if (onRedis.length === 0 || isRemoving || RealTime.now() - removedAt < readTimeout) return Effect.void
+      removedAt = RealTime.now()
+      isRemoving = true
+      const end = Effect.sync(() => {
+        isRemoving = false
       })
-
-    const probe = Effect.gen(function* () {
-      const keys = Array.from({ length: keysOfProbe }, (_, at) => ReservedKeys.ofOutbox(`probe/${firstKey + at}`))
-      // The pause before the first probe counts towards the limit.
-      const readTimeout = timeLimits.cache - pause
-      const overdue = RealTime.now() - readTimeout
-      yield* remove(keys, readTimeout)
-      const reads = distinct.map((backend) => backend.getMany(keys, { fresh: true, readTimeout }))
-      const results = (yield* Effect.all(reads, { concurrency: "unbounded" })).flat()
-      // A removal that is only queued behind large replies is confirmed before these later reads are.
-      isUnresponsive = results.some(Outage.isOutageResult) || (isRemoving && removedAt <= overdue)
-      if (!isUnresponsive) firstKey += keysOfProbe
+      const removals = Effect.forEach(onRedis, (backend) => backend.delete(keys), { concurrency: "unbounded" })
+      return Effect.forkIn(Effect.ensuring(removals, end), scope)
     })
 
-    yield* Effect.gen(function* () {
-      // The probes go on while the cache is unresponsive, so that later writers can give way at once.
-      if (!isUnresponsive) yield* isAwaited.await
-      yield* Effect.andThen(Effect.exit(probe), isAwaited.close)
-      yield* RealTime.sleep(pause)
-      // A writer's fiber lacks the layer's logger, so the warning is logged here.
-      const reason = unlogged
-      unlogged = undefined
-      if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its invalidations", reason)
-    }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
+  const probe = Effect.gen(function* () {
+    const keys = Array.from({ length: keysOfProbe }, (_, at) => ReservedKeys.ofOutbox(`probe/${firstKey + at}`))
+    // The pause before the first probe counts towards the limit.
+    const readTimeout = timeLimits.cache - pause
+    const overdue = RealTime.now() - readTimeout
+    yield* remove(keys, readTimeout)
+    const reads = distinct.map((backend) => backend.getMany(keys, { fresh: true, readTimeout }))
+    const results = (yield* Effect.all(reads, { concurrency: "unbounded" })).flat()
+    // A removal that is only queued behind large replies is confirmed before these later reads are.
+    isUnresponsive = results.some(Outage.isOutageResult) || (isRemoving && removedAt <= overdue)
+    if (!isUnresponsive) firstKey += keysOfProbe
+  })
 
-    /** Joins a wait, unless there is a reason to give way first. The wait then goes on without its writer. */
-    const joinOrGiveWay = Effect.fnUntraced(function* (
-      wait: Wait,
-      reasonAfter: (waited: number) => string | undefined
-    ) {
-      const waiting = yield* Fibers.forkNow(wait)
-      for (let waited = 0; ; waited += checkInterval) {
-        const reason = reasonAfter(waited)
-        unlogged = reason ?? unlogged
-        if (waited >= pause || reason !== undefined) yield* Effect.andThen(isAwaited.open, stalls.watch)
-        if (reason !== undefined) return reason
-        const result = yield* RealTime.joinWithin(waiting, checkInterval)
-        if (Option.isSome(result)) return result.value
-      }
-    })
+  yield* Effect.gen(function* () {
+    // The probes go on while the cache is unresponsive, so that later writers can give way at once.
+    if (!isUnresponsive) yield* isAwaited.await
+    yield* Effect.andThen(Effect.exit(probe), isAwaited.close)
+    yield* RealTime.sleep(pause)
+    // A writer's fiber lacks the layer's logger, so the warning is logged here.
+    const reason = unlogged
+    unlogged = undefined
+    if (reason !== undefined) yield* health.warn("a writer has stopped waiting for its invalidations", reason)
+  }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
 
-    /** Whether a writer has waited in vain during this stall. Until then, only one slow query may be stalled. */
-    let hasStalledWriter = false
-
-    return (wait, hasQueue, hasTransaction) => {
-      const reasonAfter = (waited: number) => {
-        hasStalledWriter = stalls.isStalled() && (hasStalledWriter || waited >= pause)
-        if (isUnresponsive && hasQueue()) return reasons.queue
-        if (isUnresponsive && hasTransaction?.() === true) return reasons.transaction
-        return hasStalledWriter && hasQueue() ? reasons.stall : undefined
-      }
-      return joinOrGiveWay(wait, reasonAfter)
+  /** Joins a wait, unless there is a reason to give way first. The wait then goes on without its writer. */
+  const joinOrGiveWay = Effect.fnUntraced(function* (wait: Wait, reasonAfter: (waited: number) => string | undefined) {
+    const waiting = yield* Fibers.forkNow(wait)
+    for (let waited = 0; ; waited += checkInterval) {
+      const reason = reasonAfter(waited)
+      unlogged = reason ?? unlogged
+      if (waited >= pause || reason !== undefined) yield* Effect.andThen(isAwaited.open, stalls.watch)
+      if (reason !== undefined) return reason
+      const result = yield* RealTime.joinWithin(waiting, checkInterval)
+      if (Option.isSome(result)) return result.value
     }
   })
+
+  /** Whether a writer has waited in vain during this stall. Until then, only one slow query may be stalled. */
+  let hasStalledWriter = false
+
+  return (wait, hasQueue, hasTransaction) => {
+    const reasonAfter = (waited: number) => {
+      hasStalledWriter = stalls.isStalled() && (hasStalledWriter || waited >= pause)
+      if (isUnresponsive && hasQueue()) return reasons.queue
+      if (isUnresponsive && hasTransaction?.() === true) return reasons.transaction
+      return hasStalledWriter && hasQueue() ? reasons.stall : undefined
+    }
+    return joinOrGiveWay(wait, reasonAfter)
+  }
+})

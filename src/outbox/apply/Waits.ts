@@ -26,47 +26,48 @@ export interface Waits extends Omit<Outboxes.Outbox, "clients"> {
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
 }
 
-export const make = (settings: Settings): Effect.Effect<Waits, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const { health, lanes, query, requestRetry, stuck, watch } = settings
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+  settings: Settings
+): Effect.fn.Return<Waits, never, Scope.Scope> {
+  const { health, lanes, query, requestRetry, stuck, watch } = settings
 
-    const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.andThen(log, requestRetry), reason)
-    const execute = (waitsForAll: boolean) => {
-      // Reads that follow `awaitApplied` hit again at once. A writer does not wait for that further query.
-      const applied = waitsForAll ? Effect.as(stuck.check, undefined) : Effect.succeed(undefined)
-      const onEnd = (reason: string | undefined): Outboxes.Wait =>
-        reason === undefined ? applied : giveUp(reason, health.warn(message, reason))
-      return (run: CatchUp.Run) =>
-        Effect.catchCause(Effect.flatMap(CatchUp.catchUp(settings, run, waitsForAll), onEnd), (cause) =>
-          giveUp(Runs.queryFailed, health.failed(message, cause))
-        )
-    }
-    const all = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })
-    const recent = yield* Runs.make({ concurrency, mayOvertake: () => !query.isFull(), execute: execute(false) })
+  const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.andThen(log, requestRetry), reason)
+  const execute = (waitsForAll: boolean) => {
+    // Reads that follow `awaitApplied` hit again at once. A writer does not wait for that further query.
+    const applied = waitsForAll ? Effect.as(stuck.check, undefined) : Effect.succeed(undefined)
+    const onEnd = (reason: string | undefined): Outboxes.Wait =>
+      reason === undefined ? applied : giveUp(reason, health.warn(message, reason))
+    return (run: CatchUp.Run) =>
+      Effect.catchCause(Effect.flatMap(CatchUp.catchUp(settings, run, waitsForAll), onEnd), (cause) =>
+        giveUp(Runs.queryFailed, health.failed(message, cause))
+      )
+  }
+  const all = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })
+  const recent = yield* Runs.make({ concurrency, mayOvertake: () => !query.isFull(), execute: execute(false) })
 
-    const waitOf = (join: Runs.Join, since: number): Outboxes.WriteWait => {
-      let joined: CatchUp.Run | undefined
-      const withoutRestart = join(since, (run) => {
-        joined = run
-      })
-      return {
-        wait: Effect.map(withoutRestart, (reason) => {
-          ReadGroups.restartAll()
-          return reason
-        }),
-        withoutRestart,
-        onUnapplied: () =>
-          stuck.add({ since: joined?.since ?? since, before: joined?.unapplied?.next }, joined?.unapplied?.rules)
-      }
+  const waitOf = (join: Runs.Join, since: number): Outboxes.WriteWait => {
+    let joined: CatchUp.Run | undefined
+    const withoutRestart = join(since, (run) => {
+      joined = run
+    })
+    return {
+      wait: Effect.map(withoutRestart, (reason) => {
+        ReadGroups.restartAll()
+        return reason
+      }),
+      withoutRestart,
+      onUnapplied: () =>
+        stuck.add({ since: joined?.since ?? since, before: joined?.unapplied?.next }, joined?.unapplied?.rules)
     }
-    const waitFrom = (xid: number) => waitOf(recent, xid)
-    const forWrite = (hasBegun: boolean) => (hasBegun ? waitOf(all, 0) : waitFrom(lanes.horizon()))
-    const fromNow = () => forWrite(false).wait
-    const check = Effect.catchCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
-    const forStatements = (texts: ReadonlyArray<string>, wait?: Outboxes.Wait) => {
-      if (!texts.some((text) => WriteDetection.mayWrite(text, watch.current().functions))) return undefined
-      const forNotes = wait ?? fromNow()
-      return texts.some(WriteDetection.changesCatalog) ? Effect.andThen(check, forNotes) : forNotes
-    }
-    return { all: forWrite(true).wait, fromNow, forWrite, forStatements, waitFrom, warn: health.warn }
-  })
+  }
+  const waitFrom = (xid: number) => waitOf(recent, xid)
+  const forWrite = (hasBegun: boolean) => (hasBegun ? waitOf(all, 0) : waitFrom(lanes.horizon()))
+  const fromNow = () => forWrite(false).wait
+  const check = Effect.catchCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
+  const forStatements = (texts: ReadonlyArray<string>, wait?: Outboxes.Wait) => {
+    if (!texts.some((text) => WriteDetection.mayWrite(text, watch.current().functions))) return undefined
+    const forNotes = wait ?? fromNow()
+    return texts.some(WriteDetection.changesCatalog) ? Effect.andThen(check, forNotes) : forNotes
+  }
+  return { all: forWrite(true).wait, fromNow, forWrite, forStatements, waitFrom, warn: health.warn }
+})

@@ -19,7 +19,7 @@ import * as Callers from "../../tables/driver/Callers.ts"
 import * as Names from "../declare/Names.ts"
 
 const noAsyncTrackingWarning =
-  "GhostDB: the audit cannot follow promises in this runtime, so it may miss the tables of a query through Outbox.driver. Run the tests on Bun, on Deno, or on Node.js 20.16 or newer"
+  "GhostDB: the audit cannot follow promises in this runtime, so it may miss the tables of a query through Outbox.driver. Run the tests on Node.js, Bun or Deno"
 
 /**
  * Connects the outbox's database to the audits. This is a separate layer so that it closes before the outbox, whose

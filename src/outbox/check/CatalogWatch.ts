@@ -71,7 +71,7 @@ export const derived = <A>(
   }
 }
 
-export const make = ({
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
   claims,
   health,
   installation,
@@ -80,52 +80,51 @@ export const make = ({
   query,
   read,
   rules
-}: Settings): Effect.Effect<CatalogWatch> =>
-  Effect.gen(function* () {
-    let current = installation
+}: Settings): Effect.fn.Return<CatalogWatch> {
+  let current = installation
+  yield* health.checked(current)
+  const isUsed = yield* Latch.make(false)
+  const names = rules.map(({ name }) => name)
+  const exactVersion = CatalogVersions.exact(option, names)
+  const [withStart, withoutStart] = [
+    CatalogVersions.coarseWithStartTime(option, true),
+    CatalogVersions.coarseWithStartTime(option, false)
+  ]
+  const start = () => (current.serverInfo.startedAt === undefined ? "null" : startTime)
+  const coarseVersion = () => (current.serverInfo.startedAt === undefined ? withoutStart : withStart)
+  const checkAndTake = Effect.fnUntraced(function* (queues: ReadonlyArray<string>) {
+    const found = yield* read(query)
+    // What the catalog says counts even if the claims cannot be written, as on a full disk.
+    const { exit, standing } = yield* claims.update(found, queues)
+    current = { ...found, standing }
     yield* health.checked(current)
-    const isUsed = yield* Latch.make(false)
-    const names = rules.map(({ name }) => name)
-    const exactVersion = CatalogVersions.exact(option, names)
-    const [withStart, withoutStart] = [
-      CatalogVersions.coarseWithStartTime(option, true),
-      CatalogVersions.coarseWithStartTime(option, false)
-    ]
-    const start = () => (current.serverInfo.startedAt === undefined ? "null" : startTime)
-    const coarseVersion = () => (current.serverInfo.startedAt === undefined ? withoutStart : withStart)
-    const checkAndTake = Effect.fnUntraced(function* (queues: ReadonlyArray<string>) {
-      const found = yield* read(query)
-      // What the catalog says counts even if the claims cannot be written, as on a full disk.
-      const { exit, standing } = yield* claims.update(found, queues)
-      current = { ...found, standing }
-      yield* health.checked(current)
-      yield* onChecked(current)
-      yield* exit
-    })
-    const check = checkAndTake([])
-    const checkIfChanged = Effect.gen(function* () {
-      const [row] = yield* query<Record<"stamp" | "rough" | "start", string>>(
-        `select ${exactVersion} as stamp, ${coarseVersion()} as rough, concat(${start()}) as start`
-      )
-      if (row?.stamp !== current.exactVersion || row.start !== (current.serverInfo.startedAt ?? "")) return yield* check
-      current = { ...current, coarseVersion: row.rough }
-    })
-    const run = Effect.all([Effect.sleep(checkInterval), isUsed.await, isUsed.close, check]).pipe(
-      Effect.catchCause((cause) => Effect.andThen(health.failed("its triggers cannot be checked", cause), isUsed.open)),
-      Effect.forever
-    )
-    return {
-      current: () => current,
-      candidateSchemas: Names.candidateSchemas(option),
-      coarseVersion,
-      check,
-      checkAndTake,
-      checkEpoch: (epoch) => (epoch === current.standing.epoch ? Effect.void : check),
-      checkIfChanged,
-      used: isUsed.open,
-      onLoad: () => {
-        if (current.standing.guests.length > 0) Lacking.openLater(isUsed)
-      },
-      run
-    }
+    yield* onChecked(current)
+    yield* exit
   })
+  const check = checkAndTake([])
+  const checkIfChanged = Effect.gen(function* () {
+    const [row] = yield* query<Record<"stamp" | "rough" | "start", string>>(
+      `select ${exactVersion} as stamp, ${coarseVersion()} as rough, concat(${start()}) as start`
+    )
+    if (row?.stamp !== current.exactVersion || row.start !== (current.serverInfo.startedAt ?? "")) return yield* check
+    current = { ...current, coarseVersion: row.rough }
+  })
+  const run = Effect.all([Effect.sleep(checkInterval), isUsed.await, isUsed.close, check]).pipe(
+    Effect.catchCause((cause) => Effect.andThen(health.failed("its triggers cannot be checked", cause), isUsed.open)),
+    Effect.forever
+  )
+  return {
+    current: () => current,
+    candidateSchemas: Names.candidateSchemas(option),
+    coarseVersion,
+    check,
+    checkAndTake,
+    checkEpoch: (epoch) => (epoch === current.standing.epoch ? Effect.void : check),
+    checkIfChanged,
+    used: isUsed.open,
+    onLoad: () => {
+      if (current.standing.guests.length > 0) Lacking.openLater(isUsed)
+    },
+    run
+  }
+})

@@ -112,36 +112,35 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
           poll = { at: now(), ages }
           return publish(poll.at)
         }),
-      checked: ({ broken, lastLoss, outdated, standing }) =>
-        Effect.gen(function* () {
-          check = { at: now(), unserved: [...broken.map(Names.queue), ...standing.guests] }
-          if (broken.length > 0) {
-            const some = named(rules, broken)
-            yield* alarm(
-              `changes ${some.every(({ kinds }) => kinds) ? "to" : "for"} ${describe(...some)} are not recorded`,
-              "a table, column or trigger is missing. Check the names in your code, run the SQL of Outbox.migration, then flush the cache"
-            )
-          }
-          for (const [release, some] of Object.entries(outdated)) {
-            yield* warn(
-              `${release} has installed triggers for ${describe(...named(rules, some))}`,
-              "run the SQL of Outbox.migration"
-            )
-          }
-          if (lastLoss !== undefined && lastLoss.at !== reportedLoss && lastLoss.age < lossReportWindow) {
-            reportedLoss = lastLoss.at
-            // A running process raises the alarm for the full time, since with a long `pollInterval` it may learn of a
-            // loss long after it.
-            for (const rule of queues.keys()) raise(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
-            const when = new Date(lastLoss.at).toISOString()
-            yield* alarm(
-              "a trigger has failed to record a change",
-              `it was at ${when}. PostgreSQL's log says why. Flush the cache`
-            )
-          }
-          hasChecked = true
-          yield* publish(now())
-        }),
+      checked: Effect.fnUntraced(function* ({ broken, lastLoss, outdated, standing }) {
+        check = { at: now(), unserved: [...broken.map(Names.queue), ...standing.guests] }
+        if (broken.length > 0) {
+          const some = named(rules, broken)
+          yield* alarm(
+            `changes ${some.every(({ kinds }) => kinds) ? "to" : "for"} ${describe(...some)} are not recorded`,
+            "a table, column or trigger is missing. Check the names in your code, run the SQL of Outbox.migration, then flush the cache"
+          )
+        }
+        for (const [release, some] of Object.entries(outdated)) {
+          yield* warn(
+            `${release} has installed triggers for ${describe(...named(rules, some))}`,
+            "run the SQL of Outbox.migration"
+          )
+        }
+        if (lastLoss !== undefined && lastLoss.at !== reportedLoss && lastLoss.age < lossReportWindow) {
+          reportedLoss = lastLoss.at
+          // A running process raises the alarm for the full time, since with a long `pollInterval` it may learn of a
+          // loss long after it.
+          for (const rule of queues.keys()) raise(rule, now() + alarmTime - (hasChecked ? 0 : lastLoss.age))
+          const when = new Date(lastLoss.at).toISOString()
+          yield* alarm(
+            "a trigger has failed to record a change",
+            `it was at ${when}. PostgreSQL's log says why. Flush the cache`
+          )
+        }
+        hasChecked = true
+        yield* publish(now())
+      }),
       count: (rule, outcome, rows) =>
         Effect.suspend(() => {
           const counter = queues.get(rule)?.[outcome]

@@ -31,16 +31,15 @@ export type Follow = <E>(query: Query<E>, loss: string, server: string) => Effec
 /** Makes a {@link Follow}, which sends no more queries once the suspects of a loss have ended. */
 export const follow = (): Follow => {
   let last: (Suspects & { readonly loss: string; readonly server: string }) | undefined
-  return (query, loss, server) =>
-    Effect.gen(function* () {
-      const known = last?.loss === loss ? last : undefined
-      if (known?.open === 0) return undefined
-      const [row] = yield* query<Record<"next" | "unused" | "running", string>>(openTransactions)
-      // Another server may give the same ids to other transactions.
-      const below = known?.server === server ? known.below : Number(row?.unused)
-      const listed = (row?.running ?? "").split(" ").filter((xid) => xid !== "" && Number(xid) < below)
-      const open = listed.length + Math.max(0, below - Number(row?.next))
-      last = { loss, server, below, open }
-      return open > 0 ? { below, open } : undefined
-    })
+  return Effect.fnUntraced(function* (query, loss, server) {
+    const known = last?.loss === loss ? last : undefined
+    if (known?.open === 0) return undefined
+    const [row] = yield* query<Record<"next" | "unused" | "running", string>>(openTransactions)
+    // Another server may give the same ids to other transactions.
+    const below = known?.server === server ? known.below : Number(row?.unused)
+    const listed = (row?.running ?? "").split(" ").filter((xid) => xid !== "" && Number(xid) < below)
+    const open = listed.length + Math.max(0, below - Number(row?.next))
+    last = { loss, server, below, open }
+    return open > 0 ? { below, open } : undefined
+  })
 }

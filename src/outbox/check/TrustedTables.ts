@@ -72,26 +72,25 @@ const withoutLineage =
   "GhostDB outbox: the server refuses pg_control_system() or pg_current_wal_lsn(), so with trustRestarts a failover, a restore or another cluster can pass for a restart. Grant them to the layer's role, or flush the cache after each of those"
 
 /** Logs what the user should change. */
-const advise = (rules: ReadonlyArray<Rule>, { declared }: Installation) =>
-  Effect.gen(function* () {
-    for (const warning of exposedSecretWarnings(rules)) yield* Effect.logWarning(warning)
-    const own = new Set(rules.map(({ name }) => name))
-    for (const rule of rules) {
-      const { exact = [], rules: installed = [] } = declared.get(rule.name) ?? {}
-      for (const [column, kind] of rule.kinds ?? []) {
-        if (exact.includes(column)) continue
-        yield* Effect.logWarning(
-          `GhostDB outbox: the column ${quoted(column)} of ${Names.table(rule)} does not have a type of the kind ${quoted(kind)}, or has a nondeterministic collation, so its readers depend on the whole table`
-        )
-      }
-      for (const other of installed.filter((name) => !own.has(name))) {
-        own.add(other)
-        yield* Effect.logInfo(
-          `GhostDB outbox: ${Names.table(rule)} also has triggers for other columns or kinds, or other ignoredColumns, and those go on invalidating. When no process uses them, run the SQL of Outbox.removal(${quoted(other)})`
-        )
-      }
+const advise = /* @__PURE__ */ Effect.fnUntraced(function* (rules: ReadonlyArray<Rule>, { declared }: Installation) {
+  for (const warning of exposedSecretWarnings(rules)) yield* Effect.logWarning(warning)
+  const own = new Set(rules.map(({ name }) => name))
+  for (const rule of rules) {
+    const { exact = [], rules: installed = [] } = declared.get(rule.name) ?? {}
+    for (const [column, kind] of rule.kinds ?? []) {
+      if (exact.includes(column)) continue
+      yield* Effect.logWarning(
+        `GhostDB outbox: the column ${quoted(column)} of ${Names.table(rule)} does not have a type of the kind ${quoted(kind)}, or has a nondeterministic collation, so its readers depend on the whole table`
+      )
     }
-  })
+    for (const other of installed.filter((name) => !own.has(name))) {
+      own.add(other)
+      yield* Effect.logInfo(
+        `GhostDB outbox: ${Names.table(rule)} also has triggers for other columns or kinds, or other ignoredColumns, and those go on invalidating. When no process uses them, run the SQL of Outbox.removal(${quoted(other)})`
+      )
+    }
+  }
+})
 
 const missingColumnWarning = (rule: Rule, column: string) =>
   `GhostDB outbox: ${Names.table(rule)} has no column ${quoted(column)}. Remove or rename it in ignoredColumns, or the next Outbox.migration fails`
@@ -114,33 +113,32 @@ const warnOfChanges = (rules: ReadonlyArray<Rule>, { declared, shared }: Install
 }
 
 /** Follows the layer's checks until the scope closes. */
-export const make = ({
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
   backend,
   health,
   installation,
   rules: all,
   trustsRestarts
-}: Settings): Effect.Effect<TrustedTables, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const rules = all.filter(({ kinds }) => kinds !== undefined)
-    yield* advise(rules, installation)
-    yield* warnOfChanges(all, installation)
-    const { serverInfo } = installation
-    const identify = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
-    const { system, timeline } = serverInfo
-    if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
-    const unlessSettled = yield* SettledLoss.make(backend, rules, installation, trustsRestarts)
-    let [latest, tables] = [unlessSettled(installation), cachedOf(rules, installation)]
-    const tableStates = tableStatesOf(rules, latest, trustsRestarts)
-    const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
-    const onChecked = (found: Installation) =>
-      Effect.suspend(() => {
-        const checked = unlessSettled(found)
-        const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
-        latest = checked
-        tables = cachedOf(rules, checked)
-        const updated = update(tableStatesOf(rules, checked, trustsRestarts), change)
-        return Effect.asVoid(Effect.all([warned, identify(checked.serverInfo), updated]))
-      })
-    return { start, tables: (includesUncached) => (includesUncached ? tablesOf(rules, latest) : tables), onChecked }
-  })
+}: Settings): Effect.fn.Return<TrustedTables, never, Scope.Scope> {
+  const rules = all.filter(({ kinds }) => kinds !== undefined)
+  yield* advise(rules, installation)
+  yield* warnOfChanges(all, installation)
+  const { serverInfo } = installation
+  const identify = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
+  const { system, timeline } = serverInfo
+  if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(withoutLineage)
+  const unlessSettled = yield* SettledLoss.make(backend, rules, installation, trustsRestarts)
+  let [latest, tables] = [unlessSettled(installation), cachedOf(rules, installation)]
+  const tableStates = tableStatesOf(rules, latest, trustsRestarts)
+  const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
+  const onChecked = (found: Installation) =>
+    Effect.suspend(() => {
+      const checked = unlessSettled(found)
+      const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
+      latest = checked
+      tables = cachedOf(rules, checked)
+      const updated = update(tableStatesOf(rules, checked, trustsRestarts), change)
+      return Effect.asVoid(Effect.all([warned, identify(checked.serverInfo), updated]))
+    })
+  return { start, tables: (includesUncached) => (includesUncached ? tablesOf(rules, latest) : tables), onChecked }
+})

@@ -47,85 +47,78 @@ const isBehindPooler = (backendPids: Writer["backendPids"]): boolean => {
 }
 
 /** Gives the function that a wrapped driver calls at each write. Searches begin only after a write. */
-export const make = (settings: Settings): Effect.Effect<(writer: Writer) => void, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const { health, identity, own, query } = settings
-    const [findings, written] = [new WeakMap<Writer, Finding>(), new WeakSet<Writer>()]
-    const isDue = yield* Latch.make(false)
-    let isForbidden = false
-    layers.add(findings)
-    yield* Effect.addFinalizer(() => Effect.sync(() => layers.delete(findings)))
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+  settings: Settings
+): Effect.fn.Return<(writer: Writer) => void, never, Scope.Scope> {
+  const { health, identity, own, query } = settings
+  const [findings, written] = [new WeakMap<Writer, Finding>(), new WeakSet<Writer>()]
+  const isDue = yield* Latch.make(false)
+  let isForbidden = false
+  layers.add(findings)
+  yield* Effect.addFinalizer(() => Effect.sync(() => layers.delete(findings)))
 
-    const isNotFound = (writer: Writer) =>
-      (findings.get(writer)?.misses ?? 0) >= 2 && !isBehindPooler(writer.backendPids)
-    /** Whether a pool writes to a database that no layer of this process has. */
-    const writesElsewhere = (writer: Writer) =>
-      written.has(writer) && isNotFound(writer) && ![...layers].some((all) => all.get(writer)?.misses === 0)
-    /** The wrapped drivers, without the pools that have ended. */
-    const open = () =>
-      Writers.list().filter(({ backendPids }) => backendPids === undefined || backendPids() !== undefined)
-    const areAllElsewhere = () => open().some(writesElsewhere) && open().every(isNotFound)
+  const isNotFound = (writer: Writer) => (findings.get(writer)?.misses ?? 0) >= 2 && !isBehindPooler(writer.backendPids)
+  /** Whether a pool writes to a database that no layer of this process has. */
+  const writesElsewhere = (writer: Writer) =>
+    written.has(writer) && isNotFound(writer) && ![...layers].some((all) => all.get(writer)?.misses === 0)
+  /** The wrapped drivers, without the pools that have ended. */
+  const open = () =>
+    Writers.list().filter(({ backendPids }) => backendPids === undefined || backendPids() !== undefined)
+  const areAllElsewhere = () => open().some(writesElsewhere) && open().every(isNotFound)
 
-    /** The backends to look for. A pool needs no search while it has one that was found in this database. */
-    const wantedOf = (writer: Writer) => {
-      const [ids, last] = [
-        isBehindPooler(writer.backendPids) ? [] : (writer.backendPids?.() ?? []),
-        findings.get(writer)
-      ]
-      return last?.identity === identity() && ids.some((pid) => last.found.includes(pid)) ? [] : ids
-    }
+  /** The backends to look for. A pool needs no search while it has one that was found in this database. */
+  const wantedOf = (writer: Writer) => {
+    const [ids, last] = [isBehindPooler(writer.backendPids) ? [] : (writer.backendPids?.() ?? []), findings.get(writer)]
+    return last?.identity === identity() && ids.some((pid) => last.found.includes(pid)) ? [] : ids
+  }
 
-    const search = Effect.gen(function* () {
-      const wanted = open().map((writer) => ({ writer, ids: wantedOf(writer) }))
-      if (
-        isForbidden ||
-        isBehindPooler(own) ||
-        !wanted.some(({ ids, writer }) => ids.length > 0 && written.has(writer))
-      )
-        return
-      const searched = identity()
-      const running = new Set((yield* query<{ pid: string }>(backendsOfDatabase)).map(({ pid }) => Number(pid)))
-      const ofLayer = own?.() ?? []
-      // The layer's own connections are missing only if a pooler has made up their ids.
-      if (ofLayer.length > 0 && !ofLayer.some((pid) => running.has(pid))) return
-      for (const { ids, writer } of wanted) {
-        // Two servers can have similar ids, so one of the layer's own backends is no match for another pool.
-        const found = ids.filter((pid) => running.has(pid) && (writer.backendPids === own || !ofLayer.includes(pid)))
-        // A connection that the pool has closed meanwhile proves nothing.
-        if (found.length === 0 && !writer.backendPids?.()?.some((pid) => ids.includes(pid))) continue
-        const misses = found.length > 0 ? 0 : (findings.get(writer)?.misses ?? 0) + 1
-        findings.set(writer, { found, identity: searched, misses })
-        if (misses === 1) Lacking.openLater(isDue)
-      }
-    })
-
-    /** Warns, and has the searches go on without writes, so that the alarm ends by itself. */
-    const report = Effect.gen(function* () {
-      if (!open().some(writesElsewhere)) return
-      Lacking.openLater(isDue)
-      // The condition is set only now, because each poll tests it.
-      health.unhealthyWhile(areAllElsewhere)
-      yield* health.warn(
-        "a pool in Outbox.driver is connected to another database or server than the layer, so its writes invalidate nothing",
-        "give both pools one address, end an old server's connections, and flush the cache. If that pool's database has no layer, do not wrap it. If only that pool is behind a pooler, this can be a false alarm: put the layer's behind it too"
-      )
-    })
-
-    yield* Effect.all([isDue.await, Effect.sleep(checkInterval / 2), isDue.close, search]).pipe(
-      // The polls report a database that does not answer.
-      Effect.catch((error) =>
-        Effect.sync(() => {
-          isForbidden = hasCode(error, /^42/)
-        })
-      ),
-      Effect.andThen(report),
-      Effect.forever,
-      Effect.withTracerEnabled(false),
-      Fibers.forkScoped
-    )
-    return (writer) => {
-      if (writer.backendPids === undefined) return
-      written.add(writer)
-      Lacking.openLater(isDue)
+  const search = Effect.gen(function* () {
+    const wanted = open().map((writer) => ({ writer, ids: wantedOf(writer) }))
+    if (isForbidden || isBehindPooler(own) || !wanted.some(({ ids, writer }) => ids.length > 0 && written.has(writer)))
+      return
+    const searched = identity()
+    const running = new Set((yield* query<{ pid: string }>(backendsOfDatabase)).map(({ pid }) => Number(pid)))
+    const ofLayer = own?.() ?? []
+    // The layer's own connections are missing only if a pooler has made up their ids.
+    if (ofLayer.length > 0 && !ofLayer.some((pid) => running.has(pid))) return
+    for (const { ids, writer } of wanted) {
+      // Two servers can have similar ids, so one of the layer's own backends is no match for another pool.
+      const found = ids.filter((pid) => running.has(pid) && (writer.backendPids === own || !ofLayer.includes(pid)))
+      // A connection that the pool has closed meanwhile proves nothing.
+      if (found.length === 0 && !writer.backendPids?.()?.some((pid) => ids.includes(pid))) continue
+      const misses = found.length > 0 ? 0 : (findings.get(writer)?.misses ?? 0) + 1
+      findings.set(writer, { found, identity: searched, misses })
+      if (misses === 1) Lacking.openLater(isDue)
     }
   })
+
+  /** Warns, and has the searches go on without writes, so that the alarm ends by itself. */
+  const report = Effect.gen(function* () {
+    if (!open().some(writesElsewhere)) return
+    Lacking.openLater(isDue)
+    // The condition is set only now, because each poll tests it.
+    health.unhealthyWhile(areAllElsewhere)
+    yield* health.warn(
+      "a pool in Outbox.driver is connected to another database or server than the layer, so its writes invalidate nothing",
+      "give both pools one address, end an old server's connections, and flush the cache. If that pool's database has no layer, do not wrap it. If only that pool is behind a pooler, this can be a false alarm: put the layer's behind it too"
+    )
+  })
+
+  yield* Effect.all([isDue.await, Effect.sleep(checkInterval / 2), isDue.close, search]).pipe(
+    // The polls report a database that does not answer.
+    Effect.catch((error) =>
+      Effect.sync(() => {
+        isForbidden = hasCode(error, /^42/)
+      })
+    ),
+    Effect.andThen(report),
+    Effect.forever,
+    Effect.withTracerEnabled(false),
+    Fibers.forkScoped
+  )
+  return (writer) => {
+    if (writer.backendPids === undefined) return
+    written.add(writer)
+    Lacking.openLater(isDue)
+  }
+})

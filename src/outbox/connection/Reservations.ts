@@ -38,69 +38,69 @@ export interface Reservations {
 }
 
 /** Wraps a shared pool. No reservation is made ahead once the scope has closed. */
-export const make = (shared: Pool): Effect.Effect<Reservations, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const isRequested = yield* Latch.make(false)
-    const pending = new InFlight()
-    const waiters = new Set<Waiter>()
-    let isCongested = false
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+  shared: Pool
+): Effect.fn.Return<Reservations, never, Scope.Scope> {
+  const isRequested = yield* Latch.make(false)
+  const pending = new InFlight()
+  const waiters = new Set<Waiter>()
+  let isCongested = false
 
-    /** Counts a reservation until it is served or fails. It must not be interrupted, which would leak the connection. */
-    const reserve = (): Pool => {
-      const end = pending.begin()
-      return Effect.flatMap(Effect.exit(shared), (exit) => {
-        end()
-        return exit
-      })
-    }
-
-    /** Lends a connection to the waiting queries in turn. One that fails may have broken it, and is the last. */
-    const lend = (connection: Connection, first: Waiter | undefined) =>
-      Effect.gen(function* () {
-        for (const waiter of [first, ...waiters]) {
-          if (waiter === undefined || !waiters.delete(waiter)) continue
-          yield* Deferred.succeed(waiter.connection, connection)
-          if (!(yield* Deferred.await(waiter.hasSucceeded))) return
-        }
-      })
-
-    /**
-     * Makes a reservation, whose connection or failure goes to `own` if that still waits. Nothing interrupts it, since
-     * an interrupted wait for the pool would leak the connection.
-     */
-    const reserveFor = (own?: Waiter) =>
-      Effect.flatMap(Effect.suspend(reserve), (connection) => lend(connection, own)).pipe(
-        Effect.scoped,
-        Effect.catchCause((cause) =>
-          own !== undefined && waiters.delete(own) ? Deferred.failCause(own.connection, cause) : Effect.void
-        ),
-        Effect.forkDetach
-      )
-
-    const nextServed: Pool = Effect.gen(function* () {
-      const waiter: Waiter = {
-        connection: yield* Deferred.make<Connection, Failure>(),
-        hasSucceeded: yield* Deferred.make<boolean>()
-      }
-      yield* Effect.addFinalizer((exit) => Deferred.succeed(waiter.hasSucceeded, Exit.isSuccess(exit)))
-      waiters.add(waiter)
-      yield* reserveFor(waiter)
-      return yield* Deferred.await(waiter.connection)
+  /** Counts a reservation until it is served or fails. It must not be interrupted, which would leak the connection. */
+  const reserve = (): Pool => {
+    const end = pending.begin()
+    return Effect.flatMap(Effect.exit(shared), (exit) => {
+      end()
+      return exit
     })
+  }
 
-    yield* Effect.gen(function* () {
-      yield* Effect.andThen(isRequested.await, isRequested.close)
-      // This pause lets the urgent query reach the pool.
-      yield* RealTime.sleep(interval)
-      const isStillWaiting = pending.watchEarlier()
-      yield* RealTime.sleep(longWait)
-      isCongested = isStillWaiting()
-      while (isCongested) {
-        if (pending.size < maxPending) yield* reserveFor()
-        yield* RealTime.sleep(interval)
-        isCongested = pending.size > 0
-      }
-    }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
-
-    return { pool: Effect.suspend(() => (isCongested ? nextServed : reserve())), request: isRequested.open }
+  /** Lends a connection to the waiting queries in turn. One that fails may have broken it, and is the last. */
+  const lend = Effect.fnUntraced(function* (connection: Connection, first: Waiter | undefined) {
+    for (const waiter of [first, ...waiters]) {
+      if (waiter === undefined || !waiters.delete(waiter)) continue
+      yield* Deferred.succeed(waiter.connection, connection)
+      if (!(yield* Deferred.await(waiter.hasSucceeded))) return
+    }
   })
+
+  /**
+   * Makes a reservation, whose connection or failure goes to `own` if that still waits. Nothing interrupts it, since
+   * an interrupted wait for the pool would leak the connection.
+   */
+  const reserveFor = (own?: Waiter) =>
+    Effect.flatMap(Effect.suspend(reserve), (connection) => lend(connection, own)).pipe(
+      Effect.scoped,
+      Effect.catchCause((cause) =>
+        own !== undefined && waiters.delete(own) ? Deferred.failCause(own.connection, cause) : Effect.void
+      ),
+      Effect.forkDetach
+    )
+
+  const nextServed: Pool = Effect.gen(function* () {
+    const waiter: Waiter = {
+      connection: yield* Deferred.make<Connection, Failure>(),
+      hasSucceeded: yield* Deferred.make<boolean>()
+    }
+    yield* Effect.addFinalizer((exit) => Deferred.succeed(waiter.hasSucceeded, Exit.isSuccess(exit)))
+    waiters.add(waiter)
+    yield* reserveFor(waiter)
+    return yield* Deferred.await(waiter.connection)
+  })
+
+  yield* Effect.gen(function* () {
+    yield* Effect.andThen(isRequested.await, isRequested.close)
+    // This pause lets the urgent query reach the pool.
+    yield* RealTime.sleep(interval)
+    const isStillWaiting = pending.watchEarlier()
+    yield* RealTime.sleep(longWait)
+    isCongested = isStillWaiting()
+    while (isCongested) {
+      if (pending.size < maxPending) yield* reserveFor()
+      yield* RealTime.sleep(interval)
+      isCongested = pending.size > 0
+    }
+  }).pipe(Effect.forever, Effect.withTracerEnabled(false), Fibers.forkScoped)
+
+  return { pool: Effect.suspend(() => (isCongested ? nextServed : reserve())), request: isRequested.open }
+})

@@ -47,14 +47,16 @@ select json_build_object('id', id, 'shown', root::regclass::text,
 from tables as t order by id`
 
 /** The keys of some tables, or none if the database does not answer. */
-const keysOf = (pool: Pool, ids: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<Keys>> =>
-  Effect.gen(function* () {
-    const asked = Effect.flatMap(pool, ({ run }) => run<{ readonly keys: string }>(keysSql, [JSON.stringify(ids)]))
-    // An interruption would leave the connection in the midst of the query.
-    const fiber = yield* Effect.forkDetach(Effect.catch(Effect.scoped(asked), () => Effect.succeed([])))
-    const rows = Option.getOrElse(yield* RealTime.joinWithin(fiber, timeLimits.auditDetails), () => [])
-    return rows.map(({ keys }) => JSON.parse(keys))
-  })
+const keysOf = /* @__PURE__ */ Effect.fnUntraced(function* (
+  pool: Pool,
+  ids: ReadonlyArray<string>
+): Effect.fn.Return<ReadonlyArray<Keys>> {
+  const asked = Effect.flatMap(pool, ({ run }) => run<{ readonly keys: string }>(keysSql, [JSON.stringify(ids)]))
+  // An interruption would leave the connection in the midst of the query.
+  const fiber = yield* Effect.forkDetach(Effect.catch(Effect.scoped(asked), () => Effect.succeed([])))
+  const rows = Option.getOrElse(yield* RealTime.joinWithin(fiber, timeLimits.auditDetails), () => [])
+  return rows.map(({ keys }) => JSON.parse(keys))
+})
 
 /** The finding for a table that is named by these columns, if they are its own ids and it can only be a child. */
 const asChild = (id: string, named: ReadonlyArray<string>, all: ReadonlyArray<Keys>): Finding | undefined => {
@@ -75,8 +77,7 @@ const asChild = (id: string, named: ReadonlyArray<string>, all: ReadonlyArray<Ke
 export const make =
   (pool: Pool, askTables: Database["ask"], rules: ReadonlyArray<Rule>): Ask =>
   (own) =>
-  (statements, tags) =>
-    Effect.gen(function* () {
+    Effect.fnUntraced(function* (statements, tags) {
       const declared = Replay.declaredBy(tags, rules)
       const ids = [...new Set([...own, ...declared.map(({ id }) => id)])]
       const declaredAt = statements.map(({ tagsBefore }) => Replay.declaredBy(tags.slice(0, tagsBefore), rules))

@@ -34,33 +34,33 @@ const refusalOf = (plan: Result.Result<unknown, Failure>) => {
  * differently without them. A query that groups by the primary key is refused either way, for the first other column
  * that it selects. These columns are then put first, so that `select *` is refused for one of them.
  */
-const reads = ({ parameters, run, text, undo }: Replay.Query, table: Shadows.Table, columns: ReadonlyArray<string>) =>
-  Effect.gen(function* () {
-    const planWith = (list: ReadonlyArray<string>) =>
-      run(`explain (verbose, costs off) ${Shadows.withColumns(text, table, list)}`, parameters).pipe(
-        Effect.tapError(() => undo),
-        Effect.result
-      )
-    const others = table.columns.filter((column) => !columns.includes(column)).map(identifier)
-    const plan = yield* planWith(
-      table.columns.map((column) => (columns.includes(column) ? marked : identifier)(column))
+const reads = /* @__PURE__ */ Effect.fnUntraced(function* (
+  { parameters, run, text, undo }: Replay.Query,
+  table: Shadows.Table,
+  columns: ReadonlyArray<string>
+) {
+  const planWith = (list: ReadonlyArray<string>) =>
+    run(`explain (verbose, costs off) ${Shadows.withColumns(text, table, list)}`, parameters).pipe(
+      Effect.tapError(() => undo),
+      Effect.result
     )
-    if (Result.isSuccess(plan) && JSON.stringify(plan.success).includes(marker)) return true
-    const whole = Result.isSuccess(plan) ? plan : yield* planWith([...columns.map(identifier), ...others])
-    const refusals = [whole, yield* planWith(others)].map(refusalOf)
-    return !refusals.includes(undefined) && refusals[0] !== refusals[1]
-  })
+  const others = table.columns.filter((column) => !columns.includes(column)).map(identifier)
+  const plan = yield* planWith(table.columns.map((column) => (columns.includes(column) ? marked : identifier)(column)))
+  if (Result.isSuccess(plan) && JSON.stringify(plan.success).includes(marker)) return true
+  const whole = Result.isSuccess(plan) ? plan : yield* planWith([...columns.map(identifier), ...others])
+  const refusals = [whole, yield* planWith(others)].map(refusalOf)
+  return !refusals.includes(undefined) && refusals[0] !== refusals[1]
+})
 
-const examine = (query: Replay.Query) =>
-  Effect.gen(function* () {
-    for (const table of query.named) {
-      const ignored = table.ignored.filter((column) => table.columns.includes(column))
-      if (ignored.length === 0 || !(yield* reads(query, table, ignored))) continue
-      const columns = yield* Effect.filter(ignored, (column) => reads(query, table, [column]))
-      if (columns.length > 0) return { table: table.shown, columns }
-    }
-    return undefined
-  })
+const examine = /* @__PURE__ */ Effect.fnUntraced(function* (query: Replay.Query) {
+  for (const table of query.named) {
+    const ignored = table.ignored.filter((column) => table.columns.includes(column))
+    if (ignored.length === 0 || !(yield* reads(query, table, ignored))) continue
+    const columns = yield* Effect.filter(ignored, (column) => reads(query, table, [column]))
+    if (columns.length > 0) return { table: table.shown, columns }
+  }
+  return undefined
+})
 
 /** Makes the function that asks about a load's columns. `rules` are the outbox's declared tables. */
 export const make =

@@ -108,44 +108,43 @@ export const valuesOf = (
     ([row]) => JSON.parse(row?.list ?? "[]")
   )
 
-const inTransaction = <A>(
+const inTransaction = /* @__PURE__ */ Effect.fnUntraced(function* <A>(
   { run }: Connection,
   statements: ReadonlyArray<Statement>,
   declared: ReadonlyArray<Declared>,
   examine: Examine<A>,
   isLate: () => boolean
-) =>
-  Effect.gen(function* () {
-    yield* Effect.acquireRelease(run("begin isolation level repeatable read read only"), () =>
-      Effect.ignore(run("rollback"))
-    )
-    const [catalog = "[]"] = yield* valuesOf(run, [Shadows.catalog(declared.map(({ id }) => id)), ...settings()])
-    const undo = Effect.ignore(run("rollback to savepoint attempt"))
-    let tables = tablesOf(declared, catalog)
-    let [hasSavepoint, hasSettings] = [false, false]
-    for (const statement of statements) {
-      const { parameters, text } = statement
-      if (isLate()) break
-      if (kindOf(statement) === "setting") {
-        yield* run(text, parameters)
-        // The role and the `search_path` decide which policies apply, and which table a name means.
-        const known = tables.map((table) => ({ ...table, id: qualified(table.schema, table.name) }))
-        const [again = "[]"] = yield* valuesOf(run, [Shadows.catalog(known.map(({ id }) => id))])
-        tables = tablesOf(known, again)
-        hasSavepoint = false
-        hasSettings = true
-        continue
-      }
-      const named = tables.filter((table) => Shadows.isIn(text, table))
-      if (named.length === 0) continue
-      if (!hasSavepoint) yield* run("savepoint attempt")
-      hasSavepoint = true
-      const unlocked = text.replace(locking, "")
-      const found = yield* examine({ text: unlocked, parameters, run, tables, named, hasSettings, undo, isLate })
-      if (found !== undefined) return found
+) {
+  yield* Effect.acquireRelease(run("begin isolation level repeatable read read only"), () =>
+    Effect.ignore(run("rollback"))
+  )
+  const [catalog = "[]"] = yield* valuesOf(run, [Shadows.catalog(declared.map(({ id }) => id)), ...settings()])
+  const undo = Effect.ignore(run("rollback to savepoint attempt"))
+  let tables = tablesOf(declared, catalog)
+  let [hasSavepoint, hasSettings] = [false, false]
+  for (const statement of statements) {
+    const { parameters, text } = statement
+    if (isLate()) break
+    if (kindOf(statement) === "setting") {
+      yield* run(text, parameters)
+      // The role and the `search_path` decide which policies apply, and which table a name means.
+      const known = tables.map((table) => ({ ...table, id: qualified(table.schema, table.name) }))
+      const [again = "[]"] = yield* valuesOf(run, [Shadows.catalog(known.map(({ id }) => id))])
+      tables = tablesOf(known, again)
+      hasSavepoint = false
+      hasSettings = true
+      continue
     }
-    return undefined
-  }).pipe(Effect.scoped)
+    const named = tables.filter((table) => Shadows.isIn(text, table))
+    if (named.length === 0) continue
+    if (!hasSavepoint) yield* run("savepoint attempt")
+    hasSavepoint = true
+    const unlocked = text.replace(locking, "")
+    const found = yield* examine({ text: unlocked, parameters, run, tables, named, hasSettings, undo, isLate })
+    if (found !== undefined) return found
+  }
+  return undefined
+}, Effect.scoped)
 
 /** Examines the queries among a load's statements in their order, and gives the first finding. */
 export type Replay = <A>(
@@ -157,21 +156,20 @@ export type Replay = <A>(
 export const make = (pool: Pool): Replay => {
   // However many loads end at once, their questions take only one connection of the pool.
   const inTurn = Semaphore.makeUnsafe(1).withPermits(1)
-  return (sent, declared, examine) =>
-    Effect.gen(function* () {
-      const statements = sent
-        .flatMap(({ parameters, text }) => split(text).map((text) => ({ text, parameters })))
-        .filter((statement) => kindOf(statement) !== "other")
-      if (statements.length === 0) return undefined
-      const end = RealTime.now() + timeLimits.auditDetails
-      const isLate = () => RealTime.now() > end
-      const asked = Effect.suspend(() =>
-        isLate()
-          ? Effect.succeed(undefined)
-          : Effect.scoped(Effect.flatMap(pool, (own) => inTransaction(own, statements, declared, examine, isLate)))
-      )
-      // An interruption would leave the connection in the midst of a query, so the transaction always runs to its end.
-      const fiber = yield* Effect.forkDetach(inTurn(Effect.catch(asked, () => Effect.succeed(undefined))))
-      return Option.getOrUndefined(yield* RealTime.joinWithin(fiber, timeLimits.auditDetails))
-    })
+  return Effect.fnUntraced(function* (sent, declared, examine) {
+    const statements = sent
+      .flatMap(({ parameters, text }) => split(text).map((text) => ({ text, parameters })))
+      .filter((statement) => kindOf(statement) !== "other")
+    if (statements.length === 0) return undefined
+    const end = RealTime.now() + timeLimits.auditDetails
+    const isLate = () => RealTime.now() > end
+    const asked = Effect.suspend(() =>
+      isLate()
+        ? Effect.succeed(undefined)
+        : Effect.scoped(Effect.flatMap(pool, (own) => inTransaction(own, statements, declared, examine, isLate)))
+    )
+    // An interruption would leave the connection in the midst of a query, so the transaction always runs to its end.
+    const fiber = yield* Effect.forkDetach(inTurn(Effect.catch(asked, () => Effect.succeed(undefined))))
+    return Option.getOrUndefined(yield* RealTime.joinWithin(fiber, timeLimits.auditDetails))
+  })
 }

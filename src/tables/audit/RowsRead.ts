@@ -21,42 +21,40 @@ const stateOf = (tables: ReadonlyArray<Shadows.Table>): string => {
     and database = (select oid from pg_database where datname = current_database())) then concat_ws(' ', ${versions.join(", ")}) end`
 }
 
-const examine =
-  (seed: number) =>
-  ({ hasSettings, isLate, named, parameters, run, tables, text, undo }: Replay.Query) =>
-    Effect.gen(function* () {
-      // The hook of postgres.js gives null for all parameters if it does not know them.
-      if (parameters.length > 0 && parameters.every((value) => value === null)) return undefined
-      // Policies may show the application's sessions fewer rows than this one, unless the load has set them up itself.
-      const maySeeMore = named.some(({ policies }) => policies === "skipped" || (policies === "active" && !hasSettings))
-      if (maySeeMore || named.every(({ where }) => where === undefined)) return undefined
-      let isSlow = false
-      const evaluate: Narrowing.Evaluate = (expressions, zone) => {
-        if (isSlow || isLate()) return Effect.succeed(undefined)
-        const values = Replay.valuesOf(run, expressions, parameters)
-        const inZone = () => Effect.tap(Effect.andThen(run(`set local timezone = '${zone}'`), values), () => undo)
-        return Effect.catch(zone === undefined ? values : inZone(), (error) => {
-          isSlow = hasCode(error, /^57014$/)
-          return Effect.as(undo, undefined)
-        })
-      }
-      const found = yield* Narrowing.tablesOf(evaluate, text, named, seed)
-      if (found.length === 0) return undefined
-      // The load may have taken a role that cannot read the tables of its earlier queries.
-      const [rows] = yield* Effect.catchIf(
-        Replay.valuesOf(run, [stateOf(tables)]),
-        (error) => hasCode(error, /^42501$/),
-        () => Effect.andThen(undo, Replay.valuesOf(run, [stateOf(named)]))
-      )
-      const values = named.map(({ where = new Map() }) => [...where].map((some) => some.flat().sort()).sort())
-      return {
-        tables: found.map(({ shown, where = new Map() }) => ({
-          name: shown,
-          columns: Array.from(where.keys(), (noted) => Secrets.columnOf(noted).column)
-        })),
-        state: rows ? JSON.stringify([rows, found.map(({ oid }) => oid), values]) : undefined
-      } satisfies Difference
-    })
+const examine = (seed: number) =>
+  Effect.fnUntraced(function* ({ hasSettings, isLate, named, parameters, run, tables, text, undo }: Replay.Query) {
+    // The hook of postgres.js gives null for all parameters if it does not know them.
+    if (parameters.length > 0 && parameters.every((value) => value === null)) return undefined
+    // Policies may show the application's sessions fewer rows than this one, unless the load has set them up itself.
+    const maySeeMore = named.some(({ policies }) => policies === "skipped" || (policies === "active" && !hasSettings))
+    if (maySeeMore || named.every(({ where }) => where === undefined)) return undefined
+    let isSlow = false
+    const evaluate: Narrowing.Evaluate = (expressions, zone) => {
+      if (isSlow || isLate()) return Effect.succeed(undefined)
+      const values = Replay.valuesOf(run, expressions, parameters)
+      const inZone = () => Effect.tap(Effect.andThen(run(`set local timezone = '${zone}'`), values), () => undo)
+      return Effect.catch(zone === undefined ? values : inZone(), (error) => {
+        isSlow = hasCode(error, /^57014$/)
+        return Effect.as(undo, undefined)
+      })
+    }
+    const found = yield* Narrowing.tablesOf(evaluate, text, named, seed)
+    if (found.length === 0) return undefined
+    // The load may have taken a role that cannot read the tables of its earlier queries.
+    const [rows] = yield* Effect.catchIf(
+      Replay.valuesOf(run, [stateOf(tables)]),
+      (error) => hasCode(error, /^42501$/),
+      () => Effect.andThen(undo, Replay.valuesOf(run, [stateOf(named)]))
+    )
+    const values = named.map(({ where = new Map() }) => [...where].map((some) => some.flat().sort()).sort())
+    return {
+      tables: found.map(({ shown, where = new Map() }) => ({
+        name: shown,
+        columns: Array.from(where.keys(), (noted) => Secrets.columnOf(noted).column)
+      })),
+      state: rows ? JSON.stringify([rows, found.map(({ oid }) => oid), values]) : undefined
+    } satisfies Difference
+  })
 
 /** Makes the function that asks about a load's rows. `rules` are the outbox's declared tables. */
 export const make = (replay: Replay.Replay, rules: ReadonlyArray<Rule>): Ask => {

@@ -5,6 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
+import type * as Scope from "effect/Scope"
 import type { Answer, Database, Statements } from "../../cache/audit/UndeclaredTables.ts"
 import { type Connection, driverErrorOf, type Failure, type Pool } from "../connection/Pool.ts"
 import * as RealTime from "../connection/RealTime.ts"
@@ -67,29 +68,28 @@ const reasonOf = (failure: Failure): string => {
  */
 const mayRead = (text: string) => /^$|\bselect\b|^\s*(?:copy|execute)\b/i.test(text)
 
-const inTransaction = (
+const inTransaction = /* @__PURE__ */ Effect.fnUntraced(function* (
   { run }: Connection,
   statements: Statements,
   names: { readonly declared: ReadonlyArray<string>; readonly listed: ReadonlyArray<string> }
-): Effect.Effect<Answer, Failure> =>
-  Effect.gen(function* () {
-    yield* Effect.acquireRelease(run("begin read only"), () => Effect.ignore(run("rollback")))
-    const lists = [names.declared, names.listed].map((list) => JSON.stringify(list))
-    const [oids] = yield* run<Record<keyof typeof names, string>>(setupSql(), lists)
-    const unknown = new Map<string, string>()
-    for (const [text, parameters] of statements) {
-      let reason: string | undefined = "its text may have several statements, of which one outlasts the transaction"
-      for (const attempt of attemptsOf(text, parameters)) {
-        yield* run("savepoint attempt")
-        reason = yield* Effect.match(run(attempt, parameters), { onFailure: reasonOf, onSuccess: () => undefined })
-        if (reason === undefined) break
-        yield* run("rollback to savepoint attempt")
-      }
-      if (reason !== undefined && mayRead(text)) unknown.set(text, reason)
+): Effect.fn.Return<Answer, Failure, Scope.Scope> {
+  yield* Effect.acquireRelease(run("begin read only"), () => Effect.ignore(run("rollback")))
+  const lists = [names.declared, names.listed].map((list) => JSON.stringify(list))
+  const [oids] = yield* run<Record<keyof typeof names, string>>(setupSql(), lists)
+  const unknown = new Map<string, string>()
+  for (const [text, parameters] of statements) {
+    let reason: string | undefined = "its text may have several statements, of which one outlasts the transaction"
+    for (const attempt of attemptsOf(text, parameters)) {
+      yield* run("savepoint attempt")
+      reason = yield* Effect.match(run(attempt, parameters), { onFailure: reasonOf, onSuccess: () => undefined })
+      if (reason === undefined) break
+      yield* run("rollback to savepoint attempt")
     }
-    const rows = yield* run<{ name: string; listed: string }>(locked, [oids?.declared, oids?.listed])
-    return { tables: rows.map(({ listed, name }) => ({ name, isListed: listed === "true" })), unknown }
-  }).pipe(Effect.scoped)
+    if (reason !== undefined && mayRead(text)) unknown.set(text, reason)
+  }
+  const rows = yield* run<{ name: string; listed: string }>(locked, [oids?.declared, oids?.listed])
+  return { tables: rows.map(({ listed, name }) => ({ name, isListed: listed === "true" })), unknown }
+}, Effect.scoped)
 
 /**
  * Makes the function that asks which tables a load's statements read. `listed` are the outbox's tables and `declared`

@@ -50,14 +50,13 @@ export type TablesReadCache = (
 
 export const make = (): TablesReadCache => {
   const answers = new Lru<string, Answer>(maxEntries)
-  return ({ run }, { declared, statements }, ask) =>
-    Effect.gen(function* () {
-      const [found] = yield* run<{ readonly schema: string }>(fingerprintQuery, [[...statements.keys()].join("\n")])
-      if (found === undefined) return yield* ask
-      const texts = Array.from(statements, ([text, values]) => [text, setsSession.test(text) ? values.map(String) : []])
-      const key = JSON.stringify([found.schema, declared, texts])
-      const answer = answers.use(key) ?? (yield* ask)
-      if (answer.unknown.size === 0) answers.set(key, answer)
-      return answer
-    })
+  return Effect.fnUntraced(function* ({ run }, { declared, statements }, ask) {
+    const [found] = yield* run<{ readonly schema: string }>(fingerprintQuery, [[...statements.keys()].join("\n")])
+    if (found === undefined) return yield* ask
+    const texts = Array.from(statements, ([text, values]) => [text, setsSession.test(text) ? values.map(String) : []])
+    const key = JSON.stringify([found.schema, declared, texts])
+    const answer = answers.use(key) ?? (yield* ask)
+    if (answer.unknown.size === 0) answers.set(key, answer)
+    return answer
+  })
 }

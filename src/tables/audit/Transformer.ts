@@ -1,7 +1,6 @@
 /**
  * Observes the SQL statements that an effect sends, through the hook that Effect's SQL clients have for transforming
- * statements. Replaced because in Effect 4 the hook is a reference in the context, which a batch takes from its first
- * request.
+ * statements. The hook is a reference in the context, which a batch takes from its first request.
  */
 import * as Effect from "effect/Effect"
 import * as Statement from "effect/sql/Statement"

@@ -1,14 +1,10 @@
 /** Where the outbox gets connections for its own queries: from an SQL client of Effect, or from a driver. */
-// biome-ignore-all lint/suspicious/noTsIgnore: the error occurs only in the declarations, beside no @effect/sql
-/** @ts-ignore: A program with a driver need not have this package. */
-
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type * as SqlClient from "effect/sql/SqlClient"
 import type * as SqlError from "effect/sql/SqlError"
-import * as UnresponsiveConnection from "./UnresponsiveConnection.ts"
 
 /**
  * A query of the outbox has failed on the layer's `driver`. The `cause` is the driver's own error.
@@ -74,16 +70,26 @@ export type Pool = Effect.Effect<Connection, Failure, Scope.Scope>
  */
 export const markerComment = "\n/* ghostdb outbox */"
 
-/** The rows of a text's last statement. For several statements, an SQL client gives a list of rows for each. */
-const lastRows = <Row>(rows: ReadonlyArray<Row>): ReadonlyArray<Row> => {
-  const last = rows.at(-1)
-  return Array.isArray(last) ? last : rows
+/** The public members by which a client of `@effect/sql-pg` tells its size. PGlite's client has no pool. */
+interface Sized {
+  readonly config?: { readonly maxConnections?: number | undefined }
+  readonly poolStats?: Effect.Effect<{ readonly max: number }>
 }
 
+/** Whether an SQL client is known to have only one connection. */
+export const hasOneConnection = (sql: SqlClient.SqlClient & Sized): Effect.Effect<boolean> =>
+  sql.poolStats === undefined ? Effect.succeed(false) : Effect.map(sql.poolStats, ({ max }) => max === 1)
+
+/** Whether an SQL client is that of `PgClient.makeClient`, which has one connection and no pool to replace it. */
+const lacksPool = (sql: SqlClient.SqlClient & Sized): Effect.Effect<boolean> =>
+  sql.config?.maxConnections === undefined ? hasOneConnection(sql) : Effect.succeed(false)
+
+/**
+ * The connections of an SQL client. `@effect/sql-pg` closes a connection whose interrupted query gets no answer. So an
+ * abandoned query is interrupted, unless the client could not replace its connection.
+ */
 export const ofClient = (sql: SqlClient.SqlClient): Pool =>
-  Effect.zipWith(UnresponsiveConnection.abandoner(sql), sql.reserve, (abandon, connection) => ({
-    run: (text, parameters = []) =>
-      Effect.map(connection.executeUnprepared(text + markerComment, [...parameters], undefined), lastRows),
-    supportsMultiStatement: UnresponsiveConnection.isOfPg(connection),
-    abandon: () => abandon(connection)
+  Effect.zipWith(lacksPool(sql), sql.reserve, (isIrreplaceable, connection) => ({
+    run: (text, parameters = []) => connection.executeUnprepared(text + markerComment, [...parameters], undefined),
+    abandon: () => (isIrreplaceable ? "leave" : "interrupt")
   }))

@@ -6,15 +6,11 @@ import type { Lender } from "./Lender.ts"
 export interface Hooked {
   readonly proxy: object
   readonly lender: Lender
-  // COMPAT(0.6.0, programs): The other members are also absent if a copy of that release has made the hook.
-  /** The driver's {@link addressOf}, once it is known. */
-  readonly address?: () => string | undefined
+  readonly writer: Writer
   /** The statement that can be lost if a layer shares this driver with the application. It is absent if none can. */
   readonly atRisk?: string
   /** A layer calls this when it starts on the driver. On pg, it then listens to the errors of idle connections. */
   readonly onLayer?: () => void
-  /** COMPAT(0.7.0, programs): This is absent if a copy of that release has made the hook. */
-  readonly writer?: Writer
 }
 
 /** Whether the application has asked for a driver's proxy, which shows that it uses the driver too. */

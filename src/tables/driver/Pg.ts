@@ -104,13 +104,7 @@ export const ofClient = (client: Client, usage: Usage): Hooked => {
   WrappedClients.add(proxy, connection)
   // The errors of a shared client are the application's, which may rely on them to end the process.
   void usage.wrapped.then(() => client.off("error", ignore))
-  return {
-    proxy,
-    lender,
-    writer,
-    address: writer.address,
-    onLayer: () => void (usage.isWrapped || ignoreErrors(client))
-  }
+  return { proxy, lender, writer, onLayer: () => void (usage.isWrapped || ignoreErrors(client)) }
 }
 
 export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
@@ -223,7 +217,6 @@ export const ofPgPool = (pool: Pool, usage: Usage): Hooked => {
     proxy,
     lender,
     writer,
-    address: writer.address,
     atRisk: "a transaction that is sent by pool.query",
     // The layer's polls keep connections open that the pool would have closed, so their errors are its business too.
     onLayer: () => ignoreErrors(pool)

@@ -189,8 +189,12 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
         // A connection that has closed is back in the pool already.
         if (isClosed?.() !== true) sql.release()
       })
-    const disposers = ["dispose", "asyncDispose"].map((name) => [Reflect.get(Symbol, name), release])
-    return hook(sql, { sender: connection }, { release, ...Object.fromEntries(disposers) }, guard)
+    return hook(
+      sql,
+      { sender: connection },
+      { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release },
+      guard
+    )
   }
   const reserve = (...parts: Array<unknown>) => {
     const [original, endCheckout] = [client.reserve(...parts), beginCheckout()]
@@ -216,7 +220,6 @@ export const ofPostgresJs = (client: Client, usage: Usage): Hooked => {
     proxy: hook(client, { sender: only ?? ofPool(writer, traffic), traffic }, members),
     lender,
     writer,
-    address: writer.address,
     atRisk: "a COPY, or of a transaction that sql.file begins"
   }
 }

@@ -39,11 +39,7 @@ export const listed = (steps: ReadonlyArray<Step>): string =>
  */
 const [shortestWait, longestWait] = [100, 1600]
 
-/**
- * Takes the advisory lock by which migrations run one at a time.
- *
- * COMPAT(0.11.0, neighbour): The migration of 0.11.0 takes the same lock.
- */
+/** Takes the advisory lock by which migrations run one at a time. */
 const takeAdvisoryLock = "perform pg_advisory_xact_lock(hashtext('ghostdb_outbox'));"
 
 const tableLocks =

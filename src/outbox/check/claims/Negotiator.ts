@@ -69,115 +69,113 @@ const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
     ? ""
     : `. To hand the claim to this one, which stops the other cache from caching, run: update ${Names.claims(schema)} set heir = ${literal(id)} where queue in (${queues.map(literal).join(", ")})`)
 
-export const make = (settings: Settings): Effect.Effect<Negotiator, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const { backend, health, pollInterval, query, rules } = settings
-    const tables = rules.filter(({ kinds }) => kinds !== undefined)
-    const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]
-    const [isDecided, isUndecided] = [yield* Latch.make(false), yield* Latch.make(false)]
-    let state = ClaimState.initial(ids)
-    /** Where and when the layer last said that it holds claims. It is undefined after a failure. */
-    let reported: { readonly schema: string; readonly at: number } | undefined
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+  settings: Settings
+): Effect.fn.Return<Negotiator, never, Scope.Scope> {
+  const { backend, health, pollInterval, query, rules } = settings
+  const tables = rules.filter(({ kinds }) => kinds !== undefined)
+  const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]
+  const [isDecided, isUndecided] = [yield* Latch.make(false), yield* Latch.make(false)]
+  let state = ClaimState.initial(ids)
+  /** Where and when the layer last said that it holds claims. It is undefined after a failure. */
+  let reported: { readonly schema: string; readonly at: number } | undefined
 
-    const send = (schema: string, request: { readonly held: object; readonly [more: string]: unknown }) => {
-      const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.claim} milliseconds` })
-      reported = undefined
-      return query<{ answer: string | null }>(
-        `select ${Names.claimFunction(schema)}($1::text::jsonb) as answer`,
-        text
-      ).pipe(
-        Effect.map(([row]): ClaimState.Answer | null => {
-          if (Object.keys(request.held).length > 0) reported = { schema, at: Fibers.now(clock) }
-          return JSON.parse(row?.answer ?? "null")
-        }),
-        Effect.uninterruptible
-      )
-    }
-
-    /** Reads the claims and proposes changes, until the database has all that the layer wants. */
-    const negotiate = Effect.fnUntraced(function* (
-      installation: Installation,
-      taken: ReadonlyArray<string>,
-      askCache: (work: Effect.Effect<void>) => Effect.Effect<void>
-    ) {
-      if (!installation.hasClaims) return ClaimState.absent(state)
-      const foreign = SharedQueues.foreign(installation)
-      const queues = [...new Set(tables.map(({ name }) => Names.queue(name)))].filter((one) => !foreign.includes(one))
-      state = ClaimState.installed(state, queues)
-      let proposal: { held: object; epoch?: string; changes?: object } = { held: ClaimState.heldIds(state) }
-      while (true) {
-        const answer = yield* send(installation.schema, { ...proposal, queues })
-        if (answer === null) return ClaimState.absent(state)
-        state = ClaimState.read(state, answer, queues)
-        const holdsAll = state.standing.guests.length === 0
-        if (!holdsAll) yield* askCache(ids.exchange(ClaimState.idsIn(state)))
-        state = ClaimState.asked(state)
-
-        const wanted = ClaimState.wanted(state, answer, taken)
-        const [held, changes] = [ClaimState.heldIds(wanted), ClaimState.changesOf(wanted)]
-        // The id that the warning names is stored too, so that the cache's other processes know it.
-        const named = [...new Set([...Object.values(held), ...(wanted.standing.guests.length > 0 ? [ids.id] : [])])]
-        if (!holdsAll) yield* askCache(ids.store(named))
-        if (changes.length === 0 && JSON.stringify(held) === JSON.stringify(proposal.held)) return wanted
-        proposal = { held, epoch: answer.epoch, changes: Object.fromEntries(changes) }
-      }
-    })
-
-    const conclude = (schema: string, agreed: ClaimState.ClaimState) => {
-      state = agreed
-      const guests = ClaimState.certainGuests(state)
-      isUndecided.closeUnsafe()
-      const latch = guests.length < state.standing.guests.length ? isUndecided : isDecided
-      Lacking.openLater(latch)
-      if (guests.length === 0) return Effect.void
-      const subjects = describe(...tables.filter(({ name }) => guests.includes(Names.queue(name))))
-      return health.warn(
-        `another cache gets the changes to ${subjects}, so this process is a guest, and reads from the database`,
-        advice(schema, ids.id, guests)
-      )
-    }
-
-    const mutex = Semaphore.makeUnsafe(1)
-    const update: Negotiator["update"] = Effect.fnUntraced(function* (installation, taken) {
-      let waited = 0
-      // An update waits for the cache only as long as a start may.
-      const askCache = Effect.fnUntraced(function* (work: Effect.Effect<void>) {
-        const askedAt = RealTime.now()
-        yield* briefly(work, timeLimits.startup - waited)
-        waited += RealTime.now() - askedAt
-      })
-      const exit = yield* Effect.exit(
-        Effect.flatMap(negotiate(installation, taken, askCache), (agreed) => conclude(installation.schema, agreed))
-      )
-      return { standing: state.standing, exit, waited }
-    }, mutex.withPermits(1))
-
-    // A database that the layer has not used for a while may be asleep, so the claims are then left to lapse.
-    yield* Effect.addFinalizer(() => {
-      if (reported === undefined) return Effect.void
-      const isAwake = Fibers.now(clock) - reported.at < timeLimits.check
-      const steps = [ids.store(ClaimState.idsIn(state)), isAwake ? send(reported.schema, { held: {} }) : Effect.void]
-      return briefly(Effect.all(steps, { concurrency: "unbounded" }), timeLimits.startup)
-    })
-
-    const pause = Effect.race(
-      Effect.sleep(checkInterval),
-      Effect.andThen(isUndecided.await, RealTime.sleep(retryDelay))
+  const send = (schema: string, request: { readonly held: object; readonly [more: string]: unknown }) => {
+    const text = JSON.stringify({ ...request, layer, lease: `${pollInterval + timeLimits.claim} milliseconds` })
+    reported = undefined
+    return query<{ answer: string | null }>(
+      `select ${Names.claimFunction(schema)}($1::text::jsonb) as answer`,
+      text
+    ).pipe(
+      Effect.map(([row]): ClaimState.Answer | null => {
+        if (Object.keys(request.held).length > 0) reported = { schema, at: Fibers.now(clock) }
+        return JSON.parse(row?.answer ?? "null")
+      }),
+      Effect.uninterruptible
     )
-    const run: Negotiator["run"] = (check) =>
-      Effect.gen(function* () {
-        yield* pause
-        const named = ClaimState.idsIn(state)
-        yield* ids.exchange(state.standing.guests.length > 0 ? named : named.filter(ids.owns))
-        if (ClaimState.isOutdated(state)) yield* check
-      }).pipe(
-        Effect.catchCause((cause) => health.failed("its claims cannot be checked", cause)),
-        Effect.forever
-      )
+  }
 
-    return {
-      update,
-      decided: isDecided.await,
-      run: tables.length === 0 || ids.id === Election.inProcess ? () => Effect.never : run
+  /** Reads the claims and proposes changes, until the database has all that the layer wants. */
+  const negotiate = Effect.fnUntraced(function* (
+    installation: Installation,
+    taken: ReadonlyArray<string>,
+    askCache: (work: Effect.Effect<void>) => Effect.Effect<void>
+  ) {
+    if (!installation.hasClaims) return ClaimState.absent(state)
+    const foreign = SharedQueues.foreign(installation)
+    const queues = [...new Set(tables.map(({ name }) => Names.queue(name)))].filter((one) => !foreign.includes(one))
+    state = ClaimState.installed(state, queues)
+    let proposal: { held: object; epoch?: string; changes?: object } = { held: ClaimState.heldIds(state) }
+    while (true) {
+      const answer = yield* send(installation.schema, { ...proposal, queues })
+      if (answer === null) return ClaimState.absent(state)
+      state = ClaimState.read(state, answer, queues)
+      const holdsAll = state.standing.guests.length === 0
+      if (!holdsAll) yield* askCache(ids.exchange(ClaimState.idsIn(state)))
+      state = ClaimState.asked(state)
+
+      const wanted = ClaimState.wanted(state, answer, taken)
+      const [held, changes] = [ClaimState.heldIds(wanted), ClaimState.changesOf(wanted)]
+      // The id that the warning names is stored too, so that the cache's other processes know it.
+      const named = [...new Set([...Object.values(held), ...(wanted.standing.guests.length > 0 ? [ids.id] : [])])]
+      if (!holdsAll) yield* askCache(ids.store(named))
+      if (changes.length === 0 && JSON.stringify(held) === JSON.stringify(proposal.held)) return wanted
+      proposal = { held, epoch: answer.epoch, changes: Object.fromEntries(changes) }
     }
   })
+
+  const conclude = (schema: string, agreed: ClaimState.ClaimState) => {
+    state = agreed
+    const guests = ClaimState.certainGuests(state)
+    isUndecided.closeUnsafe()
+    const latch = guests.length < state.standing.guests.length ? isUndecided : isDecided
+    Lacking.openLater(latch)
+    if (guests.length === 0) return Effect.void
+    const subjects = describe(...tables.filter(({ name }) => guests.includes(Names.queue(name))))
+    return health.warn(
+      `another cache gets the changes to ${subjects}, so this process is a guest, and reads from the database`,
+      advice(schema, ids.id, guests)
+    )
+  }
+
+  const mutex = Semaphore.makeUnsafe(1)
+  const update: Negotiator["update"] = Effect.fnUntraced(function* (installation, taken) {
+    let waited = 0
+    // An update waits for the cache only as long as a start may.
+    const askCache = Effect.fnUntraced(function* (work: Effect.Effect<void>) {
+      const askedAt = RealTime.now()
+      yield* briefly(work, timeLimits.startup - waited)
+      waited += RealTime.now() - askedAt
+    })
+    const exit = yield* Effect.exit(
+      Effect.flatMap(negotiate(installation, taken, askCache), (agreed) => conclude(installation.schema, agreed))
+    )
+    return { standing: state.standing, exit, waited }
+  }, mutex.withPermits(1))
+
+  // A database that the layer has not used for a while may be asleep, so the claims are then left to lapse.
+  yield* Effect.addFinalizer(() => {
+    if (reported === undefined) return Effect.void
+    const isAwake = Fibers.now(clock) - reported.at < timeLimits.check
+    const steps = [ids.store(ClaimState.idsIn(state)), isAwake ? send(reported.schema, { held: {} }) : Effect.void]
+    return briefly(Effect.all(steps, { concurrency: "unbounded" }), timeLimits.startup)
+  })
+
+  const pause = Effect.race(Effect.sleep(checkInterval), Effect.andThen(isUndecided.await, RealTime.sleep(retryDelay)))
+  const run: Negotiator["run"] = (check) =>
+    Effect.gen(function* () {
+      yield* pause
+      const named = ClaimState.idsIn(state)
+      yield* ids.exchange(state.standing.guests.length > 0 ? named : named.filter(ids.owns))
+      if (ClaimState.isOutdated(state)) yield* check
+    }).pipe(
+      Effect.catchCause((cause) => health.failed("its claims cannot be checked", cause)),
+      Effect.forever
+    )
+
+  return {
+    update,
+    decided: isDecided.await,
+    run: tables.length === 0 || ids.id === Election.inProcess ? () => Effect.never : run
+  }
+})

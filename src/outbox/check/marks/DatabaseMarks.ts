@@ -72,7 +72,7 @@ export const changeOf = (earlier: Installation, later: Installation, trustsResta
   // An old copy has the marks of a trusted restart, but has lower transaction ids until writes have caught up.
   if (trustsRestarts && earlier.serverInfo.startedAt !== later.serverInfo.startedAt && later.horizon < earlier.horizon)
     return "rewound"
-  // COMPAT(0.11.0, neighbour): That release stores the mark without suspects at once, so that mark proves nothing.
+  // After a lost note, each process invalidates for itself, and relies on no mark that another has stored.
   if (earlier.suspects !== undefined) return "moved"
   return LostCommits.isSuccessor(earlier, later) ? "in place" : "moved"
 }

@@ -120,182 +120,181 @@ const withExactChanges = (earlier: TableState, later: TableState): TableState =>
 })
 
 /** Makes the service that compares, stores and renews the marks. It works until the scope closes. */
-export const make = ({ backend, tableStates, health }: Settings): Effect.Effect<Reconciler, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const unsent = PendingRemovals.of(backend.context)
-    const tables = tableStates.map(
-      (tableState): Table => ({
-        tableState,
-        isGuest: tableState.isGuest === true,
-        step: tableState.isReliable ? "compare" : "invalidate",
-        ...PendingRemovals.withoutRetries()
-      })
-    )
-    let phase: "starting" | "running" | "closed" = "starting"
-    const isCompared = yield* Latch.make(false)
-    const publish = () => {
-      if (tables.every(isSettled)) Lacking.openLater(isCompared)
-      for (const table of tables) {
-        const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable || table.isGuest
-        for (const key of table.tableState.tags) unsent[mayBeStale && phase !== "closed" ? "add" : "delete"](key, table)
-      }
+export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+  backend,
+  tableStates,
+  health
+}: Settings): Effect.fn.Return<Reconciler, never, Scope.Scope> {
+  const unsent = PendingRemovals.of(backend.context)
+  const tables = tableStates.map(
+    (tableState): Table => ({
+      tableState,
+      isGuest: tableState.isGuest === true,
+      step: tableState.isReliable ? "compare" : "invalidate",
+      ...PendingRemovals.withoutRetries()
+    })
+  )
+  let phase: "starting" | "running" | "closed" = "starting"
+  const isCompared = yield* Latch.make(false)
+  const publish = () => {
+    if (tables.every(isSettled)) Lacking.openLater(isCompared)
+    for (const table of tables) {
+      const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable || table.isGuest
+      for (const key of table.tableState.tags) unsent[mayBeStale && phase !== "closed" ? "add" : "delete"](key, table)
     }
-    yield* Effect.acquireRelease(Effect.sync(publish), () =>
-      Effect.sync(() => {
-        phase = "closed"
-        publish()
-      })
-    )
-
-    /** The values that the cache has under the keys of these marks. */
-    const read = (marks: ReadonlyArray<Mark>) =>
-      Effect.gen(function* () {
-        const keys = [...new Set(marks.map(({ key }) => key))]
-        const reads = yield* fromEither(Result.all(yield* backend.getMany(keys, { fresh: true })))
-        return Batch.zip(
-          keys,
-          reads.map((read) => (read._tag === "Hit" ? read.value : undefined))
-        )
-      })
-
-    const write = (marks: ReadonlyArray<Mark>) => {
-      const entries = new Map(marks.map((mark) => [mark.key, { ...mark, ttl: ttlForServer(lifetime) }]))
-      return Effect.flatMap(backend.put([...entries.values()]), (answers) => fromEither(Result.all(answers)))
-    }
-
-    const restartMarksOf = ({ tags: [tag = ""] }: TableState) => CacheMarks.ofRestarts(backend.context, tag)
-    const ringMarksOf = ({ tags: [tag = ""] }: TableState) => CacheMarks.ofRing(backend.context, tag)
-    const marksOf = (some: ReadonlyArray<TableState>) =>
-      some.flatMap((one) => [...one.marks, ...restartMarksOf(one), ...ringMarksOf(one)])
-    const tagsOf = (some: ReadonlyArray<TableState>) => [...new Set(some.flatMap(({ tags }) => tags))]
-
-    const isUnfinished = yield* Latch.make(false)
-    let hasUnloggedMove = false
-    yield* CacheMarks.onChange(backend.context, (haveKeysMoved) => {
-      hasUnloggedMove ||= haveKeysMoved
-      for (const table of tables) {
-        // The state is replaced by a copy, so that a step which began before the change does not count.
-        table.tableState = { ...table.tableState }
-        table.step = haveKeysMoved || table.step === "invalidate" ? "invalidate" : "compare"
-      }
+  }
+  yield* Effect.acquireRelease(Effect.sync(publish), () =>
+    Effect.sync(() => {
+      phase = "closed"
       publish()
-      Lacking.openLater(isUnfinished)
     })
+  )
 
-    /**
-     * Runs `work` for the tables that are at `step`, and moves each to the step that `next` returns. A table whose
-     * state `update` has replaced meanwhile keeps the step that `update` has set.
-     */
-    const runStep = <A, E>(
-      step: Table["step"],
-      work: (some: ReadonlyArray<TableState>) => Effect.Effect<A, E>,
-      next: (tableState: TableState, result: A) => Table["step"]
-    ) =>
-      Effect.gen(function* () {
-        const due = tables.filter((table) => table.step === step).map((table) => [table, table.tableState] as const)
-        if (due.length === 0) return
-        const result = yield* work(due.map(([, tableState]) => tableState))
-        for (const [table, tableState] of due)
-          if (table.tableState === tableState) table.step = next(tableState, result)
-        publish()
-      })
-
-    const compare = runStep(
-      "compare",
-      // With a near cache, the tags are also read from the server: another process may just have invalidated the table,
-      // and the near cache would hear of that too late.
-      (some) =>
-        read(marksOf(some)).pipe(
-          Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
-          Effect.tap((stored) => {
-            const differs = some
-              .flatMap(({ marks }) => marks)
-              .some((mark) => !matches(mark, stored.get(mark.key) ?? mark.value))
-            if (differs) return Effect.logInfo(stateChangedMessage)
-            const hasMoved = some.flatMap(ringMarksOf).some((mark) => !matches(mark, stored.get(mark.key)))
-            if (hasMoved) return Effect.logInfo(ringMessage)
-            const isFirst = some.flatMap(restartMarksOf).some(({ key }) => stored.get(key) === undefined)
-            return isFirst ? Effect.logInfo(restartMessage) : Effect.void
-          })
-        ),
-      (tableState, stored) =>
-        marksOf([tableState]).every((mark) => matches(mark, stored.get(mark.key))) ? "record" : "invalidate"
+  /** The values that the cache has under the keys of these marks. */
+  const read = Effect.fnUntraced(function* (marks: ReadonlyArray<Mark>) {
+    const keys = [...new Set(marks.map(({ key }) => key))]
+    const reads = yield* fromEither(Result.all(yield* backend.getMany(keys, { fresh: true })))
+    return Batch.zip(
+      keys,
+      reads.map((read) => (read._tag === "Hit" ? read.value : undefined))
     )
-    const invalidate = runStep(
-      "invalidate",
-      (some) => {
-        const logged = hasUnloggedMove ? Effect.logInfo(ringMessage) : Effect.void
-        hasUnloggedMove = false
-        return Effect.andThen(logged, TagVersions.expire(backend, tagsOf(some)))
-      },
-      () => "record"
-    )
-    const record = runStep(
-      "record",
-      (some) => write(marksOf(some)),
-      () => "done"
-    )
-
-    const mutex = Semaphore.makeUnsafe(1)
-    const warn = (cause: Cause.Cause<unknown>) =>
-      health.warn(
-        "the cache cannot be compared with the database, so values that read a table may miss",
-        Cause.pretty(cause)
-      )
-    const settle = mutex.withPermits(1)(
-      Effect.catchCause(Effect.asVoid(Effect.all([compare, invalidate, record])), (cause) =>
-        Effect.andThen(warn(cause), isUnfinished.open)
-      )
-    )
-
-    /**
-     * Renews the marks in the cache. A mark that another process has replaced is left alone, since that process may
-     * know better.
-     */
-    const renew = Effect.gen(function* () {
-      const marks = marksOf(tables.filter(({ step }) => step === "done").map(({ tableState }) => tableState))
-      if (marks.length === 0) return
-      const stored = yield* read(marks)
-      const own = marks.filter(({ key, value }) => (stored.get(key) ?? value) === value)
-      if (own.length > 0) yield* write(own)
-    })
-
-    const loops: ReadonlyArray<Effect.Effect<unknown>> = [
-      Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, settle]),
-      // A renewal that fails costs a miss at most.
-      Effect.all([Effect.sleep(renewalPause), Effect.exit(mutex.withPermits(1)(renew))])
-    ]
-    for (const loop of tables.length === 0 ? [] : loops) {
-      yield* Fibers.forkScoped(Effect.withTracerEnabled(Effect.forever(loop), false))
-    }
-
-    return {
-      start: (backlog) =>
-        Effect.gen(function* () {
-          yield* Effect.all([settle, isCompared.await, backlog])
-          if (phase === "starting") phase = "running"
-          publish()
-        }),
-      update: (later, change = "moved") =>
-        Effect.suspend(() => {
-          for (const [table, { isGuest }] of Batch.zip(tables, later)) table.isGuest = isGuest === true
-          // An unreliable table is invalidated at each check, since other processes may store its values until their
-          // next check.
-          const changed = [...Batch.zip(tables, later)].filter(
-            ([{ tableState }, next]) => change === "rewound" || !next.isReliable || !isSame(tableState, next)
-          )
-          for (const [table, next] of changed) {
-            if (change !== "rewound" && keepsEntries(table.tableState, next)) {
-              // A table with a pending step keeps its marks until a later check.
-              if (isSettled(table)) Object.assign(table, { tableState: next, step: "record" })
-              continue
-            }
-            const tableState = withExactChanges(table.tableState, next)
-            const mayBeDone = change === "in place" && tableState.isReliable && table.step !== "invalidate"
-            Object.assign(table, { tableState, step: mayBeDone ? "compare" : "invalidate" })
-          }
-          publish()
-          return changed.length === 0 ? Effect.void : settle
-        })
-    }
   })
+
+  const write = (marks: ReadonlyArray<Mark>) => {
+    const entries = new Map(marks.map((mark) => [mark.key, { ...mark, ttl: ttlForServer(lifetime) }]))
+    return Effect.flatMap(backend.put([...entries.values()]), (answers) => fromEither(Result.all(answers)))
+  }
+
+  const restartMarksOf = ({ tags: [tag = ""] }: TableState) => CacheMarks.ofRestarts(backend.context, tag)
+  const ringMarksOf = ({ tags: [tag = ""] }: TableState) => CacheMarks.ofRing(backend.context, tag)
+  const marksOf = (some: ReadonlyArray<TableState>) =>
+    some.flatMap((one) => [...one.marks, ...restartMarksOf(one), ...ringMarksOf(one)])
+  const tagsOf = (some: ReadonlyArray<TableState>) => [...new Set(some.flatMap(({ tags }) => tags))]
+
+  const isUnfinished = yield* Latch.make(false)
+  let hasUnloggedMove = false
+  yield* CacheMarks.onChange(backend.context, (haveKeysMoved) => {
+    hasUnloggedMove ||= haveKeysMoved
+    for (const table of tables) {
+      // The state is replaced by a copy, so that a step which began before the change does not count.
+      table.tableState = { ...table.tableState }
+      table.step = haveKeysMoved || table.step === "invalidate" ? "invalidate" : "compare"
+    }
+    publish()
+    Lacking.openLater(isUnfinished)
+  })
+
+  /**
+   * Runs `work` for the tables that are at `step`, and moves each to the step that `next` returns. A table whose
+   * state `update` has replaced meanwhile keeps the step that `update` has set.
+   */
+  const runStep = Effect.fnUntraced(function* <A, E>(
+    step: Table["step"],
+    work: (some: ReadonlyArray<TableState>) => Effect.Effect<A, E>,
+    next: (tableState: TableState, result: A) => Table["step"]
+  ) {
+    const due = tables.filter((table) => table.step === step).map((table) => [table, table.tableState] as const)
+    if (due.length === 0) return
+    const result = yield* work(due.map(([, tableState]) => tableState))
+    for (const [table, tableState] of due) if (table.tableState === tableState) table.step = next(tableState, result)
+    publish()
+  })
+
+  const compare = runStep(
+    "compare",
+    // With a near cache, the tags are also read from the server: another process may just have invalidated the table,
+    // and the near cache would hear of that too late.
+    (some) =>
+      read(marksOf(some)).pipe(
+        Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
+        Effect.tap((stored) => {
+          const differs = some
+            .flatMap(({ marks }) => marks)
+            .some((mark) => !matches(mark, stored.get(mark.key) ?? mark.value))
+          if (differs) return Effect.logInfo(stateChangedMessage)
+          const hasMoved = some.flatMap(ringMarksOf).some((mark) => !matches(mark, stored.get(mark.key)))
+          if (hasMoved) return Effect.logInfo(ringMessage)
+          const isFirst = some.flatMap(restartMarksOf).some(({ key }) => stored.get(key) === undefined)
+          return isFirst ? Effect.logInfo(restartMessage) : Effect.void
+        })
+      ),
+    (tableState, stored) =>
+      marksOf([tableState]).every((mark) => matches(mark, stored.get(mark.key))) ? "record" : "invalidate"
+  )
+  const invalidate = runStep(
+    "invalidate",
+    (some) => {
+      const logged = hasUnloggedMove ? Effect.logInfo(ringMessage) : Effect.void
+      hasUnloggedMove = false
+      return Effect.andThen(logged, TagVersions.expire(backend, tagsOf(some)))
+    },
+    () => "record"
+  )
+  const record = runStep(
+    "record",
+    (some) => write(marksOf(some)),
+    () => "done"
+  )
+
+  const mutex = Semaphore.makeUnsafe(1)
+  const warn = (cause: Cause.Cause<unknown>) =>
+    health.warn(
+      "the cache cannot be compared with the database, so values that read a table may miss",
+      Cause.pretty(cause)
+    )
+  const settle = mutex.withPermits(1)(
+    Effect.catchCause(Effect.asVoid(Effect.all([compare, invalidate, record])), (cause) =>
+      Effect.andThen(warn(cause), isUnfinished.open)
+    )
+  )
+
+  /**
+   * Renews the marks in the cache. A mark that another process has replaced is left alone, since that process may
+   * know better.
+   */
+  const renew = Effect.gen(function* () {
+    const marks = marksOf(tables.filter(({ step }) => step === "done").map(({ tableState }) => tableState))
+    if (marks.length === 0) return
+    const stored = yield* read(marks)
+    const own = marks.filter(({ key, value }) => (stored.get(key) ?? value) === value)
+    if (own.length > 0) yield* write(own)
+  })
+
+  const loops: ReadonlyArray<Effect.Effect<unknown>> = [
+    Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, settle]),
+    // A renewal that fails costs a miss at most.
+    Effect.all([Effect.sleep(renewalPause), Effect.exit(mutex.withPermits(1)(renew))])
+  ]
+  for (const loop of tables.length === 0 ? [] : loops) {
+    yield* Fibers.forkScoped(Effect.withTracerEnabled(Effect.forever(loop), false))
+  }
+
+  return {
+    start: Effect.fnUntraced(function* (backlog) {
+      yield* Effect.all([settle, isCompared.await, backlog])
+      if (phase === "starting") phase = "running"
+      publish()
+    }),
+    update: (later, change = "moved") =>
+      Effect.suspend(() => {
+        for (const [table, { isGuest }] of Batch.zip(tables, later)) table.isGuest = isGuest === true
+        // An unreliable table is invalidated at each check, since other processes may store its values until their
+        // next check.
+        const changed = [...Batch.zip(tables, later)].filter(
+          ([{ tableState }, next]) => change === "rewound" || !next.isReliable || !isSame(tableState, next)
+        )
+        for (const [table, next] of changed) {
+          if (change !== "rewound" && keepsEntries(table.tableState, next)) {
+            // A table with a pending step keeps its marks until a later check.
+            if (isSettled(table)) Object.assign(table, { tableState: next, step: "record" })
+            continue
+          }
+          const tableState = withExactChanges(table.tableState, next)
+          const mayBeDone = change === "in place" && tableState.isReliable && table.step !== "invalidate"
+          Object.assign(table, { tableState, step: mayBeDone ? "compare" : "invalidate" })
+        }
+        publish()
+        return changed.length === 0 ? Effect.void : settle
+      })
+  }
+})
