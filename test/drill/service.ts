@@ -66,6 +66,6 @@ export const serve = async (taught: Taught): Promise<void> => {
     process.send?.({ id, ...answer })
   })
   process.once("disconnect", () => void runtime.dispose())
-  process.once("SIGTERM", () => process.disconnect())
+  process.once("SIGTERM", () => process.disconnect?.())
   process.send?.({})
 }

@@ -5,7 +5,7 @@ import { generate } from "../lab/differential/generate.ts"
 import * as Laboratory from "../lab/differential/Laboratory.ts"
 import { report, titleOf } from "../lab/differential/report.ts"
 
-/** These have each driver and set-up, PgBouncer, tracked clients, and a layer without a connection. Release 0.6.0 differs on most of them. */
+/** These have each driver and set-up, PgBouncer, tracked clients, and a layer without a connection. */
 const seeds = [3, 12, 13, 20, 21, 22, 50, 54, 60, 65, 79, 473, 2717]
 
 describe.skipIf(!Laboratory.isInstalled).concurrent("random SQL under faults", { timeout: 600_000 }, () => {

@@ -53,7 +53,7 @@ const ofFirstUser = (name: string, store: Outbox.Target<number>) =>
 
 /** The rules of a process in which the name's removal is slow, and a reader comes just before it. */
 const withReader = Effect.gen(function* () {
-  const context = yield* Effect.context<Effect.Effect.Context<typeof page>>()
+  const context = yield* Effect.context<Effect.Services<typeof page>>()
   // The pause only provokes: it gives a removal of the page the time to overtake.
   const reader = yield* Effect.cached(Effect.orDie(Effect.provide(Effect.delay(page, 150), context)))
   return [ofFirstUser("names", yield* intercepted(reader)), ofFirstUser("pages", pages)]

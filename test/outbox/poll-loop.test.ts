@@ -1,7 +1,7 @@
 /** When the loop that empties the outbox polls, and who takes the notes. The test plays the lanes and the cache. */
 // @ts-nocheck: The fakes have only the members that the loop uses.
 import { expect, it } from "@effect/vitest"
-import { Effect, Queue, Stream } from "effect"
+import { Effect, Queue } from "effect"
 import * as Cursor from "../../src/outbox/apply/Cursor.ts"
 import * as Drain from "../../src/outbox/apply/Drain.ts"
 import * as Notifications from "../../src/outbox/apply/Notifications.ts"
@@ -163,8 +163,7 @@ it.live("a listening layer notifies itself only until it has heard a notificatio
         Effect.sync(() => text.includes("pg_notify") && notifies.push(text)),
         []
       )
-    // The driver gives a stream on Effect 3, and a queue on Effect 4.
-    const listen = () => ("unwrapScoped" in Stream ? Stream.fromQueue(queue) : Effect.succeed(queue))
+    const listen = () => Effect.succeed(queue)
     const sql = { config: {}, listen, reserve: Effect.succeed({ executeUnprepared }) }
     yield* Notifications.start({ sql, listen: true, pollInterval: 5000, withoutNotify: () => [], wake: Effect.void })
     yield* Effect.all([pass(700), Queue.offer(queue, "listening"), pass(5000)])

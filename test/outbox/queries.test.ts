@@ -287,7 +287,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
             assert.deepStrictEqual(yield* cached(users, [id]), [])
             return sent.splice(0).length
           })
-        // These connections take one statement at a time, like those of the driver for Effect 4.
+        // An SQL client's connections take one statement at a time.
         assert.deepStrictEqual([yield* tripsFor(1), yield* tripsFor(2), yield* count()], [9, 8, 0])
       }).pipe(isolated({ pool: { maxConnections: 1 } }))
     )

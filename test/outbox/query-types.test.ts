@@ -1,11 +1,6 @@
 /** What the compiler says to the slips that leave old values in a store, if they are made with `Outbox.query`. */
 import { beforeAll, expect, it } from "@effect/vitest"
-import { oldest } from "../../src/core/runtime/EffectInternals.ts"
 import { type Compiled, compile } from "../support/compiler.ts"
-
-const isEffect3 = oldest.startsWith("3")
-const listOf = (kind: string, members: string) => `Schema.${kind}(${isEffect3 ? members : `[${members}]`})`
-const date = isEffect3 ? "Schema.DateFromSelf" : "Schema.Date"
 
 const prelude = `
 import { Effect, Schema } from "effect"
@@ -16,7 +11,7 @@ const find = (id: number) => Effect.succeed(id)
 const base = { args: Schema.Number, schema: Schema.Number, ttl: "1 hour" } as const
 const options = { ...base, reads: () => [todos.all] as const }
 export const count = Outbox.query("count", find, options)
-const Model = Schema.Struct({ days: Schema.Array(Schema.NullOr(${listOf("Union", `Schema.DateFromString, ${date}`)})) })
+const Model = Schema.Struct({ days: Schema.Array(Schema.NullOr(Schema.Union([Schema.DateFromString, Schema.Date]))) })
 `
 
 const withReads = (reads: string) => `Outbox.query("q", find, { ...base, reads: ${reads} })`
@@ -52,25 +47,7 @@ const refused = {
   "a local query has a lock": [
     `Outbox.query("q", find, { ...options, local: true, lock: true })`,
     "lock cannot be combined with local"
-  ],
-  ...(isEffect3 && {
-    "a set has to encode to JSON by itself": [
-      `GhostDB.store("s", Schema.Struct({ ...Model.fields, at: Schema.SetFromSelf(${date}) }), { ttl: "1 hour" })`,
-      `NotJsonEncoded<"encoded.at is a Map or Set, which JSON cannot hold: let the schema encode it, as Schema.Date does">`
-    ],
-    "a void failure, as those of HttpApiError, has to encode to JSON by itself": [
-      `GhostDB.store("s", Schema.String, { ttl: "1 hour", failure: { schema: Schema.Void, ttl: "1 hour" } })`,
-      "encoded is void, which JSON cannot hold: for an error such as HttpApiError.NotFound, use your own Schema.TaggedError"
-    ],
-    "a void member has to encode to JSON by itself": [
-      `GhostDB.store("s", Schema.Struct({ done: Schema.Void }), { ttl: "1 hour" })`,
-      "encoded.done is void"
-    ],
-    "a member that is any object has to encode to JSON by itself": [
-      `GhostDB.store("s", Schema.Struct({ data: Schema.Object }), { ttl: "1 hour" })`,
-      "encoded.data is an object of an unknown type"
-    ]
-  })
+  ]
 }
 
 const accepted = {
@@ -79,8 +56,8 @@ const accepted = {
   "inferred arguments": `Outbox.query("q", (id) => find(id), { ...base, reads: (id) => [todos.where({ id })], local: true })(1)`,
   "a list": `Outbox.query("q", (id) => find(id.length), { ...base, args: Schema.Array(Schema.Number), reads: (id) => [todos.where({ id })] })([1])`,
   "a union": `Outbox.query("q", (id) => find(id ?? 0), { ...options, args: Schema.NullOr(Schema.Number) })(null)`,
-  "two arguments": `Outbox.query("q", (a, b) => find(a + b.length), { ...base, args: ${listOf("Tuple", "Schema.Number, Schema.String")}, reads: (id) => [todos.where({ id })] })(1, "a")`,
-  "no argument": `Outbox.query("q", () => find(1), { ...options, args: ${listOf("Tuple", "")} })()`,
+  "two arguments": `Outbox.query("q", (a, b) => find(a + b.length), { ...base, args: Schema.Tuple([Schema.Number, Schema.String]), reads: (id) => [todos.where({ id })] })(1, "a")`,
+  "no argument": `Outbox.query("q", () => find(1), { ...options, args: Schema.Tuple([]) })()`,
   "a generator": `Outbox.query("q", Effect.fn(function* (id: number) { return yield* find(id) }), options)(1)`,
   "a shared query with a lock": `Outbox.query("q", find, { ...options, lock: true, version: 2 })`,
   "dates that may be texts": `Outbox.query("q", () => Effect.succeed({ days: [new Date()] }), { ...options, schema: Model })`,

@@ -50,7 +50,6 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         yield* prepared
         const update = sql`update users set name = ${"a"} where ${sql`id = ${1}`} returning id`
         const text = "update users set name = 'b' returning id"
-        const { batch = () => update } = sql as { batch?: (all: Array<unknown>) => Effect.Effect<unknown> }
         yield* invalidate({
           early,
           update,
@@ -60,7 +59,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
           unprepared: update.unprepared,
           withoutTransform: update.withoutTransform,
           stream: Stream.runDrain(update.stream),
-          batch: batch([sql`select 1`, update]),
+          batch: sql.batch([sql`select 1`, update]),
           unsafe: sql.unsafe(text),
           safe: sql.safe`update users set name = 'c'`,
           withoutTransforms: sql.withoutTransforms()`update users set name = 'd'`,

@@ -4,12 +4,9 @@ import { Cause, Effect, Exit, Layer } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { optionNames } from "../../src/cache/options/checkOptions.ts"
-import { oldest } from "../../src/core/runtime/EffectInternals.ts"
 import { type Compiled, compile } from "../support/compiler.ts"
 import { ofUser } from "./queries.ts"
 import { findName, users } from "./support.ts"
-
-const tupleOf = (members: string) => `Schema.Tuple(${oldest.startsWith("3") ? members : `[${members}]`})`
 
 const prelude = `
 import { Effect, Layer, Schema } from "effect"
@@ -52,8 +49,8 @@ const refused = {
 const accepted = {
   "a bound call": "Effect.map(count.bound, (bound): Effect.Effect<number> => bound(1))",
   "inferred arguments": `PgCache.query("q", (id) => find(id), { ...base, reads: (id) => [todos.where({ id })], ttl: (value, id) => value + id })(1)`,
-  "two arguments": `PgCache.query("q", (a, b) => find(a + b.length), { ...options, args: ${tupleOf("Schema.Number, Schema.String")} })(1, "a")`,
-  "no argument": `PgCache.query("q", () => find(1), { ...options, args: ${tupleOf("")} })()`,
+  "two arguments": `PgCache.query("q", (a, b) => find(a + b.length), { ...options, args: Schema.Tuple([Schema.Number, Schema.String]) })(1, "a")`,
+  "no argument": `PgCache.query("q", () => find(1), { ...options, args: Schema.Tuple([]) })()`,
   "a generator": `PgCache.query("q", Effect.fn(function* (id: number) { return yield* find(id) }), options)(1)`,
   "all options": `PgCache.query("q", find, { ...options, version: 2, local: true, audit: false })`,
   "a layer on a driver": "Effect.runPromise(Effect.provide(count(1), PgCache.layer([todos], { driver })))",

@@ -1,4 +1,4 @@
-/** Effect 4 runs a batch with the context of its first caller, so the rows that a resolver names reach no other load. */
+/** Effect runs a batch with the context of its first caller, so the rows that a resolver names reach no other load. */
 import { assert, describe, layer } from "@effect/vitest"
 import { Context, Effect, Layer, ManagedRuntime, Schema } from "effect"
 import { SqlClient, SqlResolver } from "effect/sql"
@@ -15,7 +15,7 @@ const resolverOf = <E, R>(find: (id: number) => Effect.Effect<string | null, E, 
   })
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
-  layer(serverLayer, { excludeTestServices: true })("PgCache on Effect 4", (it) => {
+  layer(serverLayer, { excludeTestServices: true })("PgCache with resolvers", (it) => {
     const ways = {
       "by reads": (id: number) => Effect.andThen(PgCache.reads(users.where({ id })), findName(id)),
       "in a transaction of its own": (id: number) =>

@@ -1,4 +1,4 @@
-/** Only the SQL clients of Effect 4 have callbacks after a commit, and defer Reactivity's invalidations to them. */
+/** Effect's SQL clients have callbacks after a commit, and defer Reactivity's invalidations to them. */
 import { PgClient } from "@effect/sql-pg"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"
 import { Context, Effect, Exit, Fiber, Layer, Option, Queue, Redacted, Schema, Scope } from "effect"

@@ -1,4 +1,4 @@
-/** Stores in real transactions: of `@effect/sql` with and without `Transactions.track`, of Kysely, and of Drizzle. */
+/** Stores in real transactions: of an `SqlClient` with and without `Transactions.track`, of Kysely, and of Drizzle. */
 
 import { PgClient } from "@effect/sql-pg"
 import { afterAll, beforeAll, describe, expect, it } from "@effect/vitest"

@@ -65,5 +65,5 @@ process.on("message", async ({ id, key, route }: Request<Route>) => {
   process.send?.({ id, ...answer })
 })
 process.once("disconnect", () => void runtime.dispose())
-process.once("SIGTERM", () => process.disconnect())
+process.once("SIGTERM", () => process.disconnect?.())
 process.send?.({})

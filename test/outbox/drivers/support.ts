@@ -83,7 +83,7 @@ export const secondPool = (driver) => {
   return "unsafe" in driver ? postgresJs(url) : pgPool(url)
 }
 
-/** The ways to give a layer its connections. Programs of 0.6.0 share the application's. */
+/** The ways to give a layer its connections. */
 export const setUps = { "its own pool": secondPool, "shared connections": Effect.succeed }
 
 /** Runs any text on any driver. */

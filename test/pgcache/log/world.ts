@@ -182,8 +182,7 @@ export const world = Effect.tap(bare, migrate)
 /** The catalog's stamps are trusted for a second. */
 export const passSecond = Effect.sleep("1010 millis")
 
-// biome-ignore lint/suspicious/noExplicitAny: the editions of Effect type what a generator yields differently
-export type Body = () => Generator<any, void, never>
+export type Body = () => Generator<Effect.Effect<unknown, unknown, unknown>, void, never>
 
 /** Tests on one server, each with a scope and a shared tier of its own. */
 export const suite = (name: string, tests: (test: (name: string, body: Body, isPossible?: boolean) => void) => void) =>
