@@ -1,7 +1,4 @@
-/**
- * The `KeyValueStore` of `effect/persistence` on a GhostDB cluster.
- * Replaced because that of Effect 4 returns undefined instead of None, has its own error, and has more members.
- */
+/** The `KeyValueStore` of `effect/persistence` on a GhostDB cluster. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Base64 from "effect/encoding/Base64"
@@ -25,8 +22,7 @@ export interface KeyValueStoreOptions {
 }
 
 /**
- * A store under a prefix of the cluster, in the same format as in the edition for Effect 3. It is a cache: nodes drop
- * values when they are full or restart.
+ * A store under a prefix of the cluster. It is a cache: nodes drop values when they are full or restart.
  * - `get` of bytes returns their base64, `getUint8Array` of a string its UTF-8.
  * - `clear` removes all values of this prefix, for all processes.
  * - `size`, `isEmpty`, `keys`, and `clearPrefix` with a prefix that is not empty, fail: GhostDB cannot list keys.

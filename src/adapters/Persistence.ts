@@ -1,7 +1,4 @@
-/**
- * The `Persistence` of `effect/persistence` on a GhostDB cluster, for `PersistedCache` and persisted resolvers.
- * Replaced because that of Effect 4 stores only objects, and returns undefined instead of None.
- */
+/** The `Persistence` of `effect/persistence` on a GhostDB cluster, for `PersistedCache` and persisted resolvers. */
 import * as Arr from "effect/Array"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -19,9 +16,8 @@ export interface PersistenceOptions {
 }
 
 /**
- * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`, in the same format
- * as in the edition for Effect 3. TTLs are exact, by the `Clock`; `clear` removes all values of one store, for all
- * processes.
+ * A persistence whose stores are in the cluster, shared by all processes that use their `storeId`. TTLs are exact,
+ * by the `Clock`; `clear` removes all values of one store, for all processes.
  * - A value that is too large, or that JSON cannot hold, is not stored: `set` removes the old value, logs why, and
  *   succeeds, so that a loaded value reaches its caller.
  * - An outage is a `PersistenceError`. If the client fails open, it counts as a miss instead, and a `set` is dropped.
@@ -94,7 +90,7 @@ export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persiste
   Layer.provide(Layer.fresh(Persistence.layer), layerBackingGhostDB(options))
 
 /**
- * {@link layerBackingGhostDB}, by its name in the edition for Effect 3.
+ * A short name for {@link layerBackingGhostDB}.
  *
  * @example
  * import { Layer } from "effect"
@@ -108,7 +104,7 @@ export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persiste
  */
 export const layer: typeof layerBackingGhostDB = layerBackingGhostDB
 
-/** {@link layerGhostDB}, by its name in the edition for Effect 3. */
+/** Another name for {@link layerGhostDB}. */
 export const layerResult: typeof layerGhostDB = layerGhostDB
 
 const millis = (ttl: Duration.Duration | undefined) =>

@@ -19,7 +19,6 @@ import type * as Scope from "effect/Scope"
 import type { Backend } from "../core/backend/Backend.ts"
 import * as Batch from "../core/backend/Batch.ts"
 import * as FailOpen from "../core/backend/FailOpen.ts"
-import { fromEither } from "../core/model/fromEither.ts"
 import type { KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"
 import { after, type Found, isVersion, type Take, type Version } from "../core/model/RateCount.ts"
 import { type Ttl, ttlForServer } from "../core/model/Ttl.ts"
@@ -62,7 +61,7 @@ const later = (a: Version | undefined, b: unknown): Version | undefined =>
  */
 const read = (backend: Backend, key: string, ...others: ReadonlyArray<string>) =>
   backend.getMany([headOf(key, 0), headOf(key, 1), ...others], { fresh: true }).pipe(
-    Effect.flatMap((results) => fromEither(Result.all(results))),
+    Effect.flatMap((results) => Effect.fromResult(Result.all(results))),
     Effect.map((values) => {
       const [even, odd, ...rest] = values.map((read): unknown => (read._tag === "Hit" ? read.value : undefined))
       return [later(later(undefined, even), odd), ...rest] as const

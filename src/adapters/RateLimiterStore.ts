@@ -1,10 +1,8 @@
 /**
- * Wraps the shared rate limits as Effect's `RateLimiterStore`. Replaced because the store of Effect 4 has other errors,
- * reports the time since a bucket's refill, and learns limits from the replies of an `HttpClient`. Those learned limits
- * are not shared: each process keeps its own in memory.
+ * Wraps the shared rate limits as Effect's `RateLimiterStore`. The limits that such a store learns from the replies of
+ * an `HttpClient` are not shared: each process keeps its own in memory.
  */
 import * as Context from "effect/Context"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as RateLimiter from "effect/persistence/RateLimiter"
@@ -14,24 +12,12 @@ import * as RateLimits from "./RateLimits.ts"
 const storeError = (cause: CountError) =>
   new RateLimiter.RateLimiterError({ reason: new RateLimiter.RateLimitStoreError({ message: cause.message, cause }) })
 
-/**
- * Finds out which kind of fixed window Effect has. Since Effect 4.1.3, the first token opens a window of the full
- * length; before, each token made it longer. Effect's own store shows which of the two contracts the installed version
- * has.
- */
-const windowOf = (store: RateLimiter.RateLimiterStore["Service"]) =>
-  store.fixedWindow({ key: "", tokens: 1, refillRate: Duration.seconds(1), limit: 2 }).pipe(
-    Effect.map(([, ttl]) => (ttl > 1500 ? ("window" as const) : ("growingWindow" as const))),
-    Effect.orDie
-  )
-
 export const make = Effect.fnUntraced(function* (prefix: string) {
   const inMemory = Context.get(
     yield* Layer.build(Layer.fresh(RateLimiter.layerStoreMemory)),
     RateLimiter.RateLimiterStore
   )
-  const window = yield* windowOf(inMemory)
-  const { fixedWindow, tokenBucket } = yield* RateLimits.make({ prefix, window, bucket: "restingBucket" })
+  const { fixedWindow, tokenBucket } = yield* RateLimits.make(prefix)
   return RateLimiter.RateLimiterStore.of({
     ...inMemory,
     fixedWindow: (request) => Effect.mapError(fixedWindow(request), storeError),

@@ -40,18 +40,11 @@ interface Call {
 
 const closed = Effect.suspend(() => new RateCounts.NotCounted({ message: "the rate limiter's scope is closed" }))
 
-export interface Options {
-  readonly prefix: string
-  /** `window` and `bucket` choose the variants of the two algorithms that match the installed version of Effect. */
-  readonly window: "growingWindow" | "window"
-  readonly bucket: "bucket" | "restingBucket"
-}
-
 /**
  * Makes the fixed-window and token-bucket functions. A limiter has one request in flight for a key, and the calls that
  * come meanwhile share the next request.
  */
-export const make = Effect.fnUntraced(function* ({ bucket, prefix, window }: Options) {
+export const make = Effect.fnUntraced(function* (prefix: string) {
   const backend = Service.backendOf(yield* GhostDB)
   const scope = yield* Effect.scope
   const inClient = yield* RateCounts.make(backend)
@@ -161,7 +154,7 @@ export const make = Effect.fnUntraced(function* ({ bucket, prefix, window }: Opt
     }
 
   return {
-    fixedWindow: consume(ReservedKeys.space("RateLimiter", prefix, "window"), window),
-    tokenBucket: consume(ReservedKeys.space("RateLimiter", prefix, "bucket"), bucket)
+    fixedWindow: consume(ReservedKeys.space("RateLimiter", prefix, "window"), "window"),
+    tokenBucket: consume(ReservedKeys.space("RateLimiter", prefix, "bucket"), "restingBucket")
   }
 })

@@ -1,5 +1,5 @@
 /**
- * Finds out who made each request in a resolver's batch. Only Effect 4 needs this: it runs a batch with the context of
+ * Finds out who made each request in a resolver's batch. Effect runs a batch with the context of
  * the first caller, and the other callers' contexts are available only in the entries of their requests.
  */
 import * as Arr from "effect/Array"

@@ -15,7 +15,6 @@ import type {
 import * as Guesses from "../core/backend/Guesses.ts"
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import { Hit } from "../core/model/Answer.ts"
-import * as Lacking from "../core/runtime/Lacking.ts"
 import type { Tier } from "./Tier.ts"
 
 /** Reads keys whatever memory has, and counts them as misses. */
@@ -54,7 +53,8 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
         : `${strict === true || !backend.failsOpen} ${readTimeout} ${isGuess !== undefined}`,
       hold: (key, read) => tier.hold(key, read, options, sentAt, known.has(key)),
       ask: (asked, onFound) => {
-        const report = (index: number, result: KeyResult<Read>) => onFound(index, Lacking.exitOf(result))
+        const report = (index: number, result: KeyResult<Read>) =>
+          onFound(index, Result.match(result, { onFailure: Exit.fail, onSuccess: Exit.succeed }))
         // An early failure is not final, because a back end that fails open replaces it at the end.
         const onResult: typeof report = (index, result) =>
           Result.isSuccess(result) ? report(index, result) : undefined
@@ -100,7 +100,7 @@ export const make = (backend: Backend, tier: Tier): Fetch => {
   }
 }
 
-/** Turns a request's exit into a key's result: a typed error becomes a `Left`, and any other failure is passed on. */
+/** Turns a request's exit into a key's result: a typed error becomes a `Failure`, and any other failure is passed on. */
 const resultOf = <A>(exit: Exit.Exit<A, CommandError>): Effect.Effect<KeyResult<A>> =>
   Exit.match(exit, {
     onSuccess: (value) => Effect.succeed(Result.succeed(value)),

@@ -10,7 +10,7 @@ import type * as Fiber from "effect/Fiber"
 import type { Read } from "../core/backend/Backend.ts"
 import * as ClientContext from "../core/backend/ClientContext.ts"
 import { type KeyError, NoMoreServers } from "../core/model/GhostDBError.ts"
-import * as Lacking from "../core/runtime/Lacking.ts"
+import * as Later from "../core/runtime/Later.ts"
 
 /** The result for one key. */
 export type GetResult = Exit.Exit<Read, NoMoreServers | KeyError>
@@ -132,7 +132,7 @@ export class NearRequests {
         const open = batch.requests.filter(({ found }) => found === undefined)
         if (open.length === 0 || batch.fiber === undefined) return Effect.void
         for (const { detached, key } of open) if (!detached) this.write(key)
-        return Lacking.interruptFork(batch.fiber)
+        return Later.interrupt(batch.fiber)
       },
       { discard: true }
     )

@@ -7,7 +7,7 @@ import type { Line } from "../core/backend/Backend.ts"
 import { parse } from "../core/model/JsonCodec.ts"
 import type { Reply } from "../core/model/Wire.ts"
 import * as Fibers from "../core/runtime/Fibers.ts"
-import * as Lacking from "../core/runtime/Lacking.ts"
+import * as Later from "../core/runtime/Later.ts"
 
 /** For how long a reply is trusted, in milliseconds from when its request was sent. */
 export const trustTime = 950
@@ -138,7 +138,7 @@ export const make = (
   })
   const hurry = () => {
     confirmedAt = -Infinity
-    if (hurried !== undefined) Lacking.doneLater(hurried, Effect.void)
+    if (hurried !== undefined) Later.complete(hurried, Effect.void)
   }
 
   const listen = Effect.gen(function* () {

@@ -2,7 +2,9 @@
  * How a consistent near cache reads entries and tag versions of which it has only some (the option `trustsMemory`). It
  * fetches the others, and takes the rest from memory once that is confirmed. Both take one round trip together.
  */
+
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -10,7 +12,6 @@ import type { KeyResult, Read, ReadManyOptions, Results } from "../core/backend/
 import * as Guesses from "../core/backend/Guesses.ts"
 import * as ReadGroups from "../core/backend/ReadGroups.ts"
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
-import * as Fibers from "../core/runtime/Fibers.ts"
 import type { Confirmations } from "./Confirmations.ts"
 import type { Fetch } from "./Fetch.ts"
 import type { Tier } from "./Tier.ts"
@@ -25,9 +26,7 @@ const worthConfirming = 8
 const grace = 50
 
 const withinGrace = (confirmed: Effect.Effect<boolean>): Effect.Effect<boolean> =>
-  Fibers.resultOf(confirmed) === undefined
-    ? Effect.map(Effect.timeoutOption(confirmed, grace), Option.contains(true))
-    : confirmed
+  !Exit.isExit(confirmed) ? Effect.map(Effect.timeoutOption(confirmed, grace), Option.contains(true)) : confirmed
 
 type Fetched = ReadonlyMap<string, KeyResult<Read> | undefined>
 

@@ -16,7 +16,7 @@ import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import { Subscribers } from "../core/backend/Subscribers.ts"
 import type { Topology } from "../core/model/Topology.ts"
 import * as Fibers from "../core/runtime/Fibers.ts"
-import * as Lacking from "../core/runtime/Lacking.ts"
+import * as Later from "../core/runtime/Later.ts"
 import * as NodeWrites from "./NodeWrites.ts"
 import { type Report, trustTime } from "./NodeWrites.ts"
 import { NoticeBoard } from "./NoticeBoard.ts"
@@ -113,7 +113,7 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
   let usesBoard = false
   const update = (keys: ReadonlyArray<string> | null): void => {
     sources.update(keys)
-    if (!sources.reports.includes(undefined)) Lacking.doneLater(heardOfAll, Effect.void)
+    if (!sources.reports.includes(undefined)) Later.complete(heardOfAll, Effect.void)
     if (usesBoard === sources.needsBoard) return
     usesBoard = !usesBoard
     sources.board = undefined

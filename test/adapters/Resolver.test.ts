@@ -208,22 +208,6 @@ describe("Resolver.cached", () => {
     }).pipe(Effect.provide(inMemory()))
   )
 
-  it.effect("a query is interrupted with the last caller that waits for it", () =>
-    Effect.gen(function* () {
-      const interrupted = yield* Deferred.make<void>()
-      const hanging = Requests.makeBatched((_: ReadonlyArray<Double>) =>
-        Effect.onInterrupt(Effect.never, () => Deferred.succeed(interrupted, undefined))
-      )
-      const cached = Resolver.cached(hanging, { store: numbers, key })
-      const fibers = yield* Effect.forEach([1, 1], (of) => Effect.forkChild(Effect.request(new Double({ of }), cached)))
-      yield* settle
-      yield* Fiber.interrupt(fibers[0]!)
-      expect(yield* Deferred.isDone(interrupted)).toBe(false)
-      yield* Fiber.interrupt(fibers[1]!)
-      yield* Deferred.await(interrupted)
-    }).pipe(Effect.provide(inMemory()))
-  )
-
   it.effect("a request through a closed client goes to the resolver", () =>
     Effect.gen(function* () {
       const { resolver } = database()

@@ -94,7 +94,7 @@ test("a cached resolver keeps tenants apart although a combinator replaces its k
   const cached = yield* Resolver.cached(rows, { store: names, key: () => "7" })
   for (const resolver of [
     RequestResolver.grouped(cached, () => 1),
-    RequestResolver.race(cached, RequestResolver.never)
+    RequestResolver.race<NameOf, NameOf>(cached, RequestResolver.never)
   ]) {
     const request = ask(resolver)
     expect(yield* Effect.all([forTenant("a", request), forTenant("b", request), request], all)).toEqual([

@@ -1,7 +1,4 @@
-/**
- * The limiter answers seeded sequences of calls as Effect's own store does. The cases need a test clock but no test
- * runner, so that `test/lab/package/ends.ts` can run them beside other versions of Effect.
- */
+/** The limiter answers seeded sequences of calls as Effect's own store does. */
 import { strictEqual } from "node:assert/strict"
 import { Effect, Layer } from "effect"
 import { RateLimiter } from "effect/persistence"
@@ -32,7 +29,9 @@ const compare = (algorithm: (typeof algorithms)[number], onServer: ReadonlyArray
     const db = yield* GhostDB
     const model = yield* built(Layer.provide(RateLimiter.layer, RateLimiter.layerStoreMemory))
     const limiters = yield* Effect.forEach(onServer, (isOnServer) => limiterOn(isOnServer ? db : anotherProcess(db)))
-    for (const { by, pause, tokens, ...step } of FastCheck.sample(steps, { seed, numRuns: 120 })) {
+    for (const { by, pause, tokens, ...step } of yield* Effect.promise(() =>
+      FastCheck.sample(steps, { seed, numRuns: 120 })
+    )) {
       const calls = tokens.map((tokens): Call => ({ ...step, tokens, algorithm, limit: 5, window: "2 seconds" }))
       const answersOf = ({ consume }: RateLimiter.RateLimiter) =>
         Effect.map(

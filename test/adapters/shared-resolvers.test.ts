@@ -11,7 +11,6 @@ const names = GhostDB.store("name", Schema.String, options)
 const pages = GhostDB.store("page", Schema.String, options)
 const plans = GhostDB.store("plan", Schema.String, { ...options, namespace: "common" })
 const Cache = Layer.merge(GhostDBTest, recorder().layer)
-const batching = { ...all, concurrency: "unbounded" }
 
 interface Name extends Request.Request<string> {
   readonly _tag: "Name"
@@ -29,7 +28,7 @@ const resolverOf = (answer: (row: string, batch: ReadonlyArray<string>) => Effec
 
 /** Runs an effect for these callers at once. The caller "none" has no namespace. */
 const atOnce = <A, E, R>(callers: ReadonlyArray<string>, effect: (caller: string) => Effect.Effect<A, E, R>) =>
-  Effect.forEach(callers, (one) => (one === "none" ? effect(one) : GhostDB.withNamespace(effect(one), one)), batching)
+  Effect.forEach(callers, (one) => (one === "none" ? effect(one) : GhostDB.withNamespace(effect(one), one)), all)
 
 const orders = [
   ["a", "b", "none"],
@@ -106,7 +105,7 @@ it.effect("all loads of a batch get its tags, with one query", () =>
         Effect.suspend(() => (++loads === rows.length ? allLoad.open : allLoad.await)),
         Effect.andThen(Effect.yieldNow, Effect.request(Name({ row }), Resolver.forCallers(resolver)))
       )
-    const read = Effect.forEach(rows, (row) => pages.getOrElse(row, load(row)), batching)
+    const read = Effect.forEach(rows, (row) => pages.getOrElse(row, load(row)), all)
     yield* Effect.andThen(read, read)
     expect(batches.size).toBe(1)
     state = "new"

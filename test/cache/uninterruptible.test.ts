@@ -23,7 +23,7 @@ import {
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"
 import * as Redis from "effect-ghostdb/Redis"
-import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import * as Later from "../../src/core/runtime/Later.ts"
 import { isInstalled } from "../redis/programs.ts"
 import { freePort, start } from "../redis/servers.ts"
 import { all, settle } from "../support/cache.ts"
@@ -355,7 +355,7 @@ describe("an interruptible command stops waiting, and leaves no fiber or timer",
           const fiber = yield* Effect.forkChild(fibers.within(by === "a concurrent effect fails" ? both : command))
           yield* settle
           expect(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))).toEqual(Option.none())
-          yield* by === "a concurrent effect fails" ? Effect.asVoid(fails.open) : Lacking.interruptFork(fiber)
+          yield* by === "a concurrent effect fails" ? Effect.asVoid(fails.open) : Later.interrupt(fiber)
           yield* settle
           expect(Option.isSome(yield* Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe())))).toBe(true)
           // Each timer is a fiber as well.

@@ -12,7 +12,7 @@ import { assert } from "@effect/vitest"
 import { ConfigProvider, Deferred, Effect, Fiber, Layer } from "effect"
 import { run } from "../../src/cli/Cli.ts"
 import { type Sink, Standard } from "../../src/cli/terminal/Standard.ts"
-import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import * as Later from "../../src/core/runtime/Later.ts"
 
 const root = fileURLToPath(new URL("../../", import.meta.url))
 
@@ -72,7 +72,7 @@ export const start = (command: string, args: ReadonlyArray<string>, { cwd, env, 
         child.stdin.on("error", () => undefined)
         if (input !== "open") child.stdin.end(input)
         child.on("close", (code, signal) => {
-          Lacking.doneLater(ended, Effect.succeed({ code: code ?? signal, stdout, stderr }))
+          Later.complete(ended, Effect.succeed({ code: code ?? signal, stdout, stderr }))
         })
         return child
       }),

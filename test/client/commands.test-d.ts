@@ -70,10 +70,8 @@ describe("the commands", () => {
     GhostDB.put("k", 1, "60")
   })
 
-  it("take no other form of a duration as a TTL", () => {
-    expectTypeOf<Ttl>().toEqualTypeOf<number | Duration.Duration | Extract<Duration.Input, string>>()
-    // @ts-expect-error
-    GhostDB.put("k", 1, 60n)
+  it("take every form of a duration as a TTL", () => {
+    expectTypeOf<Duration.Input>().toExtend<Ttl>()
   })
 
   it("take only strings as keys", () => {

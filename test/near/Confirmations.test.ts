@@ -3,7 +3,6 @@ import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import type { Confirm, Timed } from "../../src/core/backend/Channel.ts"
 import * as Service from "../../src/core/backend/Service.ts"
-import * as Fibers from "../../src/core/runtime/Fibers.ts"
 import * as Confirmations from "../../src/near/Confirmations.ts"
 import { start, within } from "../cache/tables/scenes.ts"
 import { settle } from "../support/cache.ts"
@@ -16,7 +15,7 @@ const beforeFirstMessage = Effect.gen(function* () {
   const confirmations = yield* Confirmations.make(Service.backendOf(db).context, (...round) => rounds.push(round))
   const step = (run: () => void) => Effect.andThen(Effect.sync(run), settle)
   const receive = (message: Timed) => step(() => confirmations.receive(message))
-  const confirmed = Fibers.withCaller((caller) => confirmations.confirm(caller, undefined))
+  const confirmed = Effect.withFiber((caller) => confirmations.confirm(caller, undefined))
   /** Whether memory may answer, for each read that has been started. */
   const reads: Array<boolean | "waits"> = []
   const read = (wait = confirmed) =>
@@ -33,7 +32,7 @@ const beforeFirstMessage = Effect.gen(function* () {
     step,
     /** Sends a round for which no read waits yet, and gives that wait. */
     ahead: Effect.tap(
-      Fibers.withCaller((caller) => Effect.succeed(Effect.suspend(confirmations.ahead(caller, undefined)!))),
+      Effect.withFiber((caller) => Effect.succeed(Effect.suspend(confirmations.ahead(caller, undefined)!))),
       () => settle
     ),
     answer: (at: number) => Effect.suspend(() => receive({ _tag: "Keys", keys: [], confirms: rounds[at]![0] })),
@@ -96,7 +95,7 @@ it.effect("a late reply to an earlier round takes no confirmation back", () =>
 it.effect("a read does not wait for a confirmation that has come just before its wait", () =>
   Effect.gen(function* () {
     const { answer, confirmations, read, reads } = yield* listening
-    const wait = yield* Fibers.withCaller((caller) => Effect.succeed(confirmations.ahead(caller, undefined)!()))
+    const wait = yield* Effect.withFiber((caller) => Effect.succeed(confirmations.ahead(caller, undefined)!()))
     yield* Effect.all([settle, answer(0), read(wait)])
     expect(reads).toEqual([true])
   })
@@ -105,7 +104,7 @@ it.effect("a read does not wait for a confirmation that has come just before its
 it.effect("a patient read is not held behind a round that its reader has given up", () =>
   Effect.gen(function* () {
     const { answer, confirmations, read, reads } = yield* listening
-    const patient = Fibers.withCaller((caller) => confirmations.confirm(caller, 60_000))
+    const patient = Effect.withFiber((caller) => confirmations.confirm(caller, 60_000))
     yield* Effect.all([read(), read(patient), within(600, Effect.void), answer(1)])
     expect(reads).toEqual([false, true])
   }).pipe(Effect.provide(recorder().layer))

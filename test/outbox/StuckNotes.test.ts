@@ -6,7 +6,6 @@ import * as PendingRemovals from "../../src/cache/flight/PendingRemovals.ts"
 import * as FailOpen from "../../src/core/backend/FailOpen.ts"
 import * as ReadGroups from "../../src/core/backend/ReadGroups.ts"
 import * as Service from "../../src/core/backend/Service.ts"
-import * as Fibers from "../../src/core/runtime/Fibers.ts"
 import type { Notes } from "../../src/outbox/apply/Notes.ts"
 import { settle } from "../../src/outbox/apply/Settle.ts"
 import * as StuckNotes from "../../src/outbox/apply/StuckNotes.ts"
@@ -97,7 +96,7 @@ test("an answer does not end a report that came after its query", ({ add, databa
 
 test("a request needs a new confirmation each time that a table is shown again", ({ add, hiddenWith }) =>
   Effect.gen(function* () {
-    const since = Fibers.withCaller((fiber) => Effect.succeed(ReadGroups.sinceOf(fiber)))
+    const since = Effect.withFiber((fiber) => Effect.succeed(ReadGroups.sinceOf(fiber)))
     const restarts: Array<boolean> = []
     add(of(10))
     for (const notes of [{ teams: [10] }, { teams: [10] }, {}]) {

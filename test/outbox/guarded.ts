@@ -4,13 +4,13 @@ import { Effect } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, type GhostDBService, TestCluster } from "effect-ghostdb"
 import type * as Outbox from "effect-ghostdb/Outbox"
-import * as Outboxes from "../../src/cache/transactions/Outboxes.ts"
 import * as Service from "../../src/core/backend/Service.ts"
 import * as Health from "../../src/outbox/check/Health.ts"
 import * as Installation from "../../src/outbox/check/Installation.ts"
 import * as TrustedTables from "../../src/outbox/check/TrustedTables.ts"
 import * as Pool from "../../src/tables/connection/Pool.ts"
 import * as Session from "../../src/tables/connection/Session.ts"
+import { addOutbox } from "../support/outboxes.ts"
 import { until } from "../support/until.ts"
 
 export interface Options {
@@ -31,7 +31,7 @@ export const guardedProcess = Effect.fnUntraced(function* (rules: ReadonlyArray<
   const health = yield* Health.make(rules, 200)
   const guard = yield* TrustedTables.make({ rules, backend, health, installation: yield* read, trustsRestarts })
   const [all, cache] = [Effect.succeed(undefined), backend.context]
-  yield* Outboxes.add({ all, fromNow: () => all, warn: health.warn, clients: [cache], cache, tables: guard.tables })
+  yield* addOutbox({ all, warn: health.warn, clients: [cache], cache, tables: guard.tables })
   yield* Effect.andThen(guard.start(Effect.void), nextMillisecond)
   return {
     client,

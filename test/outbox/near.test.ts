@@ -6,7 +6,6 @@ import { SqlClient } from "effect/sql"
 import { NearCache } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
 import * as ReadGroups from "../../src/core/backend/ReadGroups.ts"
-import * as Fibers from "../../src/core/runtime/Fibers.ts"
 import { twoProcesses } from "../near/confirming.ts"
 import * as Clocks from "../support/Clocks.ts"
 import * as Postgres from "../support/postgres.ts"
@@ -56,7 +55,7 @@ describe.skipIf(!Postgres.isInstalled)("a request behind a consistent near cache
         const stopped = Clocks.make({ wall: Date.now, monotonic: () => 0n, sleep: () => Effect.never })
         /** Whether a group begins afresh if a write ends during one of its reads. */
         const restartsAfter = (write: Effect.Effect<unknown, unknown>) =>
-          Fibers.withCaller((fiber) => {
+          Effect.withFiber((fiber) => {
             const since = ReadGroups.sinceOf(fiber)
             return Effect.map(ReadGroups.reading(fiber, write), () => ReadGroups.sinceOf(fiber) !== since)
           }).pipe(NearCache.together, Effect.provideService(Clock.Clock, stopped))

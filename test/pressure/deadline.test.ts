@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Clock, Duration, Effect, Exit, Fiber, Layer, Option, Schedule } from "effect"
 import { FetchHttpClient } from "effect/http"
 import { Client, type ClientOptions, GhostDB, HttpClientTransport, SocketTransport, TestCluster } from "effect-ghostdb"
-import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import * as Later from "../../src/core/runtime/Later.ts"
 import * as Clocks from "../support/Clocks.ts"
 import * as FakeTransport from "../support/FakeTransport.ts"
 import * as HostileServer from "../support/HostileServer.ts"
@@ -33,7 +33,7 @@ for (const [name, transport] of Object.entries(transports)) {
         const layer = Layer.provide(Client.layer(settings), transport)
         const ended = yield* Effect.uninterruptible(Effect.exit(command)).pipe(
           Effect.provide(layer),
-          Lacking.disconnect,
+          Later.endInBackground,
           Effect.timeoutOption(hangs)
         )
         assert.isTrue(Option.isSome(ended))

@@ -6,7 +6,7 @@ import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { Redis as Client, Cluster } from "ioredis"
 import { vi } from "vitest"
-import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import * as Later from "../../src/core/runtime/Later.ts"
 import { recorder } from "../support/recorder.ts"
 import * as TestClock from "../support/TestClock.ts"
 import * as Tracers from "../support/Tracers.ts"
@@ -171,7 +171,7 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
         const holding = function (this: Client, ...[name, args, onReply]: Array<unknown>) {
           if (name !== "info" || typeof onReply !== "function") return Reflect.apply(call, this, [name, args, onReply])
           const hold = (...reply: Array<unknown>) =>
-            Lacking.doneLater(
+            Later.complete(
               lastReply,
               Exit.succeed(() => onReply(...reply))
             )

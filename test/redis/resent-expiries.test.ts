@@ -8,7 +8,7 @@ import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as NodeServer from "effect-ghostdb/NodeServer"
 import * as Redis from "effect-ghostdb/Redis"
 import * as SocketTransport from "effect-ghostdb/SocketTransport"
-import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import * as Later from "../../src/core/runtime/Later.ts"
 import { listening } from "../support/listening.ts"
 import { isInstalled } from "./programs.ts"
 import * as Servers from "./servers.ts"
@@ -28,7 +28,7 @@ const losingReply = (to: number) =>
         if (bytes.includes('{"at":')) victim ??= near
         far.write(bytes)
       })
-      far.on("data", (bytes) => (victim === near ? Lacking.openLater(isLost) : near.write(bytes)))
+      far.on("data", (bytes) => (victim === near ? Later.open(isLost) : near.write(bytes)))
       for (const socket of [near, far]) socket.on("error", () => {})
     })
     const port = yield* listening(server, host, () => {

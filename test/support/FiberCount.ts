@@ -1,4 +1,4 @@
-/** Replaced because Effect 4 has no supervisors. Its metrics of fibers provide the same information. */
+/** Finds fibers that are left behind. */
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
 

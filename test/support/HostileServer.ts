@@ -8,7 +8,7 @@ import * as Net from "node:net"
 import * as Tls from "node:tls"
 import { Array as Arr, type Duration, Effect, FiberSet, Option, Queue, type Scope } from "effect"
 import { type Json, Ring } from "effect-ghostdb"
-import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import * as Later from "../../src/core/runtime/Later.ts"
 import { hostFor } from "./host.ts"
 import { freePort } from "./ports.ts"
 
@@ -246,7 +246,7 @@ export const make = Effect.fnUntraced(function* (
     )
     socket.on("close", () => {
       sockets.delete(socket)
-      Lacking.interruptLater(fiber)
+      Later.interruptUnsafe(fiber)
     })
   }
 

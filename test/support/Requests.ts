@@ -1,4 +1,4 @@
-/** Resolvers with the interface of Effect 3: a batch is a list of requests, which are completed one by one. */
+/** Resolvers whose function gets a batch as a list of requests, and completes them one by one. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Request from "effect/Request"

@@ -1,4 +1,4 @@
-/** Replaced because a snapshot of Effect 4 belongs to the registry in the context, and has other records. */
+/** The metrics of the context's registry, as plain records. */
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
 

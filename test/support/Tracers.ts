@@ -1,4 +1,4 @@
-/** Replaced because a tracer of Effect 4 gets the span's options as one record, and need not run the fiber. */
+/** Tracers that show their spans to a test. */
 import * as Tracer from "effect/Tracer"
 
 /** What a test sees of a span while it is open. */

@@ -1,4 +1,4 @@
-/** Replaced because a logger of Effect 4 finds annotations in the fiber. */
+/** What a logger is told. */
 import { type Logger, References } from "effect"
 
 /** The annotations of a log entry. */

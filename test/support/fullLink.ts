@@ -39,7 +39,7 @@ interface Answer {
 export const count = (answers: ReadonlyArray<Answer>, outcome: string) =>
   answers.filter((one) => one.outcome === outcome).length
 
-const sceneOn = Effect.fnUntraced(function* (link: Link.Link, direct: GhostDB["Type"]) {
+const sceneOn = Effect.fnUntraced(function* (link: Link.Link, direct: GhostDB["Service"]) {
   let [nextKey, peak] = [0, 0]
 
   /** Lets a step pass. The direct client's round trip shows that the server has answered what the link has sent. */

@@ -191,7 +191,7 @@ export const exchange = (port: number, pieces: Pieces, ca?: string): Promise<str
     let error = ""
     const to = { port, host: "127.0.0.1", allowHalfOpen: true, noDelay: true }
     const socket = ca === undefined ? connect(to) : tls.connect({ ...to, ca })
-    socket.on("data", (bytes) => received.push(bytes))
+    socket.on("data", (bytes: Buffer) => received.push(bytes))
     socket.on("error", (cause) => {
       error = "code" in cause ? String(cause.code) : cause.message
     })

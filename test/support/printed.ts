@@ -1,4 +1,4 @@
-/** Replaced because `inspect` shows the members of an error of Effect 4 instead of its message. */
+/** How errors are shown. */
 import { Cause } from "effect"
 
 /** An error as the usual functions print it. */

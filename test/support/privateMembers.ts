@@ -1,4 +1,4 @@
-/** The part of test/fixtures/private-members.ts that both editions share. */
+/** A fake SQL client, and the report of test/fixtures/private-members.ts. */
 
 import { Effect, Layer, Schema, Stream } from "effect"
 import { Reactivity } from "effect/reactivity"
@@ -17,6 +17,7 @@ export const sqlClient = Effect.provide(
       executeRaw: noRows,
       executeValues: noRows,
       executeUnprepared: noRows,
+      executeValuesUnprepared: noRows,
       executeStream: () => Stream.empty
     }),
     compiler: Statement.makeCompilerSqlite(),

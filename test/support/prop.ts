@@ -26,7 +26,7 @@ export const effectProp = <T>(
 ) =>
   it(name, () =>
     fc.assert(
-      fc.asyncProperty(arbitraryOf(all), async (values) => {
+      fc.property(arbitraryOf(all), async (values) => {
         await Effect.runPromise(Effect.provide(Effect.scoped(body(values)), TestClock.layer()))
       }),
       options?.fastCheck

@@ -1,4 +1,4 @@
-/** Replaced because Effect 4 has no `Random.fixed`. */
+/** Randomness that a test chooses. */
 import { Effect, Random } from "effect"
 
 /** Runs an effect in which every random number is `number`, from 0 to 1. */

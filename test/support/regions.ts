@@ -1,7 +1,7 @@
 /** Runs effects where they cannot be interrupted, and interrupts their fibers nevertheless. */
 
 import { Deferred, Effect, type Exit, Latch, Option } from "effect"
-import * as Lacking from "../../src/core/runtime/Lacking.ts"
+import * as Later from "../../src/core/runtime/Later.ts"
 import { settle } from "./cache.ts"
 import * as TestClock from "./TestClock.ts"
 
@@ -35,7 +35,7 @@ export const despiteInterruptions = <A, E, R>(
     yield* settle
     for (let steps = 0; steps < 100; steps++) {
       // The second one reaches the waits of a finalizer that the first has started.
-      yield* Effect.replicateEffect(Effect.andThen(Lacking.interruptFork(fiber), settle), 2)
+      yield* Effect.replicateEffect(Effect.andThen(Later.interrupt(fiber), settle), 2)
       if (Option.isSome(yield* Deferred.poll(ended))) return yield* Deferred.await(ended)
       yield* step
     }

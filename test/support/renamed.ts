@@ -30,6 +30,3 @@ export const runChanged = async (name: string, changes: Changes, before = "") =>
   if (absent !== undefined) throw new Error(`no package has ${absent}`)
   return JSON.parse(lines.at(-1) ?? "")
 }
-
-/** Makes Node.js pass for a version whose private members are checked when a layer starts. */
-export const asNewNode = `Object.defineProperty(globalThis, "navigator", { value: { userAgent: "Node.js/24" } })`

@@ -1,4 +1,4 @@
-/** Schemas that the editions spell differently. */
+/** Builders for generated schemas. */
 import { Schema } from "effect"
 
 /** Generated schemas have no useful types. */

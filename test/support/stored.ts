@@ -1,4 +1,4 @@
-/** Replaced because the stores of Effect 4 return undefined instead of None. */
+/** Short ways to use Effect's key-value store and persistence. */
 import { Array as Arr, Duration, Effect } from "effect"
 import type { KeyValueStore } from "effect/persistence"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"

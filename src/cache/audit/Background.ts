@@ -7,7 +7,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as Redaction from "../../core/telemetry/Redaction.ts"
 import { backgroundLimit } from "../load/Load.ts"
@@ -150,7 +150,7 @@ class Audit<A, E, R> {
       if (cause !== undefined && Cause.hasInterruptsOnly(cause)) return Effect.void
       return Effect.forEach(left, () => Alarm.failed(subject, cause), { discard: true })
     }
-    const limited = Effect.matchCauseEffect(Effect.timeoutOption(Lacking.disconnect(rounds), backgroundLimit), {
+    const limited = Effect.matchCauseEffect(Effect.timeoutOption(Later.endInBackground(rounds), backgroundLimit), {
       onFailure: giveUp,
       onSuccess: (ended) => (Option.isSome(ended) ? Effect.void : giveUp(undefined))
     })

@@ -12,7 +12,7 @@ import * as Predicate from "effect/Predicate"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Clocks from "../../core/runtime/Clocks.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import * as Owners from "../context/Owners.ts"
 import type { Wanted } from "../load/Source.ts"
 import * as TableTagPrefix from "../tags/TableTagPrefix.ts"
@@ -47,9 +47,8 @@ export const remember = <A, E, R>(
       Effect.acquireUseRelease(
         // `inContext` returns what the function does.
         Effect.sync(() => inContext(() => Effect.runForkWith(runtime)(Effect.interruptible(effect))) as Fiber.Fiber<B>),
-        // On Effect 3, a join would give the running test the services of that caller, which may be an earlier test.
-        (fiber) => Effect.flatten(Fiber.await(fiber)),
-        (fiber) => Lacking.interruptFork(fiber)
+        Fiber.join,
+        Later.interrupt
       )
     /** Finds the entries of some keys, and forgets the keys that no later test has to check. */
     const find = (keys: ReadonlyArray<string>) =>
@@ -88,7 +87,7 @@ const isLeftToTables = <A, E, R>(
 
 /** Gives undefined if the effect takes too long. */
 const within = <B, R>(millis: number, effect: Effect.Effect<B, never, R>): Effect.Effect<B | undefined, never, R> =>
-  Effect.raceFirst(Lacking.disconnect(effect), Effect.as(Clocks.real().sleep(Duration.millis(millis)), undefined))
+  Effect.raceFirst(Later.endInBackground(effect), Effect.as(Clocks.real().sleep(Duration.millis(millis)), undefined))
 
 const outdated = <A, E, R>(
   subject: Round.Subject<A, E, R>,

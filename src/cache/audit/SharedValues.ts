@@ -3,15 +3,15 @@
  * and few tests read more often. So each copy is frozen as the shared value will be, and what cannot be frozen is
  * compared at the end of the test.
  */
+
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import type { Json } from "../../core/model/Json.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
 import { perOwner } from "../../core/model/perProcess.ts"
 import { shown } from "../../core/model/shown.ts"
-import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Eager from "../../core/runtime/Eager.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as SafeDecode from "../codec/SafeDecode.ts"
 import type { Entries } from "../entry/Entries.ts"
@@ -93,8 +93,7 @@ export const checkOutsideTests = (client: Audited.Audited): Effect.Effect<void> 
 /** The result of a schema, unless that fails, throws or runs effects. */
 const atOnce = <A, R>(run: () => Effect.Effect<A, unknown, R>): A | undefined => {
   try {
-    const result = Fibers.resultOf(run())
-    return result && Result.getOrUndefined(result)
+    return Eager.valueOf(run())
   } catch {
     return undefined
   }

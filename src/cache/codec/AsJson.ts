@@ -13,12 +13,6 @@ import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaParts from "../../core/telemetry/SchemaParts.ts"
 import { changed, mapped } from "./SchemaNodes.ts"
 
-/**
- * The encoded types that a store accepts. All are accepted, since a type does not show whether its schema has a JSON
- * form.
- */
-export type Accepted<I> = I
-
 const derived = (ast: SchemaAST.AST): SchemaAST.AST => Schema.toCodecJson(Schema.make<Schema.Top>(ast)).ast
 
 const hasCodec = ({ annotations }: SchemaAST.AST): boolean =>

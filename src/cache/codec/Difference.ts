@@ -43,7 +43,7 @@ export const find = (given: unknown, copy: unknown, isStrict = false): Path | un
   }
   // `Equal.equals` would compare hashes first, which differ for equal Durations in different units.
   if (Equal.isEqual(given) && Equal.isEqual(copy) && given[Equal.symbol](copy)) return undefined
-  // An Option or an Either is compared by its members, since its JSON would hide any `Redacted` inside it, and make the
+  // An Option or a Result is compared by its members, since its JSON would hide any `Redacted` inside it, and make the
   // order of a Set matter.
   if (Option.isOption(given) || Result.isResult(given)) return inMembers(given, copy, isStrict)
   if (Chunk.isChunk(given) && Chunk.isChunk(copy)) return inList([...given], [...copy], isStrict)
@@ -96,7 +96,7 @@ const inAnyOrder = (given: Array<unknown>, unmatched: Array<unknown>, isStrict: 
 }
 
 const inMembers = (given: object, copy: object, isStrict: boolean): Path | undefined => {
-  // The tag of an Option or an Either is a member of its prototype.
+  // The tag of an Option or a Result is a member of its prototype.
   const tag = "_tag" in copy ? ["_tag"] : []
   for (const name of new Set([...tag, ...namesOf(given), ...namesOf(copy)])) {
     const path = find(Reflect.get(given, name), Reflect.get(copy, name), isStrict)

@@ -2,14 +2,15 @@
  * Decodes untrusted JSON with Effect's parser. It drops `__proto__` members, refuses JSON that is nested too deeply,
  * and keeps the value out of error messages.
  */
+
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
-import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaIssue from "effect/SchemaIssue"
 import { maxDepth } from "../../core/model/JsonLosses.ts"
-import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Eager from "../../core/runtime/Eager.ts"
 import * as Redaction from "../../core/telemetry/Redaction.ts"
 
 /** Whether JSON has at most `depth` levels, and no member `__proto__`. */
@@ -38,19 +39,17 @@ export const copy = (json: unknown, depth = maxDepth): unknown => {
   return members
 }
 
+const hasFailed = (effect: unknown): boolean => Exit.isExit(effect) && !Exit.hasDies(effect)
+
 /** The result of a schema; the message of its error does not show the value. */
 export const withoutValue = <A, R>(
   result: Effect.Effect<A, Schema.SchemaError, R>,
   ast: SchemaAST.AST
 ): Effect.Effect<A, Schema.SchemaError, R> => {
-  const immediate = Fibers.resultOf(result)
-  if (immediate === undefined) {
-    return Effect.mapError(
-      Effect.catchDefect(result, (defect) => Effect.die(Redaction.thrownBySchema(defect))),
-      (error) => Redaction.withoutValue(error, ast)
-    )
-  }
-  return Result.isFailure(immediate) ? Effect.fail(Redaction.withoutValue(immediate.failure, ast)) : result
+  if (Eager.isSuccess(result)) return result
+  const redacted = (error: Schema.SchemaError) => Redaction.withoutValue(error, ast)
+  const own = Effect.mapErrorEager(result, redacted)
+  return hasFailed(own) ? own : Effect.catchDefect(own, (defect) => Effect.die(Redaction.thrownBySchema(defect)))
 }
 
 /**

@@ -26,7 +26,7 @@ export const ambiguous: Namespace = { owner: Owners.everybody, loads: [] }
 export const ambiguousOutside: Namespace = { ...ambiguous, writesOutside: true }
 
 /**
- * The namespace of the current fiber. On Effect 4, a fiber that is given a context from another namespace is in both
+ * The namespace of the current fiber. A fiber that is given a context from another namespace is in both
  * namespaces, and counts as `ambiguous` if their owners differ.
  */
 export const local = /* @__PURE__ */ Fibers.inherited<Namespace | undefined>(

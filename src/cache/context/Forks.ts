@@ -1,47 +1,44 @@
 /**
- * Tracks the fibers that are forked inside a tenant's namespace, to tell them from the fibers of resolvers. Only Effect
- * 4 needs this: there a resolver inherits its first caller's namespace, as a fork does, and their contexts may look the
- * same. But Effect reports the start of each fiber to the service `FiberRuntimeMetrics`, and at that moment a fork can
- * be told from a resolver.
+ * Tracks the fibers that are forked inside a tenant's namespace, to tell them from the fibers of resolvers. A resolver
+ * inherits its first caller's namespace, as a fork does, and their contexts may look the same. But a supervisor sees the
+ * start of each fiber, and at that moment a fork can be told from a resolver.
  */
+
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as Metric from "effect/Metric"
 import * as Scope from "effect/Scope"
-import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
-import { Lru } from "../../core/runtime/Lru.ts"
+import * as Supervisor from "effect/Supervisor"
+import * as Fibers from "../../core/runtime/Fibers.ts"
 
-/**
- * How many forks a `Family` remembers. There is a limit, since a worker may stay in its namespace and fork for ever.
- */
-const keptForks = 10_000
+type AnyFiber = Fiber.Fiber<unknown, unknown>
 
 /** The number of fibers in this process that work for a tenant. */
 let tenantFibers = 0
 
 /** The fiber that has entered a namespace, its forks, and their forks. */
-class Family implements Metric.FiberRuntimeMetricsService {
-  private readonly root: number
-  private readonly isOfTenant: boolean
-  /** The program's own service for fiber metrics, to which all events are passed on. */
-  readonly metrics: Metric.FiberRuntimeMetricsService | undefined
-  readonly #forks = new Lru<number, true>(keptForks)
+class Family implements Supervisor.Supervisor {
+  readonly #isOfTenant: boolean
+  readonly #members = new WeakSet<AnyFiber>()
   readonly #knownScopes = new WeakSet<Scope.Scope>()
+  /** The program's own supervisor. */
+  readonly outer: Supervisor.Supervisor | undefined
+  /** That one together with this family. */
+  readonly supervisor: Supervisor.Supervisor
 
-  constructor(root: number, isOfTenant: boolean, metrics: Metric.FiberRuntimeMetricsService | undefined) {
-    this.root = root
-    this.isOfTenant = isOfTenant
-    this.metrics = metrics
+  constructor(root: AnyFiber, isOfTenant: boolean, outer: Supervisor.Supervisor | undefined) {
+    this.#members.add(root)
+    this.#isOfTenant = isOfTenant
+    this.outer = outer
+    this.supervisor = outer === undefined ? this : Supervisor.combine(outer, this)
   }
 
-  has(id: number): boolean {
-    return id === this.root || this.#forks.use(id) === true
+  has(fiber: AnyFiber): boolean {
+    return this.#members.has(fiber)
   }
 
   count(change: 1 | -1): void {
-    if (this.isOfTenant) tenantFibers += change
+    if (this.#isOfTenant) tenantFibers += change
   }
 
   /**
@@ -57,21 +54,23 @@ class Family implements Metric.FiberRuntimeMetricsService {
     return ofParent !== undefined && scope !== Context.getOrUndefined(ofParent, Scope.Scope)
   }
 
-  recordFiberStart(context: Context.Context<never>): void {
+  onStart(fiber: AnyFiber): void {
     const parent = Fiber.getCurrent()
-    if (this.#isFork(context, parent?.context) && parent !== undefined && this.has(parent.id)) {
-      const id = EffectInternals.startingId()
-      if (id !== undefined) this.#forks.set(id, true)
-    }
+    if (this.#isFork(fiber.context, parent?.context) && parent !== undefined && this.has(parent))
+      this.#members.add(fiber)
     this.count(1)
-    this.metrics?.recordFiberStart(context)
   }
 
-  recordFiberEnd(context: Context.Context<never>, exit: Exit.Exit<unknown, unknown>): void {
+  onEnd(): void {
     this.count(-1)
-    this.metrics?.recordFiberEnd(context, exit)
   }
+
+  onBlock(): void {}
+
+  onUnblock(): void {}
 }
+
+const innermost = /* @__PURE__ */ Fibers.inherited<Family | undefined>("effect-ghostdb/Family", undefined)
 
 /**
  * Runs an effect, and records the fibers that it forks, for `isInFamily`. With `isOfTenant`, the effect and its fibers
@@ -79,20 +78,18 @@ class Family implements Metric.FiberRuntimeMetricsService {
  */
 export const follow = <A, E, R>(effect: Effect.Effect<A, E, R>, isOfTenant: boolean): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
-    const outer = Context.get(fiber.context, Metric.FiberRuntimeMetrics)
-    const family = new Family(fiber.id, isOfTenant, outer instanceof Family ? outer.metrics : outer)
+    const [current, enclosing] = [fiber.getRef(Supervisor.Supervisor), innermost.of(fiber)]
+    const family = new Family(fiber, isOfTenant, current === enclosing?.supervisor ? enclosing?.outer : current)
+    const supervised = Effect.provideService(effect, Supervisor.Supervisor, family.supervisor)
     return Effect.acquireUseRelease(
       Effect.sync(() => family.count(1)),
-      () => Effect.provideService(effect, Metric.FiberRuntimeMetrics, family),
+      () => innermost.locallyWith(supervised, () => family),
       () => Effect.sync(() => family.count(-1))
     )
   })
 
 /** Whether a fiber is known to have entered its namespace itself, or to descend from that fiber by forks alone. */
-export const isInFamily = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
-  const family = fiber.getRef(Metric.FiberRuntimeMetrics)
-  return family instanceof Family && family.has(fiber.id)
-}
+export const isInFamily = (fiber: AnyFiber): boolean => innermost.of(fiber)?.has(fiber) === true
 
 /** Whether any fiber works for a tenant now. Otherwise no batch can have a tenant's request. */
 export const areTenantsRunning = (): boolean => tenantFibers > 0

@@ -11,7 +11,7 @@ export interface Frame {
   readonly loads: ReadonlyArray<unknown>
   readonly outer: Frame | undefined
   /**
-   * The frames that this frame merely combines. On Effect 4, a fiber that is given a context from another frame is in
+   * The frames that this frame merely combines. A fiber that is given a context from another frame is in
    * both its own frame and that other frame.
    */
   readonly joins?: ReadonlyArray<Frame>

@@ -4,14 +4,14 @@ import type * as Fiber from "effect/Fiber"
 import { ambiguous, ambiguousOutside, local, type Namespace, outside } from "./CurrentNamespace.ts"
 import * as Frames from "./Frames.ts"
 import * as Owners from "./Owners.ts"
-import * as Traversals from "./Traversals.ts"
+import * as Resolvers from "./Resolvers.ts"
 
 export type { Namespace } from "./CurrentNamespace.ts"
 
 /** The namespace in which a fiber reads. */
 export const ofReader = (fiber: Fiber.Fiber<unknown, unknown>): Namespace => {
   const entered = local.of(fiber) ?? outside
-  if (entered.owner === Owners.everybody || !Traversals.mayServeOthers(fiber)) return entered
+  if (entered.owner === Owners.everybody || !Resolvers.mayServeOthers(fiber)) return entered
   return entered.owner === Owners.nobody ? ambiguousOutside : ambiguous
 }
 
@@ -23,7 +23,7 @@ export const isLeft = ({ fiber }: Namespace): boolean => fiber !== undefined
 
 /** Runs an effect in a caller's namespace, whichever fiber runs it. */
 export const within = <A, E, R>(namespace: Namespace, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Traversals.apart(
+  Resolvers.apart(
     namespace.owner,
     <B, F, S>(part: Effect.Effect<B, F, S>) => local.locallyWith(part, () => namespace),
     effect

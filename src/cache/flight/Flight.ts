@@ -8,7 +8,7 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type { Backend, Doubt } from "../../core/backend/Backend.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import type { Frame, Framed } from "../context/Frames.ts"
 import type { MissReason } from "../stats/Reasons.ts"
 import * as FlightState from "./FlightState.ts"
@@ -130,8 +130,6 @@ export class OwnedFlight implements Flight {
   /** Set if the first caller's read through a wrapper has not shown which entry the key stands for. */
   doubt: Doubt | undefined = undefined
   readonly frames: Array<Frame> = []
-  /** A callback of the caller that started the flight. It is called when another caller begins to wait. */
-  onWait: (() => void) | undefined = undefined
   /** The next older flight of the same key. The flights of one key form a linked list. */
   next: OwnedFlight | undefined = undefined
   /** A client numbers its flights in the order of their starts. */
@@ -226,7 +224,7 @@ export const wake = (flight: OwnedFlight, reason: Wake): void => {
   if (flight.wokenBy !== "value") flight.wokenBy = reason
   const { ended } = waitList
   waitList.ended = Deferred.makeUnsafe()
-  Lacking.doneLater(ended, Exit.void)
+  Later.complete(ended, Exit.void)
 }
 
 /** Whether a caller who has joined a load late still waits for it. */

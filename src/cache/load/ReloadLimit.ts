@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { Call } from "../lookup/Call.ts"
 import type { Missing } from "../lookup/Verdict.ts"
@@ -32,7 +32,7 @@ class Batch {
 
   add(hungAt: number, onRelease: Permit["release"]): Permit {
     const arrive = () => {
-      if (this.#unready.delete(permit) && this.#unready.size === 0) Lacking.doneLater(this.#allReady, Exit.void)
+      if (this.#unready.delete(permit) && this.#unready.size === 0) Later.complete(this.#allReady, Exit.void)
     }
     const permit: Permit = {
       ready: Effect.andThen(Effect.sync(arrive), Deferred.await(this.#allReady)),

@@ -6,8 +6,7 @@ import type * as Schema from "effect/Schema"
 import type { CommandError } from "../../core/backend/Backend.ts"
 import { originOf } from "../../core/backend/Origins.ts"
 import * as JsonValue from "../../core/model/JsonValue.ts"
-import type * as Eager from "../../core/runtime/Eager.ts"
-import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as Eager from "../../core/runtime/Eager.ts"
 import * as RoundTrip from "../codec/RoundTrip.ts"
 import * as ValueCodec from "../codec/ValueCodec.ts"
 import * as Databases from "../entry/Databases.ts"
@@ -133,8 +132,7 @@ const ofValue = <A, E, R>(
   // A near cache may keep a decoded value in `slot`. If this store's decoder made it, it has the store's type.
   if (slot?.store === call.entries.decode) return served(call, found, _tag, slot.value as A, reloaded)
   const decoded = decode(call.entries, found, entry)
-  const result = Fibers.resultOf(decoded)
-  if (result !== undefined && Result.isSuccess(result)) return served(call, found, _tag, result.success, reloaded)
+  if (Eager.isSuccess(decoded)) return served(call, found, _tag, decoded.value, reloaded)
   const onSuccess = (value: A) => served(call, found, _tag, value, reloaded)
   return call.settings.onDecodeError === "fail"
     ? Effect.match(decoded, { onSuccess, onFailure: (error) => undecodable(call, found, error) })
@@ -162,10 +160,9 @@ const decode = <A, R>(
 ): Effect.Effect<A, Schema.SchemaError, R> => {
   const value = entries.decode(json)
   // A schema that runs effects may decode differently for each caller, so only a value that is there at once is shared.
-  const result = decoded === undefined ? undefined : Fibers.resultOf(value)
-  if (decoded !== undefined && result !== undefined && Result.isSuccess(result)) {
-    JsonValue.freezeData(result.success)
-    if (decoded.makeRoom(result.success)) Object.assign(decoded, { store: entries.decode, value: result.success })
+  if (decoded !== undefined && Eager.isSuccess(value)) {
+    JsonValue.freezeData(value.value)
+    if (decoded.makeRoom(value.value)) Object.assign(decoded, { store: entries.decode, value: value.value })
   }
   return value
 }

@@ -37,8 +37,8 @@ export interface AuditSettings<A> {
   readonly grace: number
   /** True with `audit: false`: the store may lag behind its source until its TTL ends, so not even a test audits it. */
   readonly mayLag: boolean
-  /** True with `tables: false`. Stores of other copies of the package may lack this member. */
-  readonly skipsTables?: boolean | undefined
+  /** True with `tables: false`. */
+  readonly skipsTables: boolean
 }
 
 /**

@@ -1,7 +1,4 @@
-/**
- * Makes a store's lookups into requests, which Effect batches. Replaced because resolvers of Effect 4 group their
- * requests by a key, complete entries, and take services from an entry's context.
- */
+/** Makes a store's lookups into requests, which Effect batches. */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -16,12 +16,6 @@ export interface Keyed<A, R, K> {
   readonly fix: (id: K) => Fixed<K>
 }
 
-/** The part of {@link Views} that reads need. A store made by another copy of this package provides it too. */
-export interface ViewsToRead<A, R, K> extends Pick<Views<A, R, K>, "isAmbiguous" | "rule"> {
-  readonly root: Keyed<A, R, K>
-  of(owner: Owners.Owner): Keyed<A, R, K>
-}
-
 export interface View<A, R, K> extends Keyed<A, R, K> {
   /** The key of the tag version that `clear` replaces. It is undefined if the store cannot be cleared. */
   readonly clearKey: string | undefined

@@ -8,7 +8,6 @@ import type * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import { perProcess } from "../../core/model/perProcess.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
 
 export interface Statement {
   compile(): readonly [text: string, parameters: ReadonlyArray<unknown>]
@@ -26,8 +25,7 @@ interface Client {
   (...parts: ReadonlyArray<unknown>): unknown
   readonly unsafe: (...parts: ReadonlyArray<unknown>) => unknown
   readonly withoutTransforms: () => Client
-  /** Effect 4.2 has added this. */
-  readonly batch?: (statements: ReadonlyArray<Statement>) => Query
+  readonly batch: (statements: ReadonlyArray<Statement>) => Query
 }
 
 export const isClient = (client: unknown): client is Client =>
@@ -57,14 +55,14 @@ const followed = (hook: Hook, statements: ReadonlyArray<Statement>, query: Query
   })
 
 /**
- * Runs the hook's finalizer after a stream of rows, when their connection is back in the pool. A scope around the rows
- * would not do: after a failure, Effect 3 closes it first, and a cursor of pg that is closed so late never answers.
+ * Runs the hook's finalizer after a stream of rows, when their connection is back in the pool. `Stream.onExit` would run
+ * it while the stream still has its resources.
  */
 const followedStream = (hook: Hook, statement: Statement, rows: Stream.Stream<unknown, unknown>) =>
   Stream.unwrap(
     Effect.withFiber((fiber) => {
       const after = hook([statement], fiber.context)
-      return Effect.succeed(after === undefined ? rows : Lacking.ensuringWith(rows, after))
+      return after === undefined ? Effect.succeed(rows) : Effect.as(Effect.addFinalizer(after), rows)
     })
   )
 
@@ -96,10 +94,8 @@ const proxyOf = (hook: Hook, client: Client): Client => {
     withoutTransforms: () => {
       const plain = client.withoutTransforms()
       return plain === client ? proxy : proxyOf(hook, plain)
-    }
-  }
-  if (batch !== undefined) {
-    members.batch = (given: ReadonlyArray<Statement>) => {
+    },
+    batch: (given: ReadonlyArray<Statement>) => {
       const statements = given.map((statement): Statement => Reflect.get(statement, bare) ?? statement)
       return followed(hook, statements, batch(statements))
     }

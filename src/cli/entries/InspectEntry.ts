@@ -17,7 +17,6 @@ import type { Located } from "../../client/operator/Locate.ts"
 import type { Backend } from "../../core/backend/Backend.ts"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import * as Service from "../../core/backend/Service.ts"
-import { fromEither } from "../../core/model/fromEither.ts"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import type { Json } from "../../core/model/Json.ts"
 
@@ -101,7 +100,7 @@ const stateOf = Effect.fnUntraced(function* (
     seen: some.map(({ record }) => record),
     tagKeys: some.map(({ key }) => key)
   }))
-  const [all = { isInvalidated: false, staleSince: Infinity }, ...each] = yield* fromEither(
+  const [all = { isInvalidated: false, staleSince: Infinity }, ...each] = yield* Effect.fromResult(
     Result.all(yield* SeenVersions.check(backend, records))
   )
   const endedBy = versions.flatMap(({ key, of }, place): ReadonlyArray<EndedBy> => {

@@ -5,7 +5,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { Fault, NodeFailure } from "../../core/model/GhostDBError.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import type * as Protocol from "../protocol/Protocol.ts"
 import type { Connections } from "../transport/Transport.ts"
 import * as ClusterState from "./ClusterState.ts"
@@ -93,7 +93,7 @@ export const poll = Effect.fnUntraced(function* (
           if (address !== undefined) votes.add(address)
           else if (isOfAnotherDialect(self, node)) votes.dismiss()
           const { elected } = votes
-          if (elected !== undefined) Lacking.doneLater(majority, Exit.succeed(Option.some(elected)))
+          if (elected !== undefined) Later.complete(majority, Exit.succeed(Option.some(elected)))
         }
       ),
     { concurrency: "unbounded", discard: true }

@@ -34,7 +34,7 @@ import * as NodeLimit from "./NodeLimit.ts"
 export const eventsOf =
   ({ clock }: Environment, span: Tracer.Span): AddEvent =>
   (name, node, reason, others) =>
-    span.event(name, Fibers.unixNanos(clock), {
+    span.event(name, clock.currentTimeNanosUnsafe(), {
       ...(node === undefined ? {} : Telemetry.nodeAttributes(node)),
       ...(reason === undefined ? {} : { "error.type": reason }),
       ...others

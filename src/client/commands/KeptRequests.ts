@@ -4,7 +4,7 @@ import * as Fiber from "effect/Fiber"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import { type Body, type JsonText, type Reply, textOf } from "../../core/model/Wire.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import { exchangeOf } from "../transport/PostOnly.ts"
 import type { Connections } from "../transport/Transport.ts"
 import type { Abandoned, OnOutcome } from "./Abandoned.ts"
@@ -38,7 +38,7 @@ export const make = (connections: Connections, abandoned: Abandoned): Pick<Envir
         fiber.addObserver(resume)
         return Effect.suspend(() => {
           isAbandoned = true
-          onOutcome = abandoned.keep(node, command, () => Lacking.interruptLater(fiber))
+          onOutcome = abandoned.keep(node, command, () => Later.interruptUnsafe(fiber))
           if (onOutcome === undefined) return Effect.asVoid(Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber)))
           // The request may have ended already, or may end in a defect.
           fiber.addObserver(() => onOutcome?.())

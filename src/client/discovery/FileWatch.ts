@@ -12,7 +12,6 @@ import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../../core/model/GhostDBError.ts"
 import * as HttpError from "../../core/model/HttpError.ts"
 import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
 import { type Directory, directoriesOf } from "./directories.ts"
 import type { Changes, Files, Paths } from "./Files.ts"
 import type { Parsed } from "./Parse.ts"
@@ -165,7 +164,9 @@ const eventsIn = (
     Stream.map(changes(path, matters), () => undefined)
   ).pipe(
     // `fs.watch` throws if the system has no watches left, which shows as a defect in the stream.
-    Lacking.catchFailure((cause) => Stream.fromEffectDrain(warn(cause))),
+    Stream.catchCause((cause) =>
+      Stream.fromEffectDrain(Cause.hasInterruptsOnly(cause) ? Effect.interrupt : warn(cause))
+    ),
     Stream.repeat(rewatch)
   )
 

@@ -22,7 +22,6 @@ import * as HttpError from "../../core/model/HttpError.ts"
 import { isRedisUrl, ofRedis } from "../../core/model/NodeAddress.ts"
 import { shorten } from "../../core/model/shown.ts"
 import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
 import { nodesFileError } from "./Parse.ts"
 import { bareUrl, decodeText, hiddenUrl, isUrl, withoutSecrets } from "./PathOrUrl.ts"
 import { defaultPoll, type RemovalOptions, type Watched, watched } from "./Watched.ts"
@@ -135,12 +134,15 @@ const fetchUrl = (
   const fail = (reason: string) => nodesFileError(source.shown, { reason })
   const content = (response: HttpClientResponse.HttpClientResponse) =>
     response.stream.pipe(
-      Lacking.mapAccumEffect(0, (before, bytes) => {
-        const size = before + bytes.length
-        return size > maximumBytes
-          ? Effect.fail(fail(`the reply is over ${maximumBytes} bytes`))
-          : Effect.succeed([size, bytes] as const)
-      }),
+      Stream.mapAccumEffect(
+        () => 0,
+        (before, bytes) => {
+          const size = before + bytes.length
+          return size > maximumBytes
+            ? Effect.fail(fail(`the reply is over ${maximumBytes} bytes`))
+            : Effect.succeed([size, [bytes]] as const)
+        }
+      ),
       Stream.runCollect,
       Effect.map((chunks) => decodeText(concat(chunks)))
     )

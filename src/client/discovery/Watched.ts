@@ -4,7 +4,6 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Equivalence from "effect/Equivalence"
-import * as Function from "effect/Function"
 import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -13,7 +12,6 @@ import * as Stream from "effect/Stream"
 import type { NodesFileError } from "../../core/model/GhostDBError.ts"
 import * as NodeList from "../../core/model/NodeList.ts"
 import { type DurationLike, durationMillis, type ShortText } from "../../core/model/Ttl.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
 import { summaries } from "./Lines.ts"
 import * as NodeRemovals from "./NodeRemovals.ts"
 import { nodesFileError, type Parsed, parse, type Warning } from "./Parse.ts"
@@ -166,17 +164,17 @@ export const watched = Effect.fnUntraced(function* (
     return Stream.merge(triggers, alarm.ticks, { haltStrategy: "left" }).pipe(
       Stream.buffer({ capacity: 1, strategy: "sliding" }),
       Stream.mapEffect(() => read),
-      Lacking.mapAccumEffect(initial, (last, reading) =>
-        Effect.gen(function* () {
+      Stream.mapAccumEffect(
+        () => initial,
+        Effect.fnUntraced(function* (last, reading) {
           const state = yield* next(last, reading)
           const confirmAt = NodeRemovals.confirmAt(state.removals, confirmAfter)
           if (confirmAt !== undefined) yield* alarm.set(confirmAt)
           const nodes = NodeRemovals.nodes(state.removals)
           const isChanged = !NodeList.equals(nodes, NodeRemovals.nodes(last.removals))
-          return [state, isChanged ? Option.some(nodes) : Option.none()] as const
+          return [state, isChanged ? [nodes] : []] as const
         })
-      ),
-      Stream.filterMap((input) => Result.fromOption(Function.identity(input), () => undefined))
+      )
     )
   })
   return { nodes, changes: Stream.unwrap(changes) }

@@ -7,7 +7,7 @@ import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { Reply } from "../../core/model/Wire.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import { foundDead } from "./Faults.ts"
 import type { Connections } from "./Transport.ts"
 
@@ -34,7 +34,7 @@ export const make: Effect.Effect<InFlight, never, Scope.Scope> = Effect.map(Effe
             const end = (exit: Exit.Exit<Reply, Fault>) => {
               if (!requests.delete(end)) return
               if (requests.size === 0 && byNode.get(node) === requests) byNode.delete(node)
-              Lacking.interruptLater(fiber)
+              Later.interruptUnsafe(fiber)
               resume(exit)
             }
             requests.add(end)

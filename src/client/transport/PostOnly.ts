@@ -6,7 +6,7 @@ import type * as Scope from "effect/Scope"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import type { JsonText, Reply } from "../../core/model/Wire.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import { queueTimeout } from "./Faults.ts"
 import { type Connections, type EarlierRequest, withheld } from "./Transport.ts"
 
@@ -100,7 +100,7 @@ export const withPostMany = (connections: Connections): Effect.Effect<ManyConnec
         Effect.map((fiber) => {
           const end = () => {
             open.delete(end)
-            Lacking.interruptLater(fiber)
+            Later.interruptUnsafe(fiber)
             for (const index of waiting) fail(index, ended)
           }
           open.set(end, node)

@@ -3,7 +3,6 @@ import * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
-import { fromEither } from "../model/fromEither.ts"
 import { illegal, shown } from "../model/shown.ts"
 
 /** Returns the iterable. It throws on anything else from untyped code, and on a string, which would be split up. */
@@ -70,7 +69,7 @@ export const only = <A, E, R>(
   results: Effect.Effect<ReadonlyArray<Result.Result<A, E>>, never, R>
 ): Effect.Effect<A, E, R> =>
   Effect.flatMap(results, ([result]) =>
-    result === undefined ? Effect.die(new Error("a command has no result")) : fromEither(result)
+    result === undefined ? Effect.die(new Error("a command has no result")) : Effect.fromResult(result)
   )
 
 /**

@@ -2,6 +2,7 @@
  * Middleware turns one back end into another. This file has the helpers that several kinds of middleware share, and
  * `announcingWrites`, which every client has.
  */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Ttl } from "../model/Ttl.ts"
 import * as Fibers from "../runtime/Fibers.ts"
@@ -73,7 +74,7 @@ export const announce = <A, E, R>(
   Effect.withFiber((fiber) => {
     const waits = writeListeners.flatMap((listener) => listener.beforeWrite(keys, spares) ?? [])
     if (waits.length === 0) return ReadGroups.writing(fiber, write(options))
-    const startedAt = options?.startedAt ?? Fibers.now(Fibers.clockOf(fiber))
+    const startedAt = options?.startedAt ?? Fibers.now(fiber.getRef(Clock.Clock))
     const waited = Effect.timeoutOption(Effect.all(waits, { discard: true }), deadline)
     return Effect.flatMap(waited, () => ReadGroups.writing(fiber, write({ ...options, startedAt })))
   })

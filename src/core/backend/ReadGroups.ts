@@ -5,13 +5,12 @@
  *
  * Times here are ticks of a counter, since only their order matters, and a clock may stand still.
  */
-import type * as Clock from "effect/Clock"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import { perProcess } from "../model/perProcess.ts"
 import * as EffectInternals from "../runtime/EffectInternals.ts"
 import * as Fibers from "../runtime/Fibers.ts"
-import * as HttpInternals from "../runtime/HttpInternals.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
@@ -60,8 +59,8 @@ class Group {
 
   constructor(fiber: AnyFiber, outer: Group | undefined) {
     this.outer = outer
-    this.clock = Fibers.clockOf(fiber)
-    this.hasResponded = HttpInternals.watchResponse(fiber.context)
+    this.clock = fiber.getRef(Clock.Clock)
+    this.hasResponded = EffectInternals.watchResponse(fiber.context)
     this.restart()
   }
 

@@ -1,7 +1,4 @@
-/**
- * The forms of a duration besides a `Duration` and its text. Replaced because programs for Effect 4 write
- * `{ minutes: 5 }`, and pass on values of the type `Duration.Input`.
- */
+/** The forms of a `Duration.Input` besides a `Duration`, a number and a text, such as `{ minutes: 5 }`. */
 import type * as Duration from "effect/Duration"
 import * as Predicate from "effect/Predicate"
 

@@ -7,7 +7,6 @@ import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
 import { Dialect } from "./Dialect.ts"
-import { fromEither } from "./fromEither.ts"
 import type { NodeFailure } from "./GhostDBError.ts"
 import { maxReplicas } from "./NodeList.ts"
 import * as RequestHeaders from "./RequestHeaders.ts"
@@ -316,7 +315,7 @@ const durations = ["attemptTimeout", "deadline", "idleTimeout", "leaderLease", "
 const millis = (input: DurationLike | ShortText): number => Option.getOrElse(parseDuration(input), () => Number.NaN)
 
 /**
- * Fills in the defaults; `Left` is one line that names an invalid option and the reason.
+ * Fills in the defaults; a failure is one line that names an invalid option and the reason.
  *
  * @category functions
  * @since 0.1.0
@@ -348,7 +347,7 @@ export const resolve = (options: GhostDBOptions): Result.Result<Settings, string
  * @since 0.1.0
  */
 export const resolveOrDie = (options: GhostDBOptions): Effect.Effect<Settings> =>
-  Effect.orDie(Effect.mapError(fromEither(resolve(options)), (problem) => illegal(problem)))
+  Effect.orDie(Effect.mapError(Effect.fromResult(resolve(options)), (problem) => illegal(problem)))
 
 /**
  * Whether an option of TLS differs from its default.

@@ -32,7 +32,7 @@ const pairsOf = (headers: unknown): ReadonlyArray<readonly [name: string, value:
 }
 
 /**
- * Validates the headers, and wraps their values in `Redacted`. A `Left` is one line that names what is wrong, and shows
+ * Validates the headers, and wraps their values in `Redacted`. A failure is one line that names what is wrong, and shows
  * no value.
  */
 export const resolve = (headers: unknown): Result.Result<RequestHeaders, string> => {

@@ -111,7 +111,7 @@ export const ttlForServer = (millis: number): number => {
 }
 
 /**
- * Converts a short text such as `"5m"`, or a form that only Effect 4 has, to a `Duration`, which every service
+ * Converts a short text such as `"5m"`, or a form such as `{ minutes: 5 }`, to a `Duration`, which every service
  * understands, also one that a user has written.
  */
 const known = (ttl: Ttl | ShortText | undefined): Ttl | undefined =>

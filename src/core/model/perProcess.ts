@@ -1,7 +1,6 @@
 /**
- * Returns a value that all copies of this package in a process share, whatever their releases, and makes it at first
- * use. A workspace may install two copies, and a hot reload loads another. `name` identifies the value and its shape: a
- * later release may add members, but any other change needs a new name.
+ * Returns a value that all copies of this package in a process share, and makes it at first use. A bundler may load two
+ * copies of one release, as Next.js does, and a hot reload loads another.
  */
 export const perProcess = <A>(name: string, make: () => A): A => {
   const id = Symbol.for(`effect-ghostdb/${name}`)

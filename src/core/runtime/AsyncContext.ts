@@ -5,23 +5,16 @@
  *
  * This module does not import `node:async_hooks`, because it also runs where that is missing. It then does nothing.
  */
-import { asyncHooks, emptyResource, type ResourceClass } from "./NodeInternals.ts"
+import { asyncHooks, emptyResource } from "./NodeInternals.ts"
 
-/** The class `AsyncResource`; undefined where it cannot be looked up: see {@link provide}. */
-let Resource = asyncHooks()?.AsyncResource
+/** The class `AsyncResource`; undefined where it is missing. */
+const Resource = asyncHooks()?.AsyncResource
 
 /**
  * An empty async context, which belongs to no request. An ordinary `AsyncResource` would keep the context of the
  * request, if any, during which this module is loaded.
  */
-let nowhere = Resource && emptyResource(Resource)
-
-/** Supplies the class `AsyncResource` if this module could not look it up. A module that can import it calls this. */
-export const provide = (found: ResourceClass): void => {
-  if (Resource !== undefined) return
-  Resource = found
-  nowhere = emptyResource(found)
-}
+const nowhere = Resource && emptyResource(Resource)
 
 /** Returns a function that always calls `f` in the async context that is current when `bind` is called. */
 export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {

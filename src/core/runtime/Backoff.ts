@@ -1,7 +1,4 @@
-/**
- * Steps through the delays of a schedule. Replaced because a schedule of Effect 4 is a step function that returns
- * durations.
- */
+/** Steps through the delays of a schedule. */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

@@ -4,7 +4,6 @@
  * interruptions and the attempts of `Effect.retry` do not count.
  */
 import type * as Context from "effect/Context"
-import type * as Fiber from "effect/Fiber"
 import * as Fibers from "./Fibers.ts"
 
 const numbers = /* @__PURE__ */ new WeakMap<object, number>()
@@ -32,7 +31,3 @@ export const ofContext = (context: Context.Context<never>): string => {
   names.set(context, name)
   return name
 }
-
-/** A text that is equal for fibers with the same services and references. */
-export const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): string =>
-  ofContext(fiber.context) + nameOfAll(Fibers.callerReferences(fiber))

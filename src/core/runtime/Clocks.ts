@@ -1,7 +1,4 @@
-/**
- * Gives the system's clock, and derives clocks from others. Replaced because a clock of Effect 4 has both times in
- * nanoseconds, and the system's is the default of a reference.
- */
+/** Gives the system's clock, and derives clocks from others. */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -10,7 +10,7 @@ import type * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import * as AsyncContext from "./AsyncContext.ts"
 import * as Fibers from "./Fibers.ts"
-import * as Lacking from "./Lacking.ts"
+import * as Later from "./Later.ts"
 
 /** Callbacks at given times. */
 export interface Deadlines {
@@ -49,7 +49,7 @@ export const make = Effect.fnUntraced(function* (isolated: boolean): Effect.fn.R
     return timer
   }
 
-  const stop = ({ fiber }: Timer) => Lacking.interruptLater(fiber)
+  const stop = ({ fiber }: Timer) => Later.interruptUnsafe(fiber)
 
   yield* Effect.addFinalizer(() =>
     Effect.sync(() => {

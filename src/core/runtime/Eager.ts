@@ -1,39 +1,26 @@
 /**
- * Most schemas decode without suspending, and return an effect that already is its result. These combinators keep such
- * an effect finished, which saves the fiber a step for each key on the hot path. Any other effect is combined as usual.
+ * Most schemas decode without suspending, and return an effect that already is its result. These helpers use such a
+ * result directly, which saves the fiber a step for each key on the hot path.
  */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
-import * as Fibers from "./Fibers.ts"
 
-/** The value of an effect that has already succeeded; otherwise undefined. */
-export const valueOf = <A, E, R>(effect: Effect.Effect<A, E, R>): A | undefined => {
-  const result = Fibers.resultOf(effect)
-  return result !== undefined && Result.isSuccess(result) ? result.success : undefined
-}
+/** Whether an effect already is a success. */
+export const isSuccess = <A, E, R>(effect: Effect.Effect<A, E, R>): effect is Exit.Success<A, E> =>
+  Exit.isExit(effect) && Exit.isSuccess(effect)
 
-export const flatMap = <A, E, R, B, F, S>(
-  effect: Effect.Effect<A, E, R>,
-  f: (value: A) => Effect.Effect<B, F, S>
-): Effect.Effect<B, E | F, R | S> => {
-  const result = Fibers.resultOf(effect)
-  if (result === undefined) return Effect.flatMap(effect, f)
-  return Result.isSuccess(result) ? f(result.success) : Effect.fail(result.failure)
-}
-
-export const map = <A, E, R, B>(effect: Effect.Effect<A, E, R>, f: (value: A) => B): Effect.Effect<B, E, R> => {
-  const result = Fibers.resultOf(effect)
-  if (result === undefined) return Effect.map(effect, f)
-  return Result.isSuccess(result) ? Effect.succeed(f(result.success)) : Effect.fail(result.failure)
-}
+/** The value of an effect that already is a success; otherwise undefined. */
+export const valueOf = <A, E, R>(effect: Effect.Effect<A, E, R>): A | undefined =>
+  isSuccess(effect) ? effect.value : undefined
 
 const concurrency = 128
 
-/** The result of each effect, in order. Only the effects that are not finished yet are run. */
+/** The result of each effect, in order. Only the effects that have not succeeded yet are run. */
 export const results = <A, E, R>(
   effects: ReadonlyArray<Effect.Effect<A, E, R>>
 ): Effect.Effect<ReadonlyArray<Result.Result<A, E>>, never, R> => {
-  const known = effects.map(Fibers.resultOf)
+  const known = effects.map((effect) => (isSuccess(effect) ? Result.succeed(effect.value) : undefined))
   if (known.every((result) => result !== undefined)) return Effect.succeed(known)
   const open = effects.filter((_, at) => known[at] === undefined)
   return Effect.map(
@@ -63,4 +50,4 @@ export const all = <A extends object, R>(
 ): Effect.Effect<ReadonlyArray<A>, never, R> =>
   maybes.every(isThere)
     ? Effect.succeed(maybes)
-    : map(results(maybes.map(toEffect)), (all) => all.map(Result.getOrThrow))
+    : Effect.mapEager(results(maybes.map(toEffect)), (all) => all.map(Result.getOrThrow))

@@ -1,13 +1,10 @@
 /**
- * Every undocumented behaviour of Effect that this package relies on. Each has a probe that tests it at run time, and a
- * safe fallback for when the probe fails. Replaced because Effect 4 has other private members.
+ * Every undocumented behaviour of Effect that this package relies on. Each has a safe fallback for when it is missing,
+ * and most have a probe that tests them at run time.
  */
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
-import * as Metric from "effect/Metric"
-import * as Ref from "effect/Ref"
 import * as References from "effect/References"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
@@ -16,8 +13,8 @@ import * as Scope from "effect/Scope"
 import * as Fibers from "./Fibers.ts"
 import * as Probes from "./Probes.ts"
 
-/** The oldest version of Effect that this edition supports. */
-export const oldest = "4.1"
+/** The oldest version of Effect that this package supports. */
+export const oldest = "4.2.3"
 
 // Resolvers
 
@@ -80,34 +77,6 @@ export const mayBeResolver = (context: Context.Context<never>): boolean => !mark
 export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
   "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
 
-/** The id of the fiber that is starting. Effect does not report it, but numbers its fibers in order. */
-const newestId = (): number => Effect.runFork(Effect.void).id - 1
-
-const showsForks = /* @__PURE__ */ Probes.once(() => {
-  const forks: Array<number | undefined> = []
-  const context = Context.make(Metric.FiberRuntimeMetrics, {
-    recordFiberStart: (context) => void forks.push(Fiber.getCurrent()?.context === context ? newestId() : undefined),
-    recordFiberEnd: () => {}
-  }).pipe(Context.add(Scheduler.Scheduler, Context.get(Context.empty(), Scheduler.Scheduler)))
-  const resolver = RequestResolver.fromFunction<Request.Request<void>>(() => undefined)
-  const request = Effect.request(
-    Request.of<Request.Request<void>>()(),
-    RequestResolver.setDelayEffect(resolver, Effect.void)
-  )
-  const exit = Effect.runForkWith(context)(Effect.forkDetach(request, { startImmediately: true })).pollUnsafe()
-  // Three fibers start: the program, its fork and the batch. Only the fork may be recognized as one.
-  return exit?._tag === "Success" && forks.filter((id) => id !== undefined).join() === `${exit.value.id}`
-})
-
-/**
- * The id of the fiber whose start Effect is reporting. It is undefined if this Effect cannot tell a fork from a batch.
- */
-export const startingId = (): number | undefined => {
-  // The id is read before the probe runs, since the probe starts fibers too.
-  const id = newestId()
-  return showsForks() ? id : undefined
-}
-
 // Deferreds
 
 type Resume<A, E> = (result: Effect.Effect<A, E>) => void
@@ -149,10 +118,33 @@ export const takeWaiters = <A, E>(
   result: Effect.Effect<A, E>
 ): ReadonlyArray<Resume<A, E>> | undefined => (showsWaiters() ? takeByMembers : takeByWaiting)(deferred, result)
 
-// Refs
+// HTTP
 
-/** Reads a `Ref` synchronously, which needs a private member only on Effect 3. */
-export const valueOfRef: <A>(ref: Ref.Ref<A>) => A = Ref.getUnsafe
+/** The members of a request that are read. Only the server for Node.js has a `socket` and a `response`, which is private. */
+interface HttpRequest {
+  readonly headers?: { readonly upgrade?: string }
+  readonly source?: { readonly socket?: { readonly bytesWritten?: number } }
+  readonly response?: { readonly headersSent?: boolean }
+}
+
+/** The request is found by its key, so that no program has to load the modules of Effect's HTTP server. */
+const httpRequest = /* @__PURE__ */ Context.Service<never, HttpRequest>("effect/http/HttpServerRequest")
+
+/**
+ * Returns a function that says whether the response has begun since this call, or undefined outside a request. The
+ * request's fiber may go on for hours after that, to stream the response or to serve a WebSocket. If it cannot tell for
+ * a WebSocket, it says yes.
+ */
+export const watchResponse = (context: Context.Context<never>): (() => boolean) | undefined => {
+  const request = Context.getOrUndefined(context, httpRequest)
+  if (request === undefined) return undefined
+  const progress =
+    request.headers?.upgrade === undefined
+      ? () => request.response?.headersSent
+      : () => request.source?.socket?.bytesWritten ?? Number.NaN
+  const before = progress()
+  return () => progress() !== before
+}
 
 // SQL
 
@@ -204,12 +196,6 @@ export const check = async (report: (missing: Probes.Missing) => void): Promise<
     lacks(
       "the Scheduler service in the context of a resolver",
       "a read inside a load waits only briefly for another caller's load of its key, and then loads it again"
-    )
-  }
-  if (!showsForks()) {
-    lacks(
-      "the way in which forks get their ids and contexts",
-      "a tenant's fork with the context of a ManagedRuntime's layer counts as a resolver, until it calls withNamespace"
     )
   }
   if (!showsWaiters()) lacks("the members effect and resumes of a Deferred", "reads that wait for others are slower")

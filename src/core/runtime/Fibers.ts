@@ -1,46 +1,25 @@
-/**
- * Helpers for fibers, their services and their waits. Replaced because Effect 4 differs in these ways:
- * - A fiber has references, and has a tracer only if one was provided.
- * - A fiber does not show whether it is interrupted, but a callback's canceller costs almost nothing.
- * - A fiber keeps its own `AsyncLocalStorage` context, whoever resumes or interrupts it. A fork still starts in the
- *   context of its caller.
- * - References have no rule for forks, so forked fibers inherit their values.
- * - An `Exit`, not an `Either`, is an effect, and is what schemas return.
- * - The time in nanoseconds is the wall clock's, while this package measures by the monotonic clock.
- */
+/** Helpers for fibers: their services, their values, their waits, and forks in the background. */
+
 import type * as Cause from "effect/Cause"
-import * as Clock from "effect/Clock"
+import type * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
+import type * as Fiber from "effect/Fiber"
 import * as Metric from "effect/Metric"
-import type * as Option from "effect/Option"
 import * as References from "effect/References"
-import * as Result from "effect/Result"
 import * as Scheduler from "effect/Scheduler"
 import * as Scope from "effect/Scope"
-import type * as Stream from "effect/Stream"
+import * as Supervisor from "effect/Supervisor"
 import * as Tracer from "effect/Tracer"
 import * as AsyncContext from "./AsyncContext.ts"
 
 // Services
-
-/** The fiber that is running the caller's code, if any. */
-export const running = (): Fiber.Fiber<unknown, unknown> | undefined => Fiber.getCurrent()
 
 /** Whether the fiber's spans are recorded by an installed tracer. */
 export const isTraced = (fiber: Fiber.Fiber<unknown, unknown>): boolean => {
   const { tracer } = fiber.cache
   return tracer !== undefined && tracer !== Tracer.nativeTracer
 }
-
-/** The fiber's services. */
-export const contextOf = (fiber: Fiber.Fiber<unknown, unknown>): Context.Context<never> => fiber.context
-
-/** A service that a context may lack. */
-export const optional = <Self, S>(context: Context.Context<never>, tag: Context.Key<Self, S>): S | undefined =>
-  Context.getOrUndefined(context, tag)
 
 /** All services of a context. */
 export const servicesOf = (context: Context.Context<never>): Iterable<unknown> => context.mapUnsafe.values()
@@ -60,6 +39,7 @@ export const callerServices = (context: Context.Context<never>): Iterable<readon
     Tracer.ParentSpan,
     Scope.Scope,
     Scheduler.Scheduler,
+    Supervisor.Supervisor,
     Metric.FiberRuntimeMetrics,
     References.CurrentLogSpans,
     References.CurrentStackFrame,
@@ -68,12 +48,6 @@ export const callerServices = (context: Context.Context<never>): Iterable<readon
   ].map(({ key }): string => key)
   return [...context.mapUnsafe].filter(([key]) => !incidental.includes(key) && !ownNames.has(key.replace(/#\d+$/, "")))
 }
-
-/** Lists nothing, since in Effect 4 references are part of the context, which `callerServices` covers. */
-export const callerReferences = (_fiber: Fiber.Fiber<unknown, unknown>): Iterable<readonly [unknown, unknown]> => []
-
-/** The fiber's clock. */
-export const clockOf = (fiber: Fiber.Fiber<unknown, unknown>): Clock.Clock => fiber.getRef(Clock.Clock)
 
 /**
  * Milliseconds of the monotonic clock, by which every duration is measured: the wall clock may be set while a command
@@ -85,9 +59,6 @@ export const now = (clock: Clock.Clock): number => Number(clock.monotonicTimeNan
 export const sleepUntil = (clock: Clock.Clock, at: number): Effect.Effect<void> =>
   Effect.sleep(Math.max(at - now(clock), 0))
 
-/** The time of an event of a span, in nanoseconds since 1970. */
-export const unixNanos = (clock: Clock.Clock): bigint => clock.currentTimeNanosUnsafe()
-
 /** Like `Effect.flatMap` on a service's tag, but in one step of the fiber, which `f` also gets. */
 export const withService = <Self, S, A, E, R>(
   tag: Context.Key<Self, S>,
@@ -95,25 +66,6 @@ export const withService = <Self, S, A, E, R>(
 ): Effect.Effect<A, E, R | Self> => Effect.withFiber((fiber) => f(Context.getUnsafe(fiber.context, tag), fiber))
 
 // Results
-
-/** A success. */
-export const succeed: <A>(value: A) => Effect.Effect<A> = Exit.succeed
-
-/** A failure. */
-export const fail: <E>(error: E) => Effect.Effect<never, E> = Exit.fail
-
-/**
- * Returns the result of an effect that is already an `Exit`, without running it. It is undefined for any other effect,
- * and for a defect.
- */
-export const resultOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Result.Result<A, E> | undefined => {
-  if (!Exit.isExit(effect)) return undefined
-  // As an effect, an Exit has the same type parameters.
-  const exit = effect as Exit.Exit<A, E>
-  if (Exit.isSuccess(exit)) return Result.succeed(exit.value)
-  const error = Exit.findError(exit)
-  return Result.isSuccess(error) ? Result.fail(error.success) : undefined
-}
 
 /** Every failure and defect of a cause. */
 export const errorsOf = (cause: Cause.Cause<unknown>): ReadonlyArray<unknown> =>
@@ -204,39 +156,7 @@ export const wait = <A, E>(
     })
   })
 
-/** Whether the caller still waits. */
-export const isWaiting = (caller: Caller): boolean => caller.isWaiting
-
-/**
- * Interrupts the current fiber, which keeps running for as long as it is uninterruptible. `_defect` is needed only on
- * Effect 3, where a stream would wait for ever for a fiber that interrupts itself. On Effect 4 the stream ends.
- */
-export const stop = (_defect: unknown): Effect.Effect<void> =>
-  Effect.withFiber((fiber) => {
-    queueMicrotask(() => fiber.interruptUnsafe())
-    return Effect.yieldNow
-  })
-
-// Contexts
-
-export const async: <A, E = never>(
-  register: (resume: (next: Effect.Effect<A, E>) => void) => Effect.Effect<void> | void
-) => Effect.Effect<A, E> = Effect.callback
-
-export const stay = <A, E, R>(wait: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => wait
-
-export const stayStream = <A, E, R>(self: Stream.Stream<A, E, R>): Stream.Stream<A, E, R> => self
-
-export const interruptible = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> => self
-
-/**
- * Plain `Effect.timeoutOption`. In Effect 4 the fibers of a timeout are always interruptible, even if the caller is
- * not.
- */
-export const timeoutOption = <A, E, R>(
-  self: Effect.Effect<A, E, R>,
-  millis: number
-): Effect.Effect<Option.Option<A>, E, R> => Effect.timeoutOption(self, millis)
+// Forks
 
 /**
  * Forks the client's own background work outside any request's asynchronous context. Otherwise the work would keep the

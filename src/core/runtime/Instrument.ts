@@ -1,7 +1,4 @@
-/**
- * Makes the package's metrics. Replaced because Effect 4 has no metric keys: a metric has attributes, and each update
- * looks it up in the registry.
- */
+/** Makes the package's metrics, with the attribute that they all have. */
 import * as Metric from "effect/Metric"
 
 export type Labels = Readonly<Record<string, string>>
@@ -19,9 +16,6 @@ export const upDownCounter = (name: string, description: string, labels: Labels)
 /** A number that is set. */
 export const gauge = (name: string, description: string, labels: Labels): Metric.Gauge<number> =>
   Metric.gauge(name, { description, attributes: labelled(labels) })
-
-/** The boundaries of a histogram. */
-export const boundaries: (values: Iterable<number>) => ReadonlyArray<number> = Metric.boundariesFromIterable
 
 /** Observations, counted in the buckets between the boundaries. */
 export const histogram = (

@@ -7,7 +7,7 @@ import type { Missing } from "./Probes.ts"
 /** The warning for a missing member. Its owner may be too old or too new, so the text has the remedy for each. */
 export const warning = ({ consequence, member, owner }: Missing): string =>
   `GhostDB: this version of ${owner} lacks ${member}, so ${consequence}. ` +
-  `Use ${owner} ${owner === "Effect" ? EffectInternals.oldest : "20.15"} or later. ` +
+  `Use ${owner} ${owner === "Effect" ? EffectInternals.oldest : "26"} or later. ` +
   `If you do, upgrade effect-ghostdb, or go back to an earlier version of ${owner}`
 
 let checked: Promise<void> | undefined

@@ -5,7 +5,7 @@ import * as Latch from "effect/Latch"
 import * as Ref from "effect/Ref"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import * as Lacking from "./Lacking.ts"
+import * as Later from "./Later.ts"
 
 /**
  * Like a `SubscriptionRef`, but the state can be read without an Effect, an update needs no lock, a slow consumer
@@ -49,7 +49,7 @@ export const make = Effect.fnUntraced(function* <S extends object>(
     Effect.runSync(Ref.set(ref, state))
     const before = replaced
     replaced = Latch.makeUnsafe()
-    Lacking.openLater(before)
+    Later.open(before)
     for (const look of looks) look()
   }
   yield* Effect.addFinalizer(() =>

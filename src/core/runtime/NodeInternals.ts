@@ -26,10 +26,7 @@ interface AsyncHooks {
   }
 }
 
-/**
- * The module `node:async_hooks`; undefined where it does not exist, and in Node.js before 20.16, which cannot look it
- * up.
- */
+/** The module `node:async_hooks`; undefined where it does not exist. */
 export const asyncHooks = (): AsyncHooks | undefined => {
   const process: unknown = Reflect.get(globalThis, "process")
   if (!Predicate.hasProperty(process, "getBuiltinModule") || !Predicate.isFunction(process.getBuiltinModule)) return
@@ -54,14 +51,10 @@ export const emptyResource = (Resource: ResourceClass): Resource => {
   return resource
 }
 
-/**
- * Whether `removesStores` can be run without a lasting cost. Before Node.js 24, the first use of an `AsyncLocalStorage`
- * slows every promise of the process for good, so only the tests probe those versions.
- */
-const isFreeToProbe = (): boolean => {
+/** Other runtimes keep their stores in other ways. */
+const isNode = (): boolean => {
   const navigator: unknown = Reflect.get(globalThis, "navigator")
-  const name = Predicate.hasProperty(navigator, "userAgent") ? String(navigator.userAgent) : ""
-  return Number(/^Node\.js\/(\d+)/.exec(name)?.[1]) >= 24
+  return Predicate.hasProperty(navigator, "userAgent") && String(navigator.userAgent).startsWith("Node.js/")
 }
 
 const removesStores = /* @__PURE__ */ Probes.once(() => {
@@ -93,11 +86,9 @@ export const missingReaders: Probes.Missing = {
   consequence: "a client that sends many unusual requests at once can take more of a node's memory"
 }
 
-/**
- * Reports it if `emptyResource` does not work on this version of Node.js. The probe runs only on version 24 and newer.
- */
+/** Reports it if `emptyResource` does not work on this version of Node.js. */
 export const check = (report: (missing: Probes.Missing) => void): void => {
-  if (!isFreeToProbe() || removesStores()) return
+  if (!isNode() || removesStores()) return
   report({
     owner: "Node.js",
     member: "the members in which an AsyncResource keeps its stores",

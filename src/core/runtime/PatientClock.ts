@@ -1,8 +1,7 @@
 /**
- * Makes a test clock wait for the client's fibers. Replaced because the test clock of Effect 4 moves two turns of the
- * event loop after `adjust` is called, and after a sleep it waits only for fibers that the sleeper resumes directly. A
- * command takes a turn for each fiber that it forks, so the clock would run past its deadline while the nodes are
- * answering.
+ * Makes a test clock wait for the client's fibers. Effect's test clock moves two turns of the event loop after `adjust`
+ * is called, and after a sleep it waits only for fibers that the sleeper resumes directly. A command takes a turn for
+ * each fiber that it forks, so the clock would run past its deadline while the nodes are answering.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,4 @@
-/**
- * Finds the registry in which metrics are recorded. Replaced because the registry of Effect 4 is a service of the
- * context, not one place for the process.
- */
+/** Finds the registry in which metrics are recorded, which is a service of the context. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"

@@ -3,7 +3,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import * as Lacking from "./Lacking.ts"
+import * as Later from "./Later.ts"
 
 interface SharedBatch<I, A, E, K> {
   readonly group: string
@@ -50,14 +50,14 @@ export const make = <I, A, E, R, K = string>(
   const start = (batch: SharedBatch<I, A, E, K>) => {
     const answer = (key: K, result: Exit.Exit<A, E>) => {
       const entry = batch.entries.get(key)
-      if (entry !== undefined) Lacking.doneLater(entry.result, result)
+      if (entry !== undefined) Later.complete(entry.result, result)
     }
     const work = Effect.suspend(() => {
       close(batch)
       return Effect.andThen(run(batch.entries, answer), otherwise)
     })
     const settled = Effect.map(Effect.exit(work), (rest) => {
-      for (const { result } of batch.entries.values()) Lacking.doneLater(result, rest)
+      for (const { result } of batch.entries.values()) Later.complete(result, rest)
       batch.fiber = undefined
     })
     return Effect.forkDetach(Effect.interruptible(Effect.andThen(gather, settled)))
@@ -93,7 +93,7 @@ export const make = <I, A, E, R, K = string>(
             batch.callers--
             if (batch.callers > 0 || batch.fiber === undefined) return Effect.void
             close(batch)
-            return Lacking.interruptFork(batch.fiber)
+            return Later.interrupt(batch.fiber)
           })
         )
       })

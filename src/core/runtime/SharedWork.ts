@@ -6,7 +6,7 @@ import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import * as Deadlines from "./Deadlines.ts"
 import * as Fibers from "./Fibers.ts"
-import * as Lacking from "./Lacking.ts"
+import * as Later from "./Later.ts"
 
 /**
  * Hears that a caller was interrupted. Thousands of callers may wait, and one such function for all of them takes much
@@ -67,7 +67,7 @@ export const make = <A, E>(options: {
       return Effect.map(fork(options.work(key, endsAt)), (work) => {
         const end = (exit: Exit.Exit<A, E>) => {
           settle(exit)
-          Lacking.interruptLater(work)
+          Later.interruptUnsafe(work)
         }
         // The timeout uses `deadlines`, since `Effect.timeout` would need four more fibers for each run, such as the
         // run at each node's first use.

@@ -1,7 +1,7 @@
 /**
- * Finds the SQL transaction that a context is in. Replaced because in Effect 4 each SQL client keeps its transaction
- * under a context key of its own, and a reference holds the key of the innermost transaction. A client also runs
- * callbacks after a commit, and Reactivity's invalidations are among them.
+ * Finds the SQL transaction that a context is in. Each SQL client keeps its transaction under a context key of its own,
+ * and a reference holds the key of the innermost transaction. A client also runs callbacks after a commit, and
+ * Reactivity's invalidations are among them.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

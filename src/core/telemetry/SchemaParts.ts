@@ -1,7 +1,4 @@
-/**
- * Describes how a value fails its schema, using only text from the schema and never the value. Replaced because the
- * schemas of Effect 4, and their issues, have other nodes.
- */
+/** Describes how a value fails its schema, using only text from the schema and never the value. */
 import type * as SchemaAST from "effect/SchemaAST"
 import * as SchemaIssue from "effect/SchemaIssue"
 

@@ -1,12 +1,12 @@
 /** Metrics of the client's commands, named after OpenTelemetry's conventions for database clients. */
 
+import * as Metric from "effect/Metric"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
 import type * as Result from "effect/Result"
 import { Hit, Miss } from "../model/Answer.ts"
 import type { GhostDBService } from "../model/GhostDBService.ts"
-import { perProcess } from "../model/perProcess.ts"
-import { boundaries, counter, histogram, type Labels, upDownCounter } from "../runtime/Instrument.ts"
+import { counter, histogram, type Labels, upDownCounter } from "../runtime/Instrument.ts"
 import type { Registry } from "../runtime/Registry.ts"
 
 /**
@@ -33,15 +33,9 @@ const memoize = <A>(make: (label: string) => A) => {
  * The buckets of the duration histogram in seconds, from 0.05 ms to 10 s: those of OpenTelemetry's conventions, and
  * lower ones for a cache.
  */
-const ownDurations = boundaries([
+const durations = Metric.boundariesFromIterable([
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 10
 ])
-
-/**
- * The histogram's boundaries. On Effect 3, all copies of the package share one object, because it compares boundaries
- * by identity and would make a series for each. On Effect 4 they are a plain list.
- */
-const durations = Array.isArray(ownDurations) ? ownDurations : perProcess("durations/1", () => ownDurations)
 
 /** Records the outcome and duration of each command of one kind, such as `get`. */
 export interface Recorder {

@@ -10,7 +10,7 @@ import type * as Scope from "effect/Scope"
 import type { Wait } from "../../cache/transactions/Outboxes.ts"
 import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import type { Run } from "./CatchUp.ts"
@@ -121,6 +121,6 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
       if (isClosed) return resume(Effect.succeed(layerEnded))
       run.writers.add({ joinedAt: RealTime.now(), resume })
       startNext()
-      if (next === run) Lacking.openLater(hasQueued)
+      if (next === run) Later.open(hasQueued)
     })
 })

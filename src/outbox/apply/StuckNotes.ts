@@ -13,7 +13,7 @@ import * as PendingRemovals from "../../cache/flight/PendingRemovals.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import type { Query } from "../../tables/connection/Session.ts"
 import { describe, named, type Rule } from "../../tables/declare/Rule.ts"
@@ -77,7 +77,7 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
       const { range: earlier, sender = PendingRemovals.withoutRetries() } = stuck.get(table) ?? {}
       stuck.set(table, { range: hull(range, earlier), sender })
       for (const key of TableTags.keysOfAllReaders(table)) unsent.add(key, sender)
-      Lacking.openLater(hasStuck)
+      Later.open(hasStuck)
     }
   }
 

@@ -21,7 +21,7 @@ export interface Settings extends CatchUp.Settings {
   readonly stuck: StuckNotes
 }
 
-export interface Waits extends Omit<Outboxes.Outbox, "clients"> {
+export interface Waits extends Pick<Outboxes.Outbox, "all" | "fromNow" | "forWrite" | "forStatements" | "warn"> {
   /** The wait for the transactions from this id on. */
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
 }

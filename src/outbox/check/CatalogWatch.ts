@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import type { Query, Session } from "../../tables/connection/Session.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as Names from "../declare/Names.ts"
@@ -123,7 +123,7 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
     checkIfChanged,
     used: isUsed.open,
     onLoad: () => {
-      if (current.standing.guests.length > 0) Lacking.openLater(isUsed)
+      if (current.standing.guests.length > 0) Later.open(isUsed)
     },
     run
   }

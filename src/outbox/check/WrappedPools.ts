@@ -10,7 +10,7 @@ import type * as Scope from "effect/Scope"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Writers from "../../cache/transactions/Writers.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import { hasCode } from "../../tables/connection/Pool.ts"
 import type { Session } from "../../tables/connection/Session.ts"
 import { checkInterval, type Health } from "./Health.ts"
@@ -88,14 +88,14 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
       if (found.length === 0 && !writer.backendPids?.()?.some((pid) => ids.includes(pid))) continue
       const misses = found.length > 0 ? 0 : (findings.get(writer)?.misses ?? 0) + 1
       findings.set(writer, { found, identity: searched, misses })
-      if (misses === 1) Lacking.openLater(isDue)
+      if (misses === 1) Later.open(isDue)
     }
   })
 
   /** Warns, and has the searches go on without writes, so that the alarm ends by itself. */
   const report = Effect.gen(function* () {
     if (!open().some(writesElsewhere)) return
-    Lacking.openLater(isDue)
+    Later.open(isDue)
     // The condition is set only now, because each poll tests it.
     health.unhealthyWhile(areAllElsewhere)
     yield* health.warn(
@@ -119,6 +119,6 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
   return (writer) => {
     if (writer.backendPids === undefined) return
     written.add(writer)
-    Lacking.openLater(isDue)
+    Later.open(isDue)
   }
 })

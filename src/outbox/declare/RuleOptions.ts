@@ -138,9 +138,7 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     const owner = tenant === null ? Owners.nobody : Owners.named(tenant)
     return {
       keys:
-        keys && internals
-          ? listOf("keys", keys(row)).map((key) => (internals.views?.of(owner) ?? internals).fix(idOf(key)).key)
-          : [],
+        keys && internals ? listOf("keys", keys(row)).map((key) => internals.views.of(owner).fix(idOf(key)).key) : [],
       tags: tags ? Owners.expired(owner, listOf("tags", tags(row))) : []
     }
   }

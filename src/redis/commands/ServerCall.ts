@@ -54,7 +54,7 @@ export const ask = (
         let route: Route
         const send = () => {
           if (open === 0) return
-          if (!Fibers.isWaiting(caller)) return fail(deadlineExceeded)
+          if (!caller.isWaiting) return fail(deadlineExceeded)
           route = server ?? env.servers.route(args[0] ?? "")
           route.send(name, args, onReply)
         }

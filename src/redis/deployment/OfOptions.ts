@@ -111,7 +111,7 @@ const ofUrls = (
 }
 
 /**
- * Checks the options, and gives a function that makes their deployment. A `Left` says in one line what is wrong, and
+ * Checks the options, and gives a function that makes their deployment. A failure says in one line what is wrong, and
  * shows no URL, since that may hold a password.
  */
 export const resolve = (options: RedisOptions, settings: Settings): Result.Result<(run: Run) => Deployment, string> => {

@@ -7,7 +7,7 @@ import * as UntrackedTransactions from "../../cache/audit/UntrackedTransactions.
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
 import type { Writer } from "../../cache/transactions/Outboxes.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
-import * as Lacking from "../../core/runtime/Lacking.ts"
+import * as Later from "../../core/runtime/Later.ts"
 import * as Callers from "./Callers.ts"
 import type { Statement } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
@@ -69,7 +69,7 @@ export class OpenTransaction implements DriverTransactions.Open {
   end(isCommit: boolean): void {
     this.close()
     this.#isCommitted = isCommit && !this.mayLoseWrites
-    Lacking.doneLater(this.#ended, Exit.succeed(this.#isCommitted))
+    Later.complete(this.#ended, Exit.succeed(this.#isCommitted))
   }
 
   /** Records one statement of a query. */

@@ -5,7 +5,6 @@
 
 import * as Fiber from "effect/Fiber"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
-import type * as Fibers from "../../core/runtime/Fibers.ts"
 import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
 
 export interface Tracker {
@@ -54,7 +53,7 @@ export const byHook = (): Tracker | undefined => {
   return isCalled ? tracker : undefined
 }
 
-type Running = ReturnType<typeof Fibers.running>
+type Running = Fiber.Fiber<unknown, unknown> | undefined
 
 /** The fiber that has made a promise, and how many audited loads had begun by then. */
 interface Origin {

@@ -27,7 +27,6 @@ import {
   Resolver,
   Transactions
 } from "effect-ghostdb"
-import * as Fibers from "../../../src/core/runtime/Fibers.ts"
 import { defectOf } from "../../support/exits.ts"
 import * as Requests from "../../support/Requests.ts"
 import { recorder } from "../../support/recorder.ts"
@@ -303,7 +302,7 @@ describe("the kinds of value", () => {
     "such a class whose encoder runs effects, which the audit does not repeat",
     Schema.Number.pipe(
       Schema.decodeTo(Schema.instanceOf(Point), {
-        decode: SchemaGetter.transformEffect((x) => Fibers.succeed(new Point(x))),
+        decode: SchemaGetter.transformEffect((x) => Effect.succeed(new Point(x))),
         encode: SchemaGetter.transformEffect(({ x }) => Effect.as(Effect.yieldNow, x))
       })
     ),

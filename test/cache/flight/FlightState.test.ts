@@ -51,9 +51,9 @@ describe("a flight", () => {
     expect(story(loading(), retire, store)._tag).toBe("storing")
   })
 
-  it("has one result, whatever happens later", () => {
+  it("has one result, whatever happens later", async () => {
     const steps = fc.constantFrom(store, refuse, detach, retire, (self: FlightState.FlightState) => end(self, "other"))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(steps), fc.array(steps), (before, after) => {
         const first = ended(story(loading(), ...before.filter((step) => story(loading(), step)._tag !== "ended")))
         expect(story(first, ...after)).toBe(first)

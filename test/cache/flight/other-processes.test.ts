@@ -28,9 +28,9 @@ const persisted: Read = (load) =>
   Effect.gen(function* () {
     const store = yield* persistence
     const found = yield* store.get("a")
-    if (Option.isSome(found)) return Number(found.value)
+    if (found !== undefined) return Number(Reflect.get(found, "version"))
     const version = yield* load
-    yield* store.set("a", version, Option.none())
+    yield* store.set("a", { version }, undefined)
     return version
   })
 

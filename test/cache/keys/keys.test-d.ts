@@ -36,11 +36,6 @@ it("keys and loaders must fit", () => {
   GhostDB.forSchema(User, { ttl: (_: User, key: number) => key })
 })
 
-it("a key's schema has to encode to JSON by itself", () => {
-  // @ts-expect-error: a key must have a JSON
-  GhostDB.forSchema(User, { key: Schema.instanceOf(URL) })
-})
-
 it("what needs exact expiry is refused without it", () => {
   // @ts-expect-error
   GhostDB.forSchema(User, { version: "auto" })

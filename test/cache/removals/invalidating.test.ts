@@ -14,7 +14,7 @@ import { elsewhere, inA, inB, start } from "../tables/scenes.ts"
 const names = GhostDB.store("name", Schema.String, { ttl: "1 hour" })
 const pages = GhostDB.store("page", Schema.String, { ttl: "1 hour", tags: ["pages"] })
 
-class Save extends Request.Class<number, never, { readonly id: string }> {}
+class Save extends Request.Class<{ readonly id: string }, number> {}
 
 /** A database that carries out a write when it is told to, whatever has become of the write's caller. */
 const database = () => {

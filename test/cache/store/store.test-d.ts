@@ -2,24 +2,17 @@
 // @effect-diagnostics floatingEffect:off
 
 import { describe, expectTypeOf, it } from "@effect/vitest"
-import { Context, Effect, type Layer, Option, Request, type Result, Schema, SchemaGetter } from "effect"
-import type { KeyValueStore, Persistence } from "effect/persistence"
+import { Context, Effect, Option, Schema, SchemaGetter } from "effect"
 import {
   type DeleteResult,
   type GetOrElseOptions,
   GhostDB,
-  type Json,
   type JsonEncoded,
   type KeyError,
-  NearCache,
   type NoMoreServers,
-  Resolver,
   type Store,
   type StoreResult
 } from "effect-ghostdb"
-import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
-import * as GhostDBPersistence from "effect-ghostdb/Persistence"
-import * as Requests from "../../support/Requests.ts"
 
 class User extends Schema.Class<User>("User")({ id: Schema.Number, name: Schema.optional(Schema.String) }) {}
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}) {}
@@ -176,25 +169,13 @@ describe("a store", () => {
     GhostDB.forSchema(Reply)
   })
 
-  it("otherwise a schema has to encode to JSON by itself", () => {
-    // @ts-expect-error the encoded side of the schema must be JSON
-    GhostDB.forSchema(Schema.Struct({ at: Schema.Date, link: Schema.instanceOf(URL) }))
-    // @ts-expect-error
-    GhostDB.forSchema(Schema.declare(Buffer.isBuffer))
-    // @ts-expect-error
-    GhostDB.forSchema(Schema.instanceOf(Int8Array))
-    // @ts-expect-error
+  it("any other schema gets its JSON form from Effect", () => {
     GhostDB.forSchema(Schema.Option(Schema.Date))
-    // @ts-expect-error
     GhostDB.forSchema(Schema.ReadonlySet(Schema.BigInt))
-    // @ts-expect-error
     GhostDB.forSchema(Schema.Void)
-    // @ts-expect-error
     GhostDB.forSchema(Schema.Unknown)
-    // @ts-expect-error
-    GhostDB.cached("1", { schema: Schema.instanceOf(URL) })
-    // @ts-expect-error
-    exact.getOrElse("1", fetchUser, { failure: { schema: Schema.instanceOf(URL), ttl: 5 } })
+    GhostDB.cached("1", { schema: Schema.URL })
+    exact.getOrElse("1", fetchUser, { failure: { schema: Schema.URL, ttl: 5 } })
   })
 })
 
@@ -285,80 +266,5 @@ describe("functions that are generic in the schema", () => {
     expectTypeOf(remember(Schema.Number, Effect.succeed(1), { ttl: "1 minute" })).toMatchTypeOf<
       Effect.Effect<number, unknown, GhostDB>
     >()
-  })
-
-  it("refuse a schema that has to encode to JSON by itself, and does not", () => {
-    const storeOf = <A, I>(
-      schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>,
-      prefix: string
-    ) => GhostDB.forSchema(schema, { prefix })
-    // @ts-expect-error the encoded side must be JSON
-    storeOf(Schema.instanceOf(URL), "d:")
-  })
-})
-
-describe("many keys", () => {
-  it("each key has its result, or its error", () => {
-    type Results<A, E> = ReadonlyMap<string, Result.Result<A, E>>
-    expectTypeOf(GhostDB.getMany(["a"])).toEqualTypeOf<
-      Effect.Effect<Results<Option.Option<Json>, NoMoreServers | KeyError>, never, GhostDB>
-    >()
-    expectTypeOf(GhostDB.putMany([["a", 1]], { ttl: 5 })).toEqualTypeOf<
-      Effect.Effect<Results<StoreResult, NoMoreServers | KeyError>, never, GhostDB>
-    >()
-    expectTypeOf(GhostDB.addMany([["a", 1]], { ttl: 5 })).toEqualTypeOf<
-      Effect.Effect<Results<StoreResult, NoMoreServers | KeyError>, never, GhostDB>
-    >()
-    expectTypeOf(GhostDB.getSomes(["a"])).toEqualTypeOf<
-      Effect.Effect<ReadonlyMap<string, Json>, NoMoreServers | KeyError, GhostDB>
-    >()
-    expectTypeOf(GhostDB.forSchema(User, { onDecodeError: "miss" }).getSomes(["a"])).toEqualTypeOf<
-      Effect.Effect<ReadonlyMap<string, User>, NoMoreServers | KeyError, GhostDB>
-    >()
-    expectTypeOf(GhostDB.deleteMany(new Set(["a"]))).toEqualTypeOf<
-      Effect.Effect<Results<DeleteResult, NoMoreServers | KeyError>, never, GhostDB>
-    >()
-    expectTypeOf(GhostDB.forSchema(User).getMany(["a"])).toEqualTypeOf<
-      Effect.Effect<Results<Option.Option<User>, NoMoreServers | KeyError | ParseError>, never, GhostDB>
-    >()
-    interface Quote {
-      readonly price: number
-    }
-    GhostDB.putMany(new Map<string, Quote>())
-    // @ts-expect-error
-    GhostDB.putMany([["a", () => 1]])
-    // @ts-expect-error
-    GhostDB.putMany([["a", undefined]])
-  })
-})
-
-describe("what builds on the cache", () => {
-  it("Resolver.cached keeps the request's types", () => {
-    class NameOf extends Request.TaggedClass("NameOf")<{ readonly id: number }, string, NotFound> {}
-    const resolver = Requests.fromEffect((_: NameOf) => Effect.succeed("name"))
-    const names = GhostDB.forSchema(Schema.String)
-    const cached = Resolver.cached(resolver, { store: names, key: ({ id }) => String(id) })
-    expectTypeOf(Effect.request(new NameOf({ id: 1 }), cached)).toEqualTypeOf<
-      Effect.Effect<string, NotFound, GhostDB>
-    >()
-    // @ts-expect-error the store has other values than the requests
-    Resolver.cached(resolver, { store: GhostDB.forSchema(Schema.Number), key: () => "" })
-  })
-
-  it("the layers require a client and nothing else", () => {
-    expectTypeOf(GhostDBKeyValueStore.layer({ prefix: "a" })).toEqualTypeOf<
-      Layer.Layer<KeyValueStore.KeyValueStore, never, GhostDB>
-    >()
-    expectTypeOf(GhostDBPersistence.layer()).toEqualTypeOf<
-      Layer.Layer<Persistence.BackingPersistence, never, GhostDB>
-    >()
-    expectTypeOf(GhostDBPersistence.layerResult({ prefix: "a" })).toEqualTypeOf<
-      Layer.Layer<Persistence.Persistence, never, GhostDB>
-    >()
-    expectTypeOf(NearCache.layer({ capacity: 1, ttl: 1 })).toEqualTypeOf<
-      Layer.Layer<GhostDB | NearCache, never, GhostDB>
-    >()
-    // @ts-expect-error a store has a name
-    GhostDBKeyValueStore.layer()
   })
 })

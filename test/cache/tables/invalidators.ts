@@ -1,8 +1,6 @@
-/** The columns of the table of invalidations: every way to invalidate, each with an entry that it ends. */
 import { Effect, Option, Schema, type Scope } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as GhostDBKeyValueStore from "effect-ghostdb/KeyValueStore"
-import { fromEither } from "../../../src/core/model/fromEither.ts"
 import { valueOrError } from "../../support/cache.ts"
 import { persisted, textIn } from "../../support/stored.ts"
 import { memoized, type Options } from "./readers.ts"
@@ -61,8 +59,8 @@ const ofFunction =
   }
 
 /** A call on many keys has its errors in its result. */
-const orFail = (call: Call<ReadonlyMap<string, Parameters<typeof fromEither>[0]>>) =>
-  Effect.flatMap(call, (results) => Effect.forEach(results.values(), (result) => fromEither(result)))
+const orFail = (call: Call<ReadonlyMap<string, Parameters<typeof Effect.fromResult>[0]>>) =>
+  Effect.flatMap(call, (results) => Effect.forEach(results.values(), (result) => Effect.fromResult(result)))
 
 const keepStale = { keepStale: true }
 

@@ -2,7 +2,6 @@
 
 import { Context, Effect, Option, Predicate, Request, Schema, SchemaGetter } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
-import { fromEither } from "../../../src/core/model/fromEither.ts"
 import { all } from "../../support/cache.ts"
 import { inProcess } from "../../support/clusters.ts"
 import * as Requests from "../../support/Requests.ts"
@@ -111,7 +110,7 @@ const lookingWays = {
   getMany: ofStore(
     (store) => (keys, load) =>
       Effect.flatMap(store.getMany(keys), (found) =>
-        Effect.forEach(found, ([key, result]) => orElse(fromEither(result), load(key)))
+        Effect.forEach(found, ([key, result]) => orElse(Effect.fromResult(result), load(key)))
       )
   ),
   getSomes: ofStore(

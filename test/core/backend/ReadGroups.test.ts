@@ -2,11 +2,10 @@
 import { expect, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import * as ReadGroups from "../../../src/core/backend/ReadGroups.ts"
-import * as Fibers from "../../../src/core/runtime/Fibers.ts"
 
-const since = Fibers.withCaller((fiber) => Effect.succeed(ReadGroups.sinceOf(fiber)))
-const write = Fibers.withCaller((fiber) => ReadGroups.writing(fiber, Effect.void))
-const failedWrite = Fibers.withCaller((fiber) => Effect.ignore(ReadGroups.writing(fiber, Effect.fail("lost"))))
+const since = Effect.withFiber((fiber) => Effect.succeed(ReadGroups.sinceOf(fiber)))
+const write = Effect.withFiber((fiber) => ReadGroups.writing(fiber, Effect.void))
+const failedWrite = Effect.withFiber((fiber) => Effect.ignore(ReadGroups.writing(fiber, Effect.fail("lost"))))
 const inFork = (effect: Effect.Effect<unknown>) => Effect.flatMap(Effect.forkChild(effect), Fiber.join)
 
 /** Whether the caller's group begins afresh if this happens during one of its reads. */

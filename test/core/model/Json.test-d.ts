@@ -46,11 +46,11 @@ interface Square {
   readonly side: number
 }
 
-enum Level {
+declare enum Level {
   Low,
   High
 }
-enum Colour {
+declare enum Colour {
   Red = "red",
   Blue = "blue"
 }

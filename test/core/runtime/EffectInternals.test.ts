@@ -1,4 +1,4 @@
-/** The package beside versions of Effect whose private members have changed. Replaced because Effect 4 has others. */
+/** The package beside versions of Effect whose private members have changed. */
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import { describe, expect, it } from "vitest"
@@ -13,11 +13,7 @@ const key = { "sql/CurrentTransactionService": "sql/Innermost" }
 describe.concurrent("no resolver hangs, and no rolled-back value is served", () => {
   it.each([
     ["with the installed Effect, which lacks nothing", {}, []],
-    [
-      "if a resolver gets no scheduler",
-      mark,
-      [/Scheduler service in the context of a resolver, so a read/, /forks get their ids/]
-    ],
+    ["if a resolver gets no scheduler", mark, [/Scheduler service in the context of a resolver, so a read/]],
     ["without the resumes of a Deferred", waiters, [/resumes of a Deferred, so reads/]],
     ["if transactions have another key", key, [/CurrentTransactionService, so stores search/]]
   ])("%s", async (_, changes, warnings) => {
@@ -27,7 +23,7 @@ describe.concurrent("no resolver hangs, and no rolled-back value is served", () 
     expect(untracked).toBe(2)
     expect(missing).toEqual(warnings.map((warning) => expect.stringMatching(warning)))
     for (const warning of missing) {
-      expect(warning).toContain("Use Effect 4.1 or later. If you do, upgrade effect-ghostdb, or go back")
+      expect(warning).toContain("Use Effect 4.2.3 or later. If you do, upgrade effect-ghostdb, or go back")
     }
   })
 })

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
 import { emptyResource } from "../../../src/core/runtime/NodeInternals.ts"
-import { asNewNode, runChanged } from "../../support/renamed.ts"
+import { runChanged } from "../../support/renamed.ts"
 
 it("an empty resource has no stores, not even one that equals its id, and keeps its ids", () => {
   const [tenant, user] = [new AsyncLocalStorage<number>(), new AsyncLocalStorage<object>()]
@@ -15,13 +15,11 @@ it("an empty resource has no stores, not even one that equals its id, and keeps 
   expect([resource.asyncId?.(), resource.triggerAsyncId?.()]).toEqual([id, expect.any(Number)])
 })
 
-/** Node.js 20.15 cannot look a module up, so the process is given that function too. */
 const withResource = (resource: string) => `
   import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
-  ${asNewNode}
   const other = process.getBuiltinModule
   process.getBuiltinModule = (name) =>
-    name === "node:async_hooks" ? { AsyncLocalStorage, AsyncResource: ${resource} } : other?.(name)`
+    name === "node:async_hooks" ? { AsyncLocalStorage, AsyncResource: ${resource} } : other(name)`
 
 const withPrivateStores = `class {
   #own = new AsyncResource("test")

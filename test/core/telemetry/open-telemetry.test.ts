@@ -1,10 +1,11 @@
+import * as NodeSdk from "@effect/opentelemetry/NodeSdk"
 import { describe, expect, it } from "@effect/vitest"
 import {
   AggregationTemporality,
   InMemoryMetricExporter,
   PeriodicExportingMetricReader
 } from "@opentelemetry/sdk-metrics"
-import { InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base"
+import { InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace"
 import { Effect, Layer, Redacted, Schedule, Schema } from "effect"
 import { GhostDB, NodeServer } from "effect-ghostdb"
 import { clientOf } from "../../support/clients.ts"

@@ -7,7 +7,6 @@ import { Effect, Option, Request, Schema } from "effect"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as KeyValueStore from "effect-ghostdb/KeyValueStore"
 import * as Persistence from "effect-ghostdb/Persistence"
-import { fromEither } from "../../../src/core/model/fromEither.ts"
 import * as Requests from "../../support/Requests.ts"
 import { persisted, textIn } from "../../support/stored.ts"
 
@@ -137,9 +136,9 @@ const families = {
     writes: {
       put: (key, version) => exact.put(`${key}`, version),
       putMany: (key, version) =>
-        Effect.flatMap(exact.putMany([[`${key}`, version]]), (all) => fromEither(all.get(`${key}`)!)),
+        Effect.flatMap(exact.putMany([[`${key}`, version]]), (all) => Effect.fromResult(all.get(`${key}`)!)),
       delete: (key) => exact.delete(`${key}`),
-      deleteMany: (key) => Effect.flatMap(exact.deleteMany([`${key}`]), (all) => fromEither(all.get(`${key}`)!))
+      deleteMany: (key) => Effect.flatMap(exact.deleteMany([`${key}`]), (all) => Effect.fromResult(all.get(`${key}`)!))
     }
   },
   brief: {

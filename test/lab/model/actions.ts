@@ -1,7 +1,6 @@
 /** Carries out the actions of a step, and records what they ask for and get. */
 import { Cause, Effect, Exit, Fiber, Option } from "effect"
 import type { GhostDB } from "effect-ghostdb"
-import * as Fibers from "../../../src/core/runtime/Fibers.ts"
 import * as Audits from "./audits.ts"
 import * as H from "./History.ts"
 import * as Operator from "./operator.ts"
@@ -266,7 +265,7 @@ const read = (scene: Scene, action: Read): Act => {
         declare,
         run({ ...scene, loading: values, isNested: scene.isNested || !isInTransaction }, inner),
         wait,
-        Fibers.withCaller((fiber) => Effect.sync(() => action.takes !== 0 && loadEnds.set(fiber, moment())))
+        Effect.withFiber((fiber) => Effect.sync(() => action.takes !== 0 && loadEnds.set(fiber, moment())))
       ]).pipe(
         Effect.onExit((exit) => Effect.sync(() => end(Exit.isSuccess(exit)))),
         Effect.flatMap(() =>
@@ -607,7 +606,7 @@ const run = (scene: Scene, actions: ReadonlyArray<Action>): Act =>
     // R1: in `together`, a read counts as begun when its fiber has last waited for anything but the near cache.
     const hasWaited = action.do === "pause" && action.takes > 0 && scene.togetherSince !== undefined
     const next = () =>
-      Fibers.withCaller((fiber) => {
+      Effect.withFiber((fiber) => {
         if (scene.togetherSince === undefined) return run(scene, rest)
         const since = hasWaited ? scene.moment() : Math.max(scene.togetherSince, loadEnds.get(fiber) ?? 0)
         return run({ ...scene, togetherSince: since }, rest)

@@ -1,7 +1,5 @@
-/** The nodes of a program: those of the simulation, behind its network and the package's own transport. */
 import { Effect, Layer } from "effect"
 import { type CacheNode, RaftGroup, Ring } from "effect-ghostdb"
-import { fromEither } from "../../../src/core/model/fromEither.ts"
 import { jsonText, stringOf } from "../../../src/core/model/JsonCodec.ts"
 import * as Keyspace from "../../../src/server/node/Keyspace.ts"
 import { OffHeapKeyspace } from "../../../src/server/production/OffHeapKeyspace.ts"
@@ -95,7 +93,7 @@ export const nodes = (
     client: ({ Client, NodesFile, SocketTransport }, plan) =>
       Effect.gen(function* () {
         const { failOpen, failover, isReleased } = plan
-        const { nodes } = yield* fromEither(
+        const { nodes } = yield* Effect.fromResult(
           NodesFile.parse("gdb.conf", [`# ghostdb: replicas=${replicas}`, ...addresses].join("\n"))
         )
         // Every other process takes the ring from the file. A release gets the option, since 0.3.0 ignores that line.

@@ -2,7 +2,6 @@
 
 import { Duration, Effect, Option, Request, Schedule, Schema } from "effect"
 import type { GhostDB, Invalidating } from "effect-ghostdb"
-import { fromEither } from "../../../src/core/model/fromEither.ts"
 import * as Requests from "../../support/Requests.ts"
 import type { Caller, Report } from "./History.ts"
 import {
@@ -208,7 +207,7 @@ export const make = (code: Code, at: number, program: Program, { client }: Calle
         return many(store.getSomes(all))
       case "getMany":
         return Effect.flatMap(store.getMany(all), (found) =>
-          Effect.map(Effect.forEach(found.values(), fromEither), (all) => all.flatMap(Option.toArray))
+          Effect.map(Effect.forEach(found.values(), Effect.fromResult), (all) => all.flatMap(Option.toArray))
         )
     }
   }
@@ -222,12 +221,12 @@ export const make = (code: Code, at: number, program: Program, { client }: Calle
         return Effect.all([store[way](key, thing)])
       case "putMany":
       case "addMany":
-        return Effect.flatMap(store[way](entries), (results) => Effect.forEach(results.values(), fromEither))
+        return Effect.flatMap(store[way](entries), (results) => Effect.forEach(results.values(), Effect.fromResult))
       case "delete":
         return Effect.all([store.delete(key)])
       case "deleteMany":
         return Effect.flatMap(store.deleteMany(entries.map(([key]) => key)), (results) =>
-          Effect.forEach(results.values(), fromEither)
+          Effect.forEach(results.values(), Effect.fromResult)
         )
       case "expire":
         return Effect.all([store.expire(key, { keepStale: plan.expiry && keepStale })])

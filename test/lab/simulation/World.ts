@@ -27,7 +27,7 @@ import {
   type Topology
 } from "effect-ghostdb"
 import * as Watched from "../../../src/client/discovery/Watched.ts"
-import * as Lacking from "../../../src/core/runtime/Lacking.ts"
+import * as Later from "../../../src/core/runtime/Later.ts"
 import * as Clocks from "../../support/Clocks.ts"
 import * as Tracers from "../../support/Tracers.ts"
 import type * as Seen from "../fresh/judge.ts"
@@ -449,7 +449,7 @@ class World {
       entry.interrupted = this.time.now
       this.trace(entry.operation.client, () => `#${entry.operation.id} is given up`)
     }
-    Lacking.interruptLater(fiber)
+    Later.interruptUnsafe(fiber)
   }
 
   private effectOf(db: GhostDBService, member: Member, command: Command): Effect.Effect<unknown, unknown> {

@@ -7,7 +7,6 @@ import type { Use } from "../../../src/cache/load/LocalPath.ts"
 import type { Memory } from "../../../src/core/backend/Backend.ts"
 import * as ReservedKeys from "../../../src/core/backend/ReservedKeys.ts"
 import * as Service from "../../../src/core/backend/Service.ts"
-import * as Fibers from "../../../src/core/runtime/Fibers.ts"
 import * as LocalValues from "../../../src/near/local/LocalValues.ts"
 import { makeServer } from "../processes.ts"
 
@@ -37,7 +36,7 @@ const setUp = Effect.gen(function* () {
     hide: () => PendingRemovals.of(context).add(ReservedKeys.tag("row"), PendingRemovals.withoutRetries()),
     /** Enters the path. The first confirmations give these answers, and later ones succeed. */
     enter: (...answers: Array<() => boolean>) =>
-      Fibers.withCaller((fiber) => {
+      Effect.withFiber((fiber) => {
         channel.answers = answers
         return path.enter(use, fiber)
       }),

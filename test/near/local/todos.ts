@@ -1,12 +1,13 @@
 /** A query on a table without a database. A write expires the tags that the outbox would. */
+
 import { Effect, Schema } from "effect"
 import { GhostDB, type GhostDBService } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
 import * as Service from "../../../src/core/backend/Service.ts"
 import * as ColumnKinds from "../../../src/tables/declare/ColumnKinds.ts"
 import { counter } from "../../support/cache.ts"
 import { inProcess } from "../../support/clusters.ts"
+import { addOutbox } from "../../support/outboxes.ts"
 
 export const todos = Outbox.table("todos", { id: "integer" })
 
@@ -14,10 +15,8 @@ export const todos = Outbox.table("todos", { id: "integer" })
 export const watch = (client: GhostDBService) => {
   const [all, cache] = [Effect.succeed(undefined), Service.backendOf(client).context]
   const tables = new Map([[todos.all.table, new Set([ColumnKinds.nameOf("id", "integer")])]])
-  return Outboxes.add({
+  return addOutbox({
     all,
-    fromNow: () => all,
-    warn: () => Effect.void,
     clients: [cache],
     cache,
     tables: () => tables

@@ -1,15 +1,16 @@
 /** What the hook does when a connection has gone on before an answer or a wait ends. The test plays all around it. */
 // @ts-nocheck: The fakes have only the members that the hook uses.
+
 import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { vi } from "vitest"
 import * as DriverTransactions from "../../../src/cache/context/DriverTransactions.ts"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
 import { InFlight } from "../../../src/tables/connection/InFlight.ts"
 import { Connection, inCallback } from "../../../src/tables/driver/Connection.ts"
 import { Lender } from "../../../src/tables/driver/Lender.ts"
 import { Standstill } from "../../../src/tables/driver/Standstill.ts"
 import { Writes } from "../../../src/tables/driver/Writes.ts"
+import { addOutbox } from "../../support/outboxes.ts"
 import { turns } from "../stoppedTime.ts"
 
 const update = "update users set name = ''"
@@ -26,11 +27,10 @@ const setUp = Effect.gen(function* () {
   const [writer, waits, queues, loans] = [{ driver: {}, address: () => undefined }, [], [], { returned: 0 }]
   const outbox = {
     database: writer.driver,
-    clients: [],
     forWrite: () => ({ wait: Effect.promise(() => new Promise((end) => waits.push(end))) }),
     givingWay: (wait, hasQueue) => queues.push(hasQueue) && wait
   }
-  yield* Outboxes.add(outbox)
+  yield* addOutbox(outbox)
   const lender = new Lender({ isFull: () => true, lease: () => new Promise(() => {}) })
   const lease = async () => (loans.error ? Promise.reject(loans.error) : { release: () => loans.returned++ })
   const standstill = new Standstill(() => false)

@@ -1,11 +1,12 @@
 /** What the hook of pg does when a client is released, or lost, during a wait. The test plays the driver. */
 // @ts-nocheck: The fakes have only the members that the hook uses.
+
 import { EventEmitter } from "node:events"
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
 import { Usage } from "../../../src/tables/driver/Hooked.ts"
 import * as Pg from "../../../src/tables/driver/Pg.ts"
+import { addOutbox } from "../../support/outboxes.ts"
 import { turns } from "../stoppedTime.ts"
 
 class Client extends EventEmitter {
@@ -38,7 +39,7 @@ const setUp = Effect.gen(function* () {
   }
   const wait = Effect.promise(() => new Promise((end) => waits.push(end)))
   const givingWay = (whole, hasQueue) => queues.push(hasQueue) && whole
-  yield* Outboxes.add({ database: pool, clients: [], givingWay, forWrite: () => ({ wait }) })
+  yield* addOutbox({ database: pool, givingWay, forWrite: () => ({ wait }) })
   const { lender, proxy } = Pg.ofPgPool(pool, new Usage())
   yield* Effect.promise(() => proxy.connect())
   const write = () => {

@@ -1,10 +1,11 @@
 /** What the hook of postgres.js does with a reserved connection, which it may lend. The test plays the driver. */
 // @ts-nocheck: The fakes have only the members that the hook uses.
+
 import { expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
 import { Usage } from "../../../src/tables/driver/Hooked.ts"
 import * as PostgresJs from "../../../src/tables/driver/PostgresJs.ts"
+import { addOutbox } from "../../support/outboxes.ts"
 import { turns } from "../stoppedTime.ts"
 
 const update = "update users set name = ''"
@@ -28,7 +29,7 @@ const setUp = Effect.gen(function* () {
     })
   const client = sqlWith({ options: { max: 1 }, reserve: async () => sqlWith({ release: () => {} }) })
   const wait = Effect.promise(() => new Promise((end) => waits.push(end)))
-  yield* Outboxes.add({ database: client, clients: [], forWrite: () => ({ wait }) })
+  yield* addOutbox({ database: client, forWrite: () => ({ wait }) })
   return { ...PostgresJs.ofPostgresJs(client, new Usage()), client, sent, waits }
 })
 

@@ -1,11 +1,12 @@
 /** A client of a wrapped `Pool` of pg is the pool's own object, and each of its writes waits exactly once. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
+
 import { mock } from "node:test"
 import { assert, describe, layer, vi } from "@effect/vitest"
 import { Effect } from "effect"
 import * as Outbox from "effect-ghostdb/Outbox"
 import pg from "pg"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
+import { addOutbox } from "../../support/outboxes.ts"
 import * as Postgres from "../../support/postgres.ts"
 import { Server, serverLayer } from "../support.ts"
 import { pgPool, promised } from "./support.ts"
@@ -15,7 +16,7 @@ const withPool = (test, options = {}) =>
   Effect.gen(function* () {
     let waits = 0
     const all = Effect.sync(() => void waits++)
-    yield* Outboxes.add({ clients: [], all, fromNow: () => all, warn: () => Effect.void })
+    yield* addOutbox({ all })
     const raw = yield* pgPool((yield* Server).url, { max: 1, ...options })
     const waitsOf = async (sender) => {
       const before = waits

@@ -1,5 +1,6 @@
 /** `Transactions.drizzle` waits for notes only where the driver's hook has not applied them. */
 // @ts-nocheck: These tests call several versions of several drivers by their shapes.
+
 import { assert, describe, layer } from "@effect/vitest"
 import { drizzle as onPg } from "drizzle-orm/node-postgres"
 import { drizzle as onPGlite } from "drizzle-orm/pglite"
@@ -7,7 +8,7 @@ import { drizzle as onPostgresJs } from "drizzle-orm/postgres-js"
 import { Effect } from "effect"
 import { Transactions } from "effect-ghostdb"
 import * as Outbox from "effect-ghostdb/Outbox"
-import * as Outboxes from "../../../src/cache/transactions/Outboxes.ts"
+import { addOutbox } from "../../support/outboxes.ts"
 import * as Postgres from "../../support/postgres.ts"
 import { serverLayer } from "../support.ts"
 import { install, rename } from "./kinds.ts"
@@ -25,7 +26,7 @@ const waitsOf = (write, { database, reason } = {}) =>
   Effect.gen(function* () {
     let waits = 0
     const wait = Effect.sync(() => waits++).pipe(Effect.as(reason))
-    yield* Outboxes.add({ clients: [], database, all: wait, fromNow: () => wait, warn: () => Effect.void })
+    yield* addOutbox({ database, all: wait })
     yield* write
     return waits
   }).pipe(Effect.scoped)

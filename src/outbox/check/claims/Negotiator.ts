@@ -13,7 +13,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as TagIds from "../../../cache/tags/TagIds.ts"
 import type { Backend } from "../../../core/backend/Backend.ts"
 import * as Fibers from "../../../core/runtime/Fibers.ts"
-import * as Lacking from "../../../core/runtime/Lacking.ts"
+import * as Later from "../../../core/runtime/Later.ts"
 import * as RealTime from "../../../tables/connection/RealTime.ts"
 import type { Query, QueryError, Session } from "../../../tables/connection/Session.ts"
 import { timeLimits } from "../../../tables/connection/TimeLimits.ts"
@@ -129,7 +129,7 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
     const guests = ClaimState.certainGuests(state)
     isUndecided.closeUnsafe()
     const latch = guests.length < state.standing.guests.length ? isUndecided : isDecided
-    Lacking.openLater(latch)
+    Later.open(latch)
     if (guests.length === 0) return Effect.void
     const subjects = describe(...tables.filter(({ name }) => guests.includes(Names.queue(name))))
     return health.warn(

@@ -15,10 +15,9 @@ import * as PendingRemovals from "../../../cache/flight/PendingRemovals.ts"
 import * as TagVersions from "../../../cache/tags/TagVersions.ts"
 import type { Backend } from "../../../core/backend/Backend.ts"
 import * as Batch from "../../../core/backend/Batch.ts"
-import { fromEither } from "../../../core/model/fromEither.ts"
 import { ttlForServer } from "../../../core/model/Ttl.ts"
 import * as Fibers from "../../../core/runtime/Fibers.ts"
-import * as Lacking from "../../../core/runtime/Lacking.ts"
+import * as Later from "../../../core/runtime/Later.ts"
 import * as RealTime from "../../../tables/connection/RealTime.ts"
 import type { Health } from "../Health.ts"
 import * as CacheMarks from "./CacheMarks.ts"
@@ -137,7 +136,7 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
   let phase: "starting" | "running" | "closed" = "starting"
   const isCompared = yield* Latch.make(false)
   const publish = () => {
-    if (tables.every(isSettled)) Lacking.openLater(isCompared)
+    if (tables.every(isSettled)) Later.open(isCompared)
     for (const table of tables) {
       const mayBeStale = phase === "starting" || !isSettled(table) || !table.tableState.isReliable || table.isGuest
       for (const key of table.tableState.tags) unsent[mayBeStale && phase !== "closed" ? "add" : "delete"](key, table)
@@ -153,7 +152,7 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
   /** The values that the cache has under the keys of these marks. */
   const read = Effect.fnUntraced(function* (marks: ReadonlyArray<Mark>) {
     const keys = [...new Set(marks.map(({ key }) => key))]
-    const reads = yield* fromEither(Result.all(yield* backend.getMany(keys, { fresh: true })))
+    const reads = yield* Effect.fromResult(Result.all(yield* backend.getMany(keys, { fresh: true })))
     return Batch.zip(
       keys,
       reads.map((read) => (read._tag === "Hit" ? read.value : undefined))
@@ -162,7 +161,7 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
 
   const write = (marks: ReadonlyArray<Mark>) => {
     const entries = new Map(marks.map((mark) => [mark.key, { ...mark, ttl: ttlForServer(lifetime) }]))
-    return Effect.flatMap(backend.put([...entries.values()]), (answers) => fromEither(Result.all(answers)))
+    return Effect.flatMap(backend.put([...entries.values()]), (answers) => Effect.fromResult(Result.all(answers)))
   }
 
   const restartMarksOf = ({ tags: [tag = ""] }: TableState) => CacheMarks.ofRestarts(backend.context, tag)
@@ -181,7 +180,7 @@ export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
       table.step = haveKeysMoved || table.step === "invalidate" ? "invalidate" : "compare"
     }
     publish()
-    Lacking.openLater(isUnfinished)
+    Later.open(isUnfinished)
   })
 
   /**

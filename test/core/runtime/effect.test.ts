@@ -1,11 +1,12 @@
-/** Code that type-checks in Effect 4 as in Effect 3, but would behave differently. Each test fails without the fix. */
+/** What the package relies on in Effect's runtime: its registries, references and clocks, and the order of fibers. */
+
 import { describe, expect, it } from "@effect/vitest"
-import { Clock, Deferred, Effect, Exit, Fiber, Latch, Layer, Metric, Option, Stream } from "effect"
+import { Clock, Deferred, Effect, Exit, Fiber, Latch, Layer, Metric, Option } from "effect"
 import { ClientMetrics, GhostDB, TestCluster } from "effect-ghostdb"
-import * as Interception from "../src/core/backend/Interception.ts"
-import * as Fibers from "../src/core/runtime/Fibers.ts"
-import * as Lacking from "../src/core/runtime/Lacking.ts"
-import * as Clocks from "./support/Clocks.ts"
+import * as Interception from "../../../src/core/backend/Interception.ts"
+import * as Eager from "../../../src/core/runtime/Eager.ts"
+import * as Later from "../../../src/core/runtime/Later.ts"
+import * as Clocks from "../../support/Clocks.ts"
 
 describe("metrics", () => {
   it.effect("a client counts only in the registry of the context in which it is built", () =>
@@ -54,30 +55,14 @@ describe("interceptors", () => {
 })
 
 describe("interruption", () => {
-  it.effect("an interrupted stream is not mistaken for a failed one", () =>
-    Effect.gen(function* () {
-      let seen = 0
-      const stream = Stream.fromEffect(Effect.interrupt).pipe(
-        Lacking.catchFailure(() => {
-          seen++
-          return Stream.empty
-        })
-      )
-      const exit = yield* Effect.exit(Stream.runDrain(stream))
-      expect([seen, Exit.hasInterrupts(exit)]).toEqual([0, true])
-      const failed = Stream.fail("no").pipe(Lacking.catchFailure(() => Stream.succeed("mended")))
-      expect(yield* Stream.runCollect(failed)).toEqual(["mended"])
-    })
-  )
-
   it.live("an interrupted caller does not wait for uninterruptible work", () =>
     Effect.gen(function* () {
       const latch = yield* Latch.make()
       const started = yield* Deferred.make<void>()
       const stubborn = Effect.uninterruptible(Effect.andThen(Deferred.succeed(started, undefined), latch.await))
-      const fiber = yield* Effect.forkChild(Lacking.disconnect(stubborn))
+      const fiber = yield* Effect.forkChild(Later.endInBackground(stubborn))
       yield* Deferred.await(started)
-      // Without `disconnect`, this would wait forever, because the latch is opened only afterwards.
+      // Without `endInBackground`, this would wait forever, because the latch is opened only afterwards.
       yield* Fiber.interrupt(fiber)
       yield* latch.open
       expect(Exit.hasInterrupts(yield* Fiber.await(fiber))).toBe(true)
@@ -117,9 +102,9 @@ describe("waiting fibers", () => {
           { startImmediately: true }
         )
       const fibers = [yield* wait("latch", latch.await), yield* wait("deferred", Deferred.await(deferred))]
-      Lacking.openLater(latch)
-      Lacking.doneLater(deferred, Exit.succeed("first"))
-      Lacking.doneLater(deferred, Exit.succeed("second"))
+      Later.open(latch)
+      Later.complete(deferred, Exit.succeed("first"))
+      Later.complete(deferred, Exit.succeed("second"))
       expect([latch.isOpen(), Deferred.isDoneUnsafe(deferred)]).toEqual([true, true])
       lines.push("work")
       yield* Fiber.awaitAll(fibers)
@@ -130,10 +115,10 @@ describe("waiting fibers", () => {
 })
 
 describe("results that are effects", () => {
-  it("an exit with a defect is not a result: the effect has to run for it", () => {
-    expect(Fibers.resultOf(Exit.die("defect"))).toBe(undefined)
-    expect(Fibers.resultOf(Exit.succeed(1))).toMatchObject({ _tag: "Success", success: 1 })
-    expect(Fibers.resultOf(Exit.fail("no"))).toMatchObject({ _tag: "Failure", failure: "no" })
-    expect(Fibers.resultOf(Effect.sync(() => 1))).toBe(undefined)
+  it("only a finished success has a value: any other effect has to run", () => {
+    expect(Eager.valueOf(Exit.succeed(1))).toBe(1)
+    expect(Eager.valueOf(Effect.succeed(1))).toBe(1)
+    for (const other of [Exit.die("defect"), Exit.fail("no"), Effect.sync(() => 1)])
+      expect(Eager.isSuccess<unknown, unknown, never>(other)).toBe(false)
   })
 })

@@ -1,7 +1,6 @@
 /**
- * Relates a batch of requests to the loads and tenants that wait for it. Replaced because Effect 4 parks no fiber for a
- * batch: a resolver collects requests by itself, each with its context. It runs in a new fiber with the context of its
- * first caller, so nothing shows which other loads are waiting for it.
+ * Recognizes the fibers of resolvers. A resolver runs a batch in a new fiber with the context of its first caller, so
+ * nothing shows which other loads and tenants are waiting for it.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -14,19 +13,12 @@ import * as Forks from "./Forks.ts"
 import * as Frames from "./Frames.ts"
 import * as Owners from "./Owners.ts"
 
-export interface Requester {
-  readonly loads: Frames.Frame["loads"]
-  readonly flights: ReadonlyArray<Frames.Framed>
-}
-
-export const loadsOf = (_request: object): Requester["loads"] | undefined => undefined
-
 /**
  * Runs a load's effect. The outermost load removes the resolver mark (see `EffectInternals.hasResolverMark`) from its
  * context, so that only the resolvers that it calls have the mark. It keeps the mark if it may work for several
  * tenants.
  */
-export const asPartOf = <A, E, R>(_requester: Requester, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+export const asLoad = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) =>
     EffectInternals.hasResolverMark(fiber.context) &&
     Frames.innermost.of(fiber)?.outer === undefined &&
@@ -44,7 +36,7 @@ const InResolver = /* @__PURE__ */ Context.Reference<boolean>("effect-ghostdb/In
 })
 
 /**
- * Runs an effect in the namespace of `owner`, which `enter` sets. Effect 4 cannot keep the effect's requests out of
+ * Runs an effect in the namespace of `owner`, which `enter` sets. Nothing can keep the effect's requests out of
  * other callers' batches, so a resolver must at least be recognized. For that, the resolver mark (see
  * `EffectInternals.hasResolverMark`) is removed from the context: a fiber that has it again is a resolver's.
  */
@@ -83,8 +75,6 @@ export const mayBeResolver = (fiber: Fiber.Fiber<unknown, unknown>): boolean =>
   (EffectInternals.hasResolverMark(fiber.context) && !EffectInternals.hasScopeAfterMark(fiber.context)) ||
   fiber.getRef(InResolver)
 
-export const awaitBatch: Effect.Effect<void> = Effect.void
-
 /**
  * How long a resolver waits for a running load before it gives up, in milliseconds of real time. A load of the same
  * store as the resolver's caller is probably itself waiting for this resolver, which is a deadlock. A load of another
@@ -115,6 +105,3 @@ export const waitUnlessAsked = (wait: Effect.Effect<void>, isRecursive: boolean)
       )
     )
   })
-
-export const unparked = <A, E, R>(work: (hurry?: () => void) => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  work()
