@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs"
 import { dirname, join, relative } from "node:path"
 import ts from "typescript"
+import { entries } from "../support/entries.ts"
 import { root } from "./snippets.ts"
 
 export interface PublicDeclaration {
@@ -17,16 +18,6 @@ export interface PublicDeclaration {
   /** The names of the comment's tags. */
   readonly tags: ReadonlyArray<string>
 }
-
-const { exports }: { readonly exports: Readonly<Record<string, string | { readonly types: string }>> } = JSON.parse(
-  readFileSync(join(root, "package.json"), "utf8")
-)
-
-const entries = Object.entries(exports).flatMap(([name, target]) =>
-  typeof target === "string" || name.startsWith("./v4")
-    ? []
-    : [target.types.replace("./dist", "src").replace(/\.d\.ts$/, ".ts")]
-)
 
 const sources = new Map<string, ts.SourceFile>()
 
@@ -65,7 +56,7 @@ const exportedBy = (file: string, wanted?: string): ReadonlyArray<PublicDeclarat
       const { exportClause, isTypeOnly, moduleSpecifier } = statement
       const from =
         moduleSpecifier !== undefined && ts.isStringLiteral(moduleSpecifier)
-          ? relative(root, join(root, dirname(file), moduleSpecifier.text.replace(/\.js$/, ".ts")))
+          ? relative(root, join(root, dirname(file), moduleSpecifier.text))
           : undefined
       if (exportClause === undefined || ts.isNamespaceExport(exportClause)) {
         return from === undefined ? [] : exportedBy(from)
@@ -108,7 +99,7 @@ const declaration = (source: ts.SourceFile, node: ts.Statement, name: string): P
 /** Each public declaration once, in the order of the files. Leaves out what is marked `@internal`. */
 export const publicDeclarations = (): ReadonlyArray<PublicDeclaration> => {
   const found = new Map<ts.Node, PublicDeclaration>()
-  for (const one of entries.flatMap((file) => exportedBy(file))) {
+  for (const one of entries.flatMap(({ source }) => exportedBy(source))) {
     if (!one.tags.includes("internal")) found.set(one.node, one)
   }
   return [...found.values()]

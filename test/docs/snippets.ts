@@ -19,7 +19,7 @@ const below = (folder: string) =>
 /** The published documents, README first. Their links must lead to published files, and their programs are run. */
 export const published = (): ReadonlyArray<string> => [
   "README.md",
-  ...["src", "examples"].flatMap(below).filter((file) => file.endsWith(".md") && !file.startsWith(join("src", "build")))
+  ...["src", "examples"].flatMap(below).filter((file) => file.endsWith(".md"))
 ]
 
 const inDocuments = (filesOf: typeof programsOf) => (): ReadonlyArray<Snippet> =>
