@@ -2,7 +2,8 @@
  * A shop's products over HTTP, from SQL with a cache in front. README.md of the examples says what to install.
  *
  * It serves until Ctrl-C, on `PORT` or 3000, and needs no other server. With `DATABASE_URL` it uses that PostgreSQL, as
- * several processes must. With a `gdb.conf`, as `npx ghostdb serve` writes it, they share their loads through those nodes.
+ * several processes must. With a `gdb.conf`, as `npx ghostdb serve` writes it, those of one `RELEASE` share their loads
+ * through those nodes.
  */
 import { existsSync } from "node:fs"
 import { createServer } from "node:http"
@@ -20,7 +21,7 @@ import * as Sql from "./Sql.ts"
 const port = Number(process.env.PORT ?? 3000)
 
 const Cache = existsSync("gdb.conf")
-  ? Layer.provide(PgCache.layerShared(tables), GhostDBLive("gdb.conf"))
+  ? Layer.provide(PgCache.layerShared(tables, { release: process.env.RELEASE }), GhostDBLive("gdb.conf"))
   : PgCache.layer(tables)
 
 Server.pipe(

@@ -14,17 +14,21 @@ import { Embedded } from "./Sql.ts"
 // On a busy machine, the embedded database needs more time than vitest gives by default.
 vi.setConfig({ hookTimeout: 120_000, testTimeout: 120_000 })
 
+const Local = PgCache.layer(tables, { audit: true })
+const Shared = PgCache.layerShared(tables, { audit: true, release: "test" })
+
 /**
  * Each test has a server and a cache of its own. With `audit`, a load that reads rows without saying so fails the test,
  * and so does a hit that differs from the database.
  */
-const Shop = Server.pipe(
-  Layer.provide(Layer.effect(Products, Products.make)),
-  Layer.provideMerge(PgCache.layerShared(tables, { audit: true })),
-  Layer.provide(Migrated),
-  Layer.provideMerge(TestCluster.layer({ nodes: 2 })),
-  Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 }))
-)
+const shopOn = (cache: typeof Shared) =>
+  Server.pipe(
+    Layer.provide(Layer.effect(Products, Products.make)),
+    Layer.provideMerge(cache),
+    Layer.provide(Migrated),
+    Layer.provideMerge(TestCluster.layer({ nodes: 2 })),
+    Layer.provideMerge(NodeHttpServer.layer(createServer, { host: "127.0.0.1", port: 0 }))
+  )
 
 /** The JSON of a reply, or its status if that is not 200. */
 const request = (path: string, init: RequestInit = {}) =>
@@ -46,8 +50,18 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
     Effect.orDie(Effect.all([sql`drop table products`, sql`drop schema ghostdb_log cascade`]))
   )
   /** The layer closes before the test's own failure counts, so that the report has the audit's finding, and not a 500. */
-  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>) =>
-    Effect.ensuring(Effect.flatten(Effect.provide(Effect.exit(test), Shop)), dropTables)
+  const inShop = <A, E, R>(test: Effect.Effect<A, E, R>, cache: typeof Shared = Local) =>
+    Effect.ensuring(Effect.flatten(Effect.provide(Effect.exit(test), shopOn(cache))), dropTables)
+
+  // This test comes first, since a process shares a query only while it has built its service once.
+  it.effect("reads and writes while the nodes are down", () =>
+    Effect.gen(function* () {
+      const cluster = yield* TestCluster
+      yield* Effect.forEach(cluster.nodes, cluster.stop)
+      expect(yield* put("/products", matcha)).toBe(204)
+      expect(yield* request("/products/4")).toEqual(matcha)
+    }).pipe((test) => inShop(test, Shared))
+  )
 
   it.effect("answers from the cache, also for a product that it does not have", () =>
     Effect.gen(function* () {
@@ -92,15 +106,6 @@ layer(Embedded, { excludeTestServices: true })("the shop", (it) => {
       expect(yield* request("/products?id=1&id=2")).toMatchObject([{ price: 9 }, { price: 7 }])
       expect(yield* toTen(1, 2)).toBe(204)
       expect(yield* request("/products?id=1&id=2")).toMatchObject([{ price: 10 }, { price: 10 }])
-    }).pipe(inShop)
-  )
-
-  it.effect("reads and writes while the nodes are down", () =>
-    Effect.gen(function* () {
-      const cluster = yield* TestCluster
-      yield* Effect.forEach(cluster.nodes, cluster.stop)
-      expect(yield* put("/products", matcha)).toBe(204)
-      expect(yield* request("/products/4")).toEqual(matcha)
     }).pipe(inShop)
   )
 

@@ -56,11 +56,6 @@ const others: Record<string, Mistake> = {
       return Effect.forEach([1, 2], (user) => Effect.provideService(own(0), CurrentUser, user))
     }
   ],
-  "two queries of one name": [
-    /"list" has served a value that differs from a fresh load.*two queries have this name/,
-    (db) =>
-      Effect.forEach([ofUser, "select team as name from users where id = ?"], (text) => listBy(select(db, text))(1))
-  ],
   "a changed Date": [
     /"date" has a value that a caller has changed, for .*, at \S*at\. /,
     (db) => {

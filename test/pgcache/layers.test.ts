@@ -4,6 +4,7 @@ import { PGlite } from "@electric-sql/pglite"
 import { Effect, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
+import { inOwnProcess } from "../support/inOwnProcess.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { isolated, names, run, serverLayer, start, users } from "./support.ts"
 
@@ -26,8 +27,11 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
 
     it.effect("layerShared gives a process the value that another has loaded", () =>
       Effect.gen(function* () {
-        const [one, other] = [yield* start(PgCache.layerShared([users])), yield* start(PgCache.layerShared([users]))]
-        const { loads, nameOf } = names()
+        const [one, other] = [
+          yield* start(PgCache.layerShared([users], { release: "1" })),
+          yield* start(PgCache.layerShared([users], { release: "1" }))
+        ]
+        const { loads, nameOf } = inOwnProcess(names)
         yield* Effect.andThen(one(nameOf(1)), GhostDB.awaitIdle)
         assert.strictEqual(yield* other(nameOf(1)), "Ada")
         assert.deepStrictEqual(loads, [1])

@@ -107,6 +107,8 @@ it.effect.each([
   [{ maxBytes: "64 MB" }, "maxBytes"],
   [{ timeout: 30 }, "timeout"],
   [{ timeout: "1 milli" }, "timeout"],
+  [{ release: "" }, "release"],
+  [{ release: 1 }, "release"],
   [{ schema: "" }, "schema"],
   [{ audit: "yes" }, "audit"],
   [{ driver: "postgres://" }, "driver"],

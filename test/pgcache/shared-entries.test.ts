@@ -7,6 +7,7 @@ import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Service from "../../src/core/backend/Service.ts"
 import * as Clocks from "../support/Clocks.ts"
+import { inOwnProcess } from "../support/inOwnProcess.ts"
 import { isInstalled } from "../support/postgres.ts"
 import { ofUser } from "./queries.ts"
 import { findName, isolated, run, serverLayer, start, users } from "./support.ts"
@@ -23,12 +24,16 @@ const stored = Effect.gen(function* () {
 const replaceBy = (value: unknown) =>
   Effect.flatMap(GhostDB, (db) => Service.backendOf(db).put([{ key, value, ttl: 60 }]))
 
-const nameOf = PgCache.query("name", findName, ofUser)
+/** The query "name" as some process defines it. */
+const define = (options: Partial<PgCache.QueryOptions<number, number, string | null, string | null, never>> = {}) =>
+  inOwnProcess(() => PgCache.query("name", findName, { ...ofUser, ...options }))
+
+const nameOf = define()
 
 /** Starts a process. Its function reads, waits for the put, and says whether the read has loaded. */
-const processOf = (tables: ReadonlyArray<PgCache.Table> = [users]) =>
+const processOf = (tables: ReadonlyArray<PgCache.Table> = [users], release = "1") =>
   Effect.map(
-    start(PgCache.layerShared(tables)),
+    start(PgCache.layerShared(tables, { release })),
     (inProcess) =>
       <E>(read: Effect.Effect<unknown, E, PgCache.PgCache | SqlClient.SqlClient> = nameOf(1) as never) =>
         inProcess(
@@ -57,7 +62,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         const { epoch, schema, snapshot, ...rest } = yield* stored
         assert.match(`${epoch} ${snapshot} ${schema}`, /^[\da-f]{16} \d+:\d+:[\d,]* \w+$/)
         const tags = ["outbox-table:users/", "outbox-table:users/id", "outbox-table:users/id=1"]
-        assert.deepStrictEqual(rest, { value: "Ada", tags, expiresAt: future + 3_601_000, version: "auto" })
+        assert.deepStrictEqual(rest, { value: "Ada", tags, expiresAt: future + 3_601_000, version: "release 1" })
       })
     )
 
@@ -72,13 +77,15 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
     )
 
     const others = {
-      "another version": PgCache.query("name", findName, { ...ofUser, version: 2 }),
-      "another schema": PgCache.query("name", (id) => Effect.map(findName(id), String), {
-        ...ofUser,
-        schema: Schema.String
-      }),
-      "more rows": PgCache.query("name", findName, { ...ofUser, reads: () => [users.all] }),
-      "the option local": PgCache.query("name", findName, { ...ofUser, local: true })
+      "another version": define({ version: 2 }),
+      "another schema": inOwnProcess(() =>
+        PgCache.query("name", (id) => Effect.map(findName(id), String), {
+          ...ofUser,
+          schema: Schema.String
+        })
+      ),
+      "more rows": define({ reads: () => [users.all] }),
+      "the option local": define({ local: true })
     }
     for (const [what, query] of Object.entries(others)) {
       test(
@@ -90,6 +97,32 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         })
       )
     }
+
+    test(
+      "is a miss for another release",
+      Effect.gen(function* () {
+        const [one, same, next] = [yield* processOf(), yield* processOf(), yield* processOf([users], "2")]
+        assert.deepStrictEqual([yield* one(), yield* same(), yield* next()], [true, false, true])
+      })
+    )
+
+    test(
+      "of a query with a version serves all releases",
+      Effect.gen(function* () {
+        const [one, next, read] = [yield* processOf(), yield* processOf([users], "2"), define({ version: 1 })(1)]
+        assert.deepStrictEqual([yield* one(read), yield* next(read)], [true, false])
+      })
+    )
+
+    test(
+      "is a miss if it has neither a release nor a version, as in 0.12.0",
+      Effect.gen(function* () {
+        const [one, other] = [yield* processOf(), yield* processOf([users], "auto")]
+        yield* one()
+        yield* replaceBy({ ...(yield* stored), version: "auto" })
+        assert.isTrue(yield* other())
+      })
+    )
 
     test(
       "is a miss if it is damaged, and is then replaced",
@@ -144,7 +177,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       Effect.gen(function* () {
         const [read, sql] = [yield* processOf(), yield* SqlClient.SqlClient]
         yield* read(sql.withTransaction(nameOf(1)))
-        yield* read(PgCache.query("name", findName, { ...ofUser, ttl: () => 0 })(1))
+        yield* read(define({ ttl: () => 0 })(1))
         yield* read(others["the option local"](1))
         assert.isUndefined(yield* stored)
       })

@@ -58,7 +58,10 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
               assert.deepStrictEqual(yield* Effect.all([query(0), query(id)]), [0, id])
             }
             assert.include(yield* PgCache.stats, { loads: 1 + ids.length, hits: 2 * ids.length })
-          }).pipe(Effect.provide(PgCache.layerShared([users])), Effect.provide(TestCluster.layer({ nodes: 1 })))
+          }).pipe(
+            Effect.provide(PgCache.layerShared([users], { release: "1" })),
+            Effect.provide(TestCluster.layer({ nodes: 1 }))
+          )
         }).pipe(isolated)
       )
     }
@@ -75,7 +78,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           assert.strictEqual(yield* query(1), 1)
           assert.include(yield* PgCache.stats, { loads: 1 })
           yield* mayEnd.open
-        }).pipe(Effect.provide(PgCache.layerShared([users])), Effect.provideService(GhostDB, client))
+        }).pipe(Effect.provide(PgCache.layerShared([users], { release: "1" })), Effect.provideService(GhostDB, client))
       }).pipe(Effect.scoped, Effect.provide(TestCluster.layer({ nodes: 1 })), isolated)
     )
   })

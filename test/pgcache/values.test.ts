@@ -130,22 +130,6 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         assert.lengthOf(logged("is dropped"), 1)
       }))
 
-    test("uses the entries of another definition of its name only with the same schema and no fewer rows", () =>
-      Effect.gen(function* () {
-        yield* PgCache.query("q", findName, ofUser)(1)
-        assert.strictEqual(
-          yield* PgCache.query("q", findName, { ...ofUser, schema: Schema.NullOr(Schema.String) })(1),
-          "Ada"
-        )
-        assert.include(yield* PgCache.stats, { hits: 1 })
-        yield* PgCache.query("q", findName, { ...ofUser, reads: () => [users.all] })(1)
-        assert.strictEqual(
-          yield* PgCache.query("q", Effect.succeed<number>, { ...ofUser, schema: Schema.Number })(1),
-          1
-        )
-        assert.deepStrictEqual(yield* missReasons, { absent: 1, version: 2 })
-      }))
-
     test("is not cached if the layer lacks one of its tables, and says so once", (logged) =>
       Effect.gen(function* () {
         const query = PgCache.query("q", findName, { ...ofUser, reads: () => [users.all, PgCache.table("teams").all] })

@@ -50,7 +50,7 @@ export type Route = keyof typeof routes
 const options = TIMEOUT === undefined ? {} : { timeout: Duration.millis(Number(TIMEOUT)) }
 const servers = REDIS !== undefined ? Redis.layer(JSON.parse(REDIS)) : NODES_FILE && GhostDBLive(NODES_FILE)
 const cache: Layer.Layer<PgCache.PgCache, unknown, SqlClient.SqlClient> = servers
-  ? Layer.provide(PgCache.layerShared([todos], options), servers)
+  ? Layer.provide(PgCache.layerShared([todos], { ...options, release: "1" }), servers)
   : PgCache.layer([todos], options)
 const pool = (maxConnections: number) => PgClient.layer({ url: Redacted.make(DATABASE_URL), maxConnections })
 const runtime = ManagedRuntime.make(cache.pipe(Layer.provide(pool(2)), Layer.provideMerge(pool(10))))

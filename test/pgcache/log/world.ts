@@ -5,6 +5,7 @@ import { type GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import pg from "pg"
 import { limits } from "../../../src/pgcache/sql/LogSql.ts"
+import { inOwnProcess } from "../../support/inOwnProcess.ts"
 import * as Postgres from "../../support/postgres.ts"
 import { recorder } from "../../support/recorder.ts"
 import { until } from "../../support/until.ts"
@@ -91,7 +92,7 @@ export const attach = (port: number, database: string) =>
       Effect.gen(function* () {
         const [line, { layer: logger, lines }] = [yield* Line.to(ownPort), recorder()]
         const driver = options.driver ?? (yield* pool(line.port, database, { user: user ?? "postgres" }))
-        const made = (isShared ? PgCache.layerShared : PgCache.layer)([table], { ...options, driver })
+        const made = (isShared ? PgCache.layerShared : PgCache.layer)([table], { ...options, driver, release: "1" })
         const provide = yield* Effect.provide(start(made), logger)
         const inside = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(provide(effect), logger)
         const name = [table.schema ?? "public", table.table].map(pg.escapeIdentifier).join(".")
@@ -103,12 +104,14 @@ export const attach = (port: number, database: string) =>
             state.loads++
             return state.afterLoad
           })
-        const sumOf = PgCache.query("sum", load, {
-          args: Schema.Number,
-          schema: Schema.Number,
-          ttl: "1 hour",
-          reads: (grp) => [table.where({ grp })]
-        })
+        const sumOf = inOwnProcess(() =>
+          PgCache.query("sum", load, {
+            args: Schema.Number,
+            schema: Schema.Number,
+            ttl: "1 hour",
+            reads: (grp) => [table.where({ grp })]
+          })
+        )
         const [read, stats] = [(grp: number) => inside(sumOf(grp)), inside(PgCache.stats)]
         /** Reads a group, fails if the value is old, and says whether it was a hit. */
         const isHit = (grp: number) =>

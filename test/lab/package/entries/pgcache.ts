@@ -38,8 +38,8 @@ const program = Effect.gen(function* () {
   deepStrictEqual(yield* Effect.andThen(alone, alone), ["Ada", 1])
   deepStrictEqual(yield* Effect.andThen(rename("Ann"), alone), ["Ann", 2])
 
-  const one = yield* start(PgCache.layerShared([users], { driver }))
-  const other = yield* start(PgCache.layerShared([users], { driver }))
+  const one = yield* start(PgCache.layerShared([users], { driver, release: "1" }))
+  const other = yield* start(PgCache.layerShared([users], { driver, release: "1" }))
   yield* Effect.andThen(one, GhostDB.awaitIdle)
   deepStrictEqual(yield* other, ["Ann", 3])
   deepStrictEqual(yield* Effect.andThen(rename("Bea"), other), ["Bea", 4])

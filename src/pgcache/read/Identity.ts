@@ -1,0 +1,38 @@
+/**
+ * Says whose results a query may use. In memory, they are those of its own definition. On the servers of `layerShared`,
+ * its name and its `version`, or else the layer's `release`, stand for its function.
+ */
+import type * as Effect from "effect/Effect"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import { warnOnce } from "../../core/backend/WarningLog.ts"
+import { shown } from "../../core/model/shown.ts"
+import { Lru } from "../../core/runtime/Lru.ts"
+import type { Call } from "./Call.ts"
+
+/** The version of a query's entries on the servers. It is undefined if its results stay in this process. */
+export const sharedVersion = <A, E, R>({ cache, query }: Call<A, E, R>): string | undefined => {
+  if (cache.servers === undefined || query.isLocal || query.namesakes.count > 1) return undefined
+  return query.version ?? (cache.release === undefined ? undefined : `release ${cache.release}`)
+}
+
+/** For the names with several definitions, the first of those that has loaded in a layer. */
+const firstLoaders = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, object>(1000))
+
+const noRelease =
+  "GhostDB PgCache: results stay in this process, because nothing tells whether other processes have the same functions; give PgCache.layerShared the option release, such as a commit's id, or give each query a version"
+
+const redefined = (name: string) =>
+  `GhostDB PgCache: the query ${shown(name)} is defined more than once, and its definitions share no results, so one that is made for each request never hits; define it once, with all that it depends on as arguments, or give each definition its own name`
+
+/** Warns once if a call that is about to load cannot use results which the program may expect it to. */
+export const warning = <A, E, R>({ cache, query }: Call<A, E, R>): Effect.Effect<void> | undefined => {
+  const { context, release, servers } = cache
+  const wouldShare = servers !== undefined && !query.isLocal
+  if (wouldShare && (query.version ?? release) === undefined && query.namesakes.count === 1)
+    return warnOnce(context, noRelease, query.name)
+  if (query.namesakes.count === 1) return undefined
+  // Tests define a query anew for each layer, which costs no hit.
+  const first = firstLoaders(context).use(query.name) ?? query.id
+  firstLoaders(context).set(query.name, first)
+  return wouldShare || first !== query.id ? warnOnce(context, redefined(query.name)) : undefined
+}
