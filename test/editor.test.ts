@@ -8,9 +8,9 @@ const options = `ttl: 60, prefix: "a:", version: 1, inheritTags: true, onDecodeE
 
 const program = `
 import { Effect, Schema } from "effect"
-import { GhostDB } from "./GhostDB.js"
-import * as functions from "./GhostDB.js"
-declare const args: Schema.Schema<readonly [number]>
+import { GhostDB } from "./GhostDB.ts"
+import * as functions from "./GhostDB.ts"
+declare const args: Schema.Codec<readonly [number]>
 const load = (_: number) => Effect.succeed("")
 const names = GhostDB.store("name", Schema.String, { ${options} })
 const nameOf = GhostDB.memoize("name", load, { args, schema: Schema.String, ${options} })

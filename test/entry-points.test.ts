@@ -1,13 +1,15 @@
 /** The package's entry points, and what importing the platform-neutral ones loads. */
-import { existsSync } from "node:fs"
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { fileURLToPath } from "node:url"
-import { assert, describe, it } from "@effect/vitest"
+import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import * as module from "effect-ghostdb/GhostDB"
 import { build } from "esbuild"
+import manifest from "../package.json" with { type: "json" }
+import { buildModules } from "../src/build/library.ts"
 import { entries, neutral, sourceOf } from "./support/entries.ts"
 
-const root = fileURLToPath(new URL("..", import.meta.url))
+const root = join(import.meta.dirname, "..")
 
 const graphOf = async (sources: ReadonlyArray<string>) => {
   const { metafile } = await build({
@@ -19,9 +21,7 @@ const graphOf = async (sources: ReadonlyArray<string>) => {
     packages: "external",
     outdir: "unused",
     write: false,
-    metafile: true,
-    // A bundler drops the import that is there for its error message alone, and says so.
-    logLevel: "error"
+    metafile: true
   })
   return metafile.inputs
 }
@@ -38,11 +38,15 @@ const loadedBy = async (sources: ReadonlyArray<string>) => {
 }
 
 describe("the package's exports", () => {
-  it("are an allow-list of files: any other file is private", () => {
-    for (const { name, source } of entries) {
-      assert.notInclude(name, "*")
-      assert.isTrue(existsSync(join(root, source)), source)
-    }
+  it("are a list of modules: any other file is private", () => {
+    const subpaths = `CacheNode Client ClientMetrics FetchTransport Gateway GhostDB GhostDBConfig GhostDBError GhostDBLive
+      GhostDBMemory GhostDBOff GhostDBTest HttpClientTransport Invalidations KeyValueStore Monitor NearCache NodeServer
+      NodesFile Outbox Persistence PgCache Probe RaftGroup RateLimiter Redis Resolver Ring RingPlan SocketTransport
+      Transactions Transport`
+    assert.sameMembers(
+      entries.map(({ name }) => name),
+      [".", ...subpaths.split(/\s+/).map((name) => `./${name}`)]
+    )
   })
 })
 
@@ -72,19 +76,27 @@ describe("the platform-neutral entry points", () => {
   })
 })
 
-/** The modules that contribute code to a program's bundle. */
+/** The package's separate modules, as the build writes them for bundlers. */
+const built = mkdtempSync(join(tmpdir(), "ghostdb-modules-"))
+
+beforeAll(async () => {
+  await buildModules(built, { declarations: false })
+  writeFileSync(join(built, "package.json"), JSON.stringify({ type: "module", sideEffects: manifest.sideEffects }))
+})
+
+afterAll(() => rmSync(built, { recursive: true }))
+
+/** The built modules that contribute code to a program's bundle. */
 const bundledBy = async (program: string) => {
   const { metafile } = await build({
-    absWorkingDir: root,
-    stdin: { contents: program, resolveDir: root, loader: "ts" },
+    absWorkingDir: built,
+    stdin: { contents: program, resolveDir: built },
     bundle: true,
     format: "esm",
     platform: "node",
-    external: ["effect", "@effect/*"],
+    external: ["effect"],
     write: false,
-    metafile: true,
-    // A bundler drops the import that is there for its error message alone, and says so.
-    logLevel: "error"
+    metafile: true
   })
   return Object.values(metafile.outputs).flatMap(({ inputs }) =>
     Object.entries(inputs).flatMap(([name, { bytesInOutput }]) => (bytesInOutput > 0 ? [name] : []))
@@ -102,12 +114,12 @@ describe("the module PgCache", () => {
   })
 
   it("adds neither the outbox nor a client to a bundle", async () => {
-    const bundled = await bundledBy(`import * as PgCache from "./src/pgcache/PgCache.ts"
+    const bundled = await bundledBy(`import * as PgCache from "./entry/PgCache.js"
       const todos = PgCache.table("todos")
       console.log(PgCache.layer([todos]), PgCache.migration([todos]), PgCache.query)`)
-    assert.include(bundled, "src/pgcache/log/Log.ts")
+    assert.include(bundled, "pgcache/log/Log.js")
     assert.deepStrictEqual(
-      bundled.filter((name) => /^src\/(outbox|client|redis|server)\//.test(name)),
+      bundled.filter((name) => /^(outbox|client|redis|server)\//.test(name)),
       []
     )
   })
@@ -126,20 +138,18 @@ describe("the module of the service", () => {
   })
 
   it("adds to a bundle only what is used, and no unused policy", async () => {
-    const programWith = (effect: string) => `import * as GhostDB from "./src/GhostDB.ts"
-      import { GhostDBLive } from "./src/index.ts"
+    const programWith = (effect: string) => `import * as GhostDB from "./entry/GhostDB.js"
+      import { GhostDBLive } from "./index.js"
       import * as Effect from "effect/Effect"
       Effect.runFork(Effect.provide(${effect}, GhostDBLive("gdb.conf")))`
     const policiesIn = (modules: ReadonlyArray<string>) =>
-      modules.filter((name) => /^src\/(cache|near|outbox|pgcache|tables)\//.test(name))
+      modules.filter((name) => /^(cache|near|outbox|pgcache|tables)\//.test(name))
     const bundled = await bundledBy(programWith(`GhostDB.get("key")`))
-    assert.include(bundled, "src/GhostDB.ts")
+    assert.include(bundled, "GhostDB.js")
     assert.deepStrictEqual(policiesIn(bundled), [])
     assert.isNotEmpty(policiesIn(await bundledBy(programWith(`GhostDB.forSchema(schema).get("key")`))))
     assert.deepStrictEqual(
-      bundled.filter((name) =>
-        /^src\/(server|adapters|cli)\/|HttpClientTransport|FetchTransport|GhostDBTest/.test(name)
-      ),
+      bundled.filter((name) => /^(server|adapters|cli)\/|HttpClientTransport|FetchTransport|GhostDBTest/.test(name)),
       []
     )
   })

@@ -25,7 +25,7 @@ import { GhostDB } from "effect-ghostdb"
 interface Loose { readonly a: string; readonly b: number | undefined }
 interface Person { readonly name: string; readonly email?: string; readonly tags: ReadonlyArray<string> }
 interface Open { readonly b?: number | undefined }
-class Account { constructor(readonly balance: number) {} isEmpty() { return this.balance === 0 } }
+declare class Account { constructor(balance: number); readonly balance: number; isEmpty(): boolean }
 `
 
 const refused = [
@@ -80,7 +80,8 @@ beforeAll(async () => {
       ...typeTests.map((file) => `test/${file}`),
       ...entries.map(({ source }) => source)
     ],
-    options: { noEmit: false, declaration: true, emitDeclarationOnly: true }
+    // Users may write any TypeScript, such as enums.
+    options: { erasableSyntaxOnly: false, noEmit: false, declaration: true, emitDeclarationOnly: true }
   })
 })
 
@@ -139,7 +140,7 @@ describe("declarations", () => {
       const text = compiled.declarations.get(file)
       if (text === undefined || read.has(file)) return
       read.set(file, text)
-      for (const [, name = ""] of text.matchAll(/(?:from |import\()"(\.[^"]+)\.js"/g))
+      for (const [, name = ""] of text.matchAll(/(?:from |import\()"(\.[^"]+)\.[jt]s"/g))
         visit(join(file, "..", `${name}.d.ts`))
     }
     visit(source.replace(/\.ts$/, ".d.ts"))

@@ -1,16 +1,13 @@
 /** The package's published entry points. */
-import { readFileSync } from "node:fs"
+import { readdirSync } from "node:fs"
 
-const { exports }: { readonly exports: Readonly<Record<string, string | { readonly types: string }>> } = JSON.parse(
-  readFileSync(new URL("../../package.json", import.meta.url), "utf8")
-)
-
-/** The published entry points of this edition, each with the path of its source in the project. */
-export const entries = Object.entries(exports).flatMap(([name, target]) =>
-  typeof target === "string" || name.startsWith("./v4")
-    ? []
-    : [{ name, source: target.types.replace("./dist", "src").replace(/\.d\.ts$/, ".ts") }]
-)
+/** Each entry point, with the path of its source in the project. A file in `src/entry` makes a subpath. */
+export const entries = [
+  { name: ".", source: "src/index.ts" },
+  ...readdirSync(new URL("../../src/entry", import.meta.url))
+    .filter((file) => file.endsWith(".ts"))
+    .map((file) => ({ name: `./${file.replace(/\.ts$/, "")}`, source: `src/entry/${file}` }))
+]
 
 /** The source of an entry point, by its name without the package's name. */
 export const sourceOf = (name: string): string => {

@@ -1,46 +1,33 @@
 /**
- * Builds the README, the guide and the reference into one site with search; `npm run docs`. The reference is made from
- * the edition for Effect 4, for which the guide is written. TypeDoc reads its options from package.json. A warning, as
- * of a link without a target, fails the build.
+ * Builds the README, the guide and the reference into one site with search; `npm run docs`. TypeDoc reads its options
+ * from package.json. A warning, as of a link without a target, fails the build.
  */
-import { rmSync } from "node:fs"
-import { basename, join } from "node:path"
+import { basename } from "node:path"
 import { Application, Converter } from "typedoc"
-import { root } from "../effect4/paths.js"
-import { withTranslatedLibrary } from "../effect4/translated.js"
 import { keepCodeInAnchors } from "./anchors.ts"
 import { SiteTheme } from "./navigation.ts"
 import { addLinkedPages } from "./pages.ts"
-import { nameEdition } from "./reference.ts"
 import { SiteRouter } from "./router.ts"
 import { tuneSearch } from "./search.ts"
 
-const buildSite = async (tsconfig: string): Promise<void> => {
-  const app = await Application.bootstrapWithPlugins({ tsconfig, markdownItLoader: keepCodeInAnchors })
-  app.converter.on(
-    Converter.EVENT_RESOLVE_BEGIN,
-    ({ project }) => {
-      addLinkedPages(app.converter, project)
-      // A module is named as a program imports it, whatever its folder in `src`.
-      for (const module of project.children ?? [])
-        module.name = module.name === "index" ? project.name : basename(module.name)
-    },
-    -1000
-  )
-  app.renderer.defineRouter("site", SiteRouter)
-  app.renderer.defineTheme("site", SiteTheme)
-  tuneSearch(app.renderer)
-  nameEdition(app.renderer)
+const app = await Application.bootstrapWithPlugins({ markdownItLoader: keepCodeInAnchors })
+app.converter.on(
+  Converter.EVENT_RESOLVE_BEGIN,
+  ({ project }) => {
+    addLinkedPages(app.converter, project)
+    // A module is named as a program imports it, whatever its folder in `src`.
+    for (const module of project.children ?? [])
+      module.name = module.name === "index" ? project.name : basename(module.name)
+  },
+  -1000
+)
+app.renderer.defineRouter("site", SiteRouter)
+app.renderer.defineTheme("site", SiteTheme)
+tuneSearch(app.renderer)
 
-  const project = await app.convert()
-  if (project !== undefined) {
-    app.validate(project)
-    await app.generateOutputs(project)
-  }
-  process.exitCode = project === undefined || app.logger.hasErrors() || app.logger.hasWarnings() ? 1 : 0
+const project = await app.convert()
+if (project !== undefined) {
+  app.validate(project)
+  await app.generateOutputs(project)
 }
-
-// The entry points in package.json are in this folder.
-const folder = join(root, "build", "reference")
-rmSync(folder, { recursive: true, force: true })
-await withTranslatedLibrary(folder, [], buildSite)
+process.exitCode = project === undefined || app.logger.hasErrors() || app.logger.hasWarnings() ? 1 : 0

@@ -31,7 +31,7 @@ export class SiteTheme extends DefaultTheme {
         )
       })),
       {
-        text: "API for Effect 4",
+        text: "API",
         children: super.buildNavigation(project).filter(({ kind }) => kind === ReflectionKind.Module)
       },
       ...Object.entries(more).map(([text, file]) => entry(text, file))

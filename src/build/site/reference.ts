@@ -1,23 +1,7 @@
-/** How the reference's pages differ from TypeDoc's: they name their edition, and explain before they show types. */
-import { type DeclarationReflection, DefaultThemeRenderContext, JSX, type Reflection, type Renderer } from "typedoc"
+/** How the reference's pages differ from TypeDoc's: they explain before they show types. */
+import { type DeclarationReflection, DefaultThemeRenderContext, JSX, type Reflection } from "typedoc"
 
 const { createElement: element, Fragment } = JSX
-
-/** Begins each page of the reference with the version of Effect that it is for. */
-export const nameEdition = (renderer: Renderer): void =>
-  renderer.hooks.on("content.begin", ({ page: { model }, relativeURL }) =>
-    !("kind" in model) || model.isProject() || model.isDocument()
-      ? element(Fragment, null)
-      : element(
-          "p",
-          { class: "edition" },
-          "This reference is for Effect 4 and ",
-          element("code", null, "effect-ghostdb/v4"),
-          ". ",
-          element("a", { href: relativeURL("guide/effect4.html#read-the-guide-with-effect-3") }, "With Effect 3"),
-          ", your editor shows the doc comments for that edition."
-        )
-  )
 
 /** Shows a function's description and example before its signature, which can fill a screen with type parameters. */
 export class DescriptionFirst extends DefaultThemeRenderContext {
