@@ -6,7 +6,7 @@
 #
 # They keep values only in memory. For production see deploy/compose.yaml.
 x-node: &node
-  image: node:22-slim
+  image: node:26-slim
   init: true
   restart: unless-stopped
   volumes: ["..:/package:ro"]

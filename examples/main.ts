@@ -3,7 +3,7 @@
  * It ends with a write that wins over a slow load. With `--nodes gdb.conf` it runs on your own cluster, and stops
  * nothing. In a clone, that is `npm start -- --nodes gdb.conf`.
  */
-import { parseArgs } from "node:util"
+import { parseArgs, styleText } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { Array as Arr, Console, Deferred, Effect, FileSystem, Option, Path, Schedule, Schema, Stream } from "effect"
@@ -12,12 +12,12 @@ import { GhostDB, GhostDBLive, NodeServer, NodesFile, Ring, type Topology } from
 
 const { values: args } = parseArgs({ options: { nodes: { type: "string" } } })
 
-const paint = (code: number) => (text: string) => (process.stdout.isTTY ? `\u001b[${code}m${text}\u001b[0m` : text)
-const bold = paint(1)
-const green = paint(32)
-const yellow = paint(33)
-const red = paint(31)
-const dim = paint(2)
+const paint = (format: Parameters<typeof styleText>[0]) => (text: string) => styleText(format, text)
+const bold = paint("bold")
+const green = paint("green")
+const yellow = paint("yellow")
+const red = paint("red")
+const dim = paint("dim")
 
 const title = (text: string) => Console.log(`\n${bold(text)}`)
 
@@ -33,39 +33,36 @@ const quotes = GhostDB.store("tour-quote", Quote, { ttl: "5 minutes" })
 const nodeOf = (ring: Ring.Ring, symbol: string) => Ring.owner(ring, `tour-quote:${symbol}`)
 
 /** Reads a quote through the cache, and tells whether it was there. */
-const isHit = (symbol: string) =>
-  Effect.gen(function* () {
-    let isFetched = false
-    const fetch = Effect.tap(fetchQuote(symbol), () => Effect.sync(() => (isFetched = true)))
-    yield* quotes.getOrElse(symbol, fetch)
-    return !isFetched
-  })
+const isHit = Effect.fnUntraced(function* (symbol: string) {
+  let isFetched = false
+  const fetch = Effect.tap(fetchQuote(symbol), () => Effect.sync(() => (isFetched = true)))
+  yield* quotes.getOrElse(symbol, fetch)
+  return !isFetched
+})
 
 /** The ring of the live nodes, with the points that the nodes file gives each. */
-const liveRing = (file: string) =>
-  Effect.gen(function* () {
-    const { nodes } = NodesFile.isUrl(file)
-      ? yield* Effect.provide(NodesFile.watchUrl(file), FetchHttpClient.layer)
-      : yield* NodesFile.readFile(file)
-    const { live } = Option.getOrThrow(yield* Stream.runHead(GhostDB.topology))
-    return Ring.make(
-      live.map(({ node }) => node),
-      { replicas: nodes.replicas }
-    )
-  })
+const liveRing = Effect.fnUntraced(function* (file: string) {
+  const { nodes } = NodesFile.isUrl(file)
+    ? yield* Effect.provide(NodesFile.watchUrl(file), FetchHttpClient.layer)
+    : yield* NodesFile.readFile(file)
+  const { live } = Option.getOrThrow(yield* Stream.runHead(GhostDB.topology))
+  return Ring.make(
+    live.map(({ node }) => node),
+    { replicas: nodes.replicas }
+  )
+})
 
 /** Looks up all quotes at once, and prints for each a line with hit or miss, and the node that holds it. */
-const round = (file: string, name: string) =>
-  Effect.gen(function* () {
-    yield* title(name)
-    const hits = yield* Effect.forEach(symbols, isHit, { concurrency: 5 })
-    const ring = yield* liveRing(file)
-    for (const [symbol, hit] of Arr.zip(symbols, hits)) {
-      const node = nodeOf(ring, symbol) ?? ""
-      yield* Console.log(`  ${symbol.padEnd(6)} ${hit ? green("hit ") : yellow("miss")}  ${dim(`on ${node}`)}`)
-    }
-    yield* Console.log(`  ${hits.filter(Boolean).length} of ${symbols.length} from the cache`)
-  })
+const round = Effect.fnUntraced(function* (file: string, name: string) {
+  yield* title(name)
+  const hits = yield* Effect.forEach(symbols, isHit, { concurrency: 5 })
+  const ring = yield* liveRing(file)
+  for (const [symbol, hit] of Arr.zip(symbols, hits)) {
+    const node = nodeOf(ring, symbol) ?? ""
+    yield* Console.log(`  ${symbol.padEnd(6)} ${hit ? green("hit ") : yellow("miss")}  ${dim(`on ${node}`)}`)
+  }
+  yield* Console.log(`  ${hits.filter(Boolean).length} of ${symbols.length} from the cache`)
+})
 
 const metrics = Effect.gen(function* () {
   yield* title("Metrics of the nodes")
@@ -84,41 +81,40 @@ const metrics = Effect.gen(function* () {
 })
 
 /** Two clients stand for two processes: one loads a price slowly, and the other changes it meanwhile. */
-const race = (file: string) =>
-  Effect.gen(function* () {
-    yield* title("A write during a slow load")
-    const prices = GhostDB.store("tour-price", Schema.Number, { ttl: "5 minutes" })
-    const say = (who: string, text: string) => Console.log(`  ${dim(`process ${who}`)}  ${text}`)
-    const hasRead = yield* Deferred.make<void>()
-    const hasWritten = yield* Deferred.make<void>()
-    let inDatabase = 100
+const race = Effect.fnUntraced(function* (file: string) {
+  yield* title("A write during a slow load")
+  const prices = GhostDB.store("tour-price", Schema.Number, { ttl: "5 minutes" })
+  const say = (who: string, text: string) => Console.log(`  ${dim(`process ${who}`)}  ${text}`)
+  const hasRead = yield* Deferred.make<void>()
+  const hasWritten = yield* Deferred.make<void>()
+  let inDatabase = 100
 
-    const slowLoad = Effect.gen(function* () {
-      const price = inDatabase
-      yield* say("A", `misses, and reads the price ${price} from the database, which is slow to answer`)
-      yield* Deferred.succeed(hasRead, undefined)
-      yield* Deferred.await(hasWritten)
-      yield* say("A", `gets its answer at last, and tries to cache ${price}`)
-      return price
-    })
-    const write = Effect.gen(function* () {
-      yield* Deferred.await(hasRead)
-      yield* Effect.sync(() => (inDatabase = 120)).pipe(prices.invalidating("AMZN"))
-      yield* say("B", `changes the price to ${inDatabase}, and invalidates the entry`)
-      yield* Deferred.succeed(hasWritten, undefined)
-    }).pipe(Effect.provide(GhostDBLive(file)))
-
-    // An earlier tour on the same cluster has left an entry.
-    yield* prices.delete("AMZN")
-    yield* Effect.all([prices.getOrElse("AMZN", slowLoad), write], { concurrency: 2 })
-    const price = yield* prices.getOrElse("AMZN", Effect.succeed(inDatabase))
-    yield* say("A", `reads again: ${price}`)
-    yield* Console.log(
-      price === inDatabase
-        ? green("  The write wins: the cache has refused the old price.")
-        : red("  These servers have stored the old price: see examples/guide/ghostdb-servers.md.")
-    )
+  const slowLoad = Effect.gen(function* () {
+    const price = inDatabase
+    yield* say("A", `misses, and reads the price ${price} from the database, which is slow to answer`)
+    yield* Deferred.succeed(hasRead, undefined)
+    yield* Deferred.await(hasWritten)
+    yield* say("A", `gets its answer at last, and tries to cache ${price}`)
+    return price
   })
+  const write = Effect.gen(function* () {
+    yield* Deferred.await(hasRead)
+    yield* Effect.sync(() => (inDatabase = 120)).pipe(prices.invalidating("AMZN"))
+    yield* say("B", `changes the price to ${inDatabase}, and invalidates the entry`)
+    yield* Deferred.succeed(hasWritten, undefined)
+  }).pipe(Effect.provide(GhostDBLive(file)))
+
+  // An earlier tour on the same cluster has left an entry.
+  yield* prices.delete("AMZN")
+  yield* Effect.all([prices.getOrElse("AMZN", slowLoad), write], { concurrency: 2 })
+  const price = yield* prices.getOrElse("AMZN", Effect.succeed(inDatabase))
+  yield* say("A", `reads again: ${price}`)
+  yield* Console.log(
+    price === inDatabase
+      ? green("  The write wins: the cache has refused the old price.")
+      : red("  These servers have stored the old price: see examples/guide/ghostdb-servers.md.")
+  )
+})
 
 const until = (predicate: (topology: Topology) => boolean) =>
   GhostDB.topology.pipe(Stream.filter(predicate), Stream.runHead)
@@ -155,7 +151,9 @@ const onEmbeddedNodes = Effect.gen(function* () {
     yield* round(file, "A warm cache")
 
     const ring = yield* liveRing(file)
-    const [victim] = Arr.sort(servers, byKeysIn(ring))
+    const keysOn = ({ address }: NodeServer.NodeServer) =>
+      symbols.filter((symbol) => nodeOf(ring, symbol) === address).length
+    const [victim] = servers.toSorted((one, other) => keysOn(other) - keysOn(one))
     if (victim === undefined) return
     yield* title(`Stopping ${victim.address}`)
     yield* victim.stop
@@ -172,16 +170,6 @@ const onEmbeddedNodes = Effect.gen(function* () {
   }).pipe(Effect.provide(GhostDBLive(file, { revive: Schedule.spaced("500 millis") })))
 })
 
-/** The servers, sorted by how many of the symbols they hold, most first. */
-const byKeysIn = (ring: Ring.Ring) => {
-  const keys = (server: NodeServer.NodeServer) =>
-    symbols.filter((symbol) => nodeOf(ring, symbol) === server.address).length
-  return (a: NodeServer.NodeServer, b: NodeServer.NodeServer) => {
-    const more = keys(b) - keys(a)
-    return more > 0 ? 1 : more < 0 ? -1 : 0
-  }
-}
-
 const onCluster = (file: string) =>
   Effect.gen(function* () {
     yield* title(`The nodes that ${NodesFile.isUrl(file) ? "the URL" : file} names`)
@@ -196,18 +184,12 @@ const onCluster = (file: string) =>
 const main = args.nodes === undefined ? onEmbeddedNodes : onCluster(args.nodes)
 
 main.pipe(
-  Effect.catchTags({
-    NoMoreServers: (error) =>
-      Effect.andThen(
-        Console.error(red(error.message)),
-        Effect.sync(() => (process.exitCode = 1))
-      ),
-    NodesFileError: (error) =>
-      Effect.andThen(
-        Console.error(red(error.message)),
-        Effect.sync(() => (process.exitCode = 1))
-      )
-  }),
+  Effect.catchTag(["NoMoreServers", "NodesFileError"], (error) =>
+    Effect.andThen(
+      Console.error(red(error.message)),
+      Effect.sync(() => (process.exitCode = 1))
+    )
+  ),
   Effect.scoped,
   Effect.provide(NodeServices.layer),
   NodeRuntime.runMain

@@ -52,12 +52,11 @@ const watch = GhostDB.topology.pipe(
 )
 
 /** Writes a stock, and reads it ten times. */
-const work = (stock: number) =>
-  Effect.gen(function* () {
-    yield* setStock(stock)
-    const read = yield* Effect.forEach(Array.from({ length: 10 }), () => readStock)
-    yield* Console.log(`wrote ${stock}, and read ${[...new Set(read)].join(" and ")}`)
-  })
+const work = Effect.fnUntraced(function* (stock: number) {
+  yield* setStock(stock)
+  const read = yield* Effect.forEach(Array.from({ length: 10 }), () => readStock)
+  yield* Console.log(`wrote ${stock}, and read ${[...new Set(read)].join(" and ")}`)
+})
 
 /** Each of the `events` happens between two rounds of work. */
 const program = (nodesFile: string, events: ReadonlyArray<Effect.Effect<void>>) =>

@@ -1,6 +1,6 @@
 /**
  * A cached function on Redis or Valkey, behind a near cache that Redis tells of other processes' writes. Name your
- * server in `REDIS_URL`: `REDIS_URL=redis://localhost:6379 npx tsx redis.ts`. Its keys begin with `shop:`.
+ * server in `REDIS_URL`: `REDIS_URL=redis://localhost:6379 node redis.ts`. Its keys begin with `shop:`.
  */
 import { Config, Console, Effect, Layer, Schema } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"

@@ -1,19 +1,15 @@
 /** Every program in `examples` runs, prints what it is there to show, and ends by itself. */
 import { execFile } from "node:child_process"
-import { mkdtempSync, readdirSync, readFileSync } from "node:fs"
-import { tmpdir } from "node:os"
+import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { promisify } from "node:util"
-import { beforeAll, describe, expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { build } from "esbuild"
 import { isInstalled } from "./redis/programs.ts"
 import { freePort, start, urlOf } from "./redis/servers.ts"
 import { environment, printed } from "./support/examples.ts"
 
-const root = fileURLToPath(new URL("..", import.meta.url))
-const outdir = mkdtempSync(join(tmpdir(), "ghostdb-examples-"))
+const root = join(import.meta.dirname, "..")
 
 /** `greeting.ts` needs nodes, so `with-nodes.ts` runs it. */
 const names = readdirSync(join(root, "examples"))
@@ -23,7 +19,8 @@ const names = readdirSync(join(root, "examples"))
 /** What a program prints. Rejects unless it ends with 0. */
 const outputOf = async (name: string, env: Readonly<Record<string, string>> = {}) => {
   const options = { env: { ...environment, ...env }, timeout: 110_000 }
-  return (await promisify(execFile)(process.execPath, [join(outdir, `${name}.mjs`)], options)).stdout
+  const args = ["--conditions=ghostdb-source", join(root, "examples", `${name}.ts`)]
+  return (await promisify(execFile)(process.execPath, args, options)).stdout
 }
 
 const expectOutput = async (name: string, env?: Readonly<Record<string, string>>) => {
@@ -32,30 +29,11 @@ const expectOutput = async (name: string, env?: Readonly<Record<string, string>>
 }
 
 describe("examples", () => {
-  // Bundled as JavaScript with all imports, which starts much faster than the sources.
-  beforeAll(async () => {
-    await build({
-      entryPoints: names.map((name) => join(root, "examples", `${name}.ts`)),
-      outdir,
-      bundle: true,
-      splitting: true,
-      format: "esm",
-      outExtension: { ".js": ".mjs" },
-      platform: "node",
-      // For dependencies that are CommonJS.
-      banner: {
-        js: 'import { createRequire as requireFrom } from "node:module"; const require = requireFrom(import.meta.url)'
-      },
-      tsconfig: join(root, "tsconfig.json"),
-      logLevel: "warning"
-    })
-  })
-
   it("each have their output listed", () => {
     expect(Object.keys(printed).toSorted()).toEqual(names.toSorted())
   })
 
-  it("use the newer stores and cached functions", () => {
+  it("use store and memoize", () => {
     const files = readdirSync(join(root, "examples"), { recursive: true, encoding: "utf8" })
     const isOlder = (file: string) =>
       /GhostDB\.(forSchema|cached|cachedFunction)\b/.test(readFileSync(join(root, "examples", file), "utf8"))

@@ -2,7 +2,7 @@
 #
 #   npm ci && npm pack --pack-destination examples/deploy
 #   docker build --tag ghostdb:0.12.0 examples/deploy
-FROM node:22-slim
+FROM node:26-slim
 ARG VERSION=0.12.0
 COPY effect-ghostdb-$VERSION.tgz /tmp/package.tgz
 RUN npm install --global /tmp/package.tgz

@@ -11,41 +11,26 @@ const IdFromString = Schema.NumberFromString.pipe(Schema.decodeTo(Id))
 
 const Prices = Schema.Array(Schema.Struct({ id: Id, price: Schema.Number }))
 
+const NotFoundReply = NotFound.pipe(HttpApiSchema.status(404))
+
+const Ids = { id: Schema.Array(IdFromString) }
+
 export const Api = HttpApi.make("shop").add(
-  HttpApiGroup.make("products")
-    .add(
-      HttpApiEndpoint.get("byId", "/products/:id", {
-        params: Schema.Struct({ id: IdFromString }),
-        success: Product,
-        error: NotFound.pipe(HttpApiSchema.status(404))
-      })
-    )
-    .add(
-      HttpApiEndpoint.get("byIds", "/products", {
-        query: Schema.Struct({ id: Schema.Array(IdFromString) }),
-        success: Schema.Array(Product)
-      })
-    )
-    .add(
-      HttpApiEndpoint.get("inCategory", "/categories/:name", {
-        params: Schema.Struct({ name: Schema.String }),
-        success: Schema.Array(Product)
-      })
-    )
-    .add(
-      HttpApiEndpoint.get("totalOf", "/total", {
-        query: Schema.Struct({ id: Schema.Array(IdFromString) }),
-        success: Schema.Number,
-        error: NotFound.pipe(HttpApiSchema.status(404))
-      })
-    )
-    .add(HttpApiEndpoint.put("save", "/products", { payload: Product }))
-    .add(
-      HttpApiEndpoint.put("setPrices", "/prices", {
-        payload: Prices,
-        error: NotFound.pipe(HttpApiSchema.status(404))
-      })
-    )
+  HttpApiGroup.make("products").add(
+    HttpApiEndpoint.get("byId", "/products/:id", {
+      params: { id: IdFromString },
+      success: Product,
+      error: NotFoundReply
+    }),
+    HttpApiEndpoint.get("byIds", "/products", { query: Ids, success: Schema.Array(Product) }),
+    HttpApiEndpoint.get("inCategory", "/categories/:name", {
+      params: { name: Schema.String },
+      success: Schema.Array(Product)
+    }),
+    HttpApiEndpoint.get("totalOf", "/total", { query: Ids, success: Schema.Number, error: NotFoundReply }),
+    HttpApiEndpoint.put("save", "/products", { payload: Product }),
+    HttpApiEndpoint.put("setPrices", "/prices", { payload: Prices, error: NotFoundReply })
+  )
 )
 
 const Handlers = HttpApiBuilder.group(Api, "products", (handlers) =>

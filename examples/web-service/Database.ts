@@ -5,7 +5,7 @@ import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
 
 /** The column's type has 32 bits, so other numbers are refused before they reach a query. */
-export const Id = Schema.Int.pipe(Schema.check(Schema.isBetween({ minimum: 1, maximum: 2 ** 31 - 1 })))
+export const Id = Schema.Int.check(Schema.isBetween({ minimum: 1, maximum: 2 ** 31 - 1 }))
 
 export class Product extends Schema.Class<Product>("Product")({
   id: Id,

@@ -1,6 +1,6 @@
 /** The repository. Each cached query says which rows it reads, and no write knows of the cache. */
 
-import { Context, Effect, Schema } from "effect"
+import { Context, Effect, Layer, Schema } from "effect"
 import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { Product, productRows } from "./Database.ts"
@@ -13,11 +13,10 @@ const schema = Schema.Array(Product)
 const productsOf = <E>(statement: Effect.Effect<unknown, E>) =>
   Effect.orDie(Effect.flatMap(statement, Schema.decodeUnknownEffect(schema)))
 
-const only = (id: number, found: Effect.Effect<ReadonlyArray<Product>>) =>
-  Effect.gen(function* () {
-    const [product] = yield* found
-    return product ?? (yield* new NotFound({ id }))
-  })
+const only = Effect.fnUntraced(function* (id: number, found: Effect.Effect<ReadonlyArray<Product>>) {
+  const [product] = yield* found
+  return product ?? (yield* new NotFound({ id }))
+})
 
 export class Products extends Context.Service<Products>()("Products", {
   make: Effect.gen(function* () {
@@ -65,10 +64,12 @@ export class Products extends Context.Service<Products>()("Products", {
       setPrices: (prices: ReadonlyArray<Pick<Product, "id" | "price">>) =>
         Effect.forEach(
           // Two requests that lock their rows in the same order cannot deadlock.
-          [...prices].sort((one, other) => one.id - other.id),
+          prices.toSorted((one, other) => one.id - other.id),
           setPrice,
           { discard: true }
         ).pipe(sql.withTransaction, Effect.catchTag("SqlError", Effect.die))
     }
   })
-}) {}
+}) {
+  static readonly layer = Layer.effect(this, this.make)
+}

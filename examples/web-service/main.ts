@@ -25,7 +25,7 @@ const Cache = existsSync("gdb.conf")
 
 Server.pipe(
   Layer.tap(() => HttpServer.addressFormattedWith((url) => Effect.log(`try: curl ${url}/products/1`))),
-  Layer.provide(Layer.effect(Products, Products.make)),
+  Layer.provide(Products.layer),
   Layer.provide(Layer.provide(Cache, Sql.ForCache)),
   Layer.provide(Migrated),
   Layer.provide(Sql.FromEnvironment),

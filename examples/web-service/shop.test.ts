@@ -19,7 +19,7 @@ vi.setConfig({ hookTimeout: 120_000, testTimeout: 120_000 })
  * and so does a hit that differs from the database.
  */
 const Shop = Server.pipe(
-  Layer.provide(Layer.effect(Products, Products.make)),
+  Layer.provide(Products.layer),
   Layer.provideMerge(PgCache.layerShared(tables, { audit: true })),
   Layer.provide(Migrated),
   Layer.provideMerge(TestCluster.layer({ nodes: 2 })),

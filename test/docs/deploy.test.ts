@@ -53,7 +53,7 @@ describe("the files in examples/deploy", () => {
   it.effect("spell the nodes as the page does", () =>
     Effect.gen(function* () {
       const [, text = ""] = /gdb\.conf: \|\n((?: {4}\S.*\n)+)/.exec(read("examples/deploy/kubernetes.yaml")) ?? []
-      const { nodes } = yield* NodesFile.parse("gdb.conf", text)
+      const { nodes } = yield* Effect.fromResult(NodesFile.parse("gdb.conf", text))
       expect(nodes.replicas).toBe(advisedReplicas)
       expect([...nodes]).toEqual([0, 1, 2].map((i) => `ghostdb-${i}.ghostdb.NAMESPACE`))
       expect(read("examples/guide/running-nodes.md")).toContain(`\`${nodes[0]}\``)
@@ -72,7 +72,7 @@ it.effect.each([
       .replaceAll("NAMESPACE", "cache")
       .replaceAll("\\n", "\n")
       .replace(/^# {3}/gm, "")
-    const { nodes } = yield* NodesFile.parse(file, content)
+    const { nodes } = yield* Effect.fromResult(NodesFile.parse(file, content))
     expect([nodes.length, nodes.replicas]).toEqual([3, advisedReplicas])
     for (const share of Ring.shares(Ring.make(nodes, nodes)).values()) expect(Math.abs(3 * share - 1)).toBeLessThan(0.2)
   })
