@@ -1,28 +1,23 @@
 /**
- * Copies the examples from the packed package into an empty folder beside each Effect, and starts them, by the commands
- * of examples/README.md; `npm run lab -- examples`. It needs `npm run build:tarball`. `--quick` starts only the web
+ * Copies the examples from the packed package into an empty folder, and starts them, by the commands of
+ * examples/README.md; `npm run lab -- examples`. It needs `npm run build:tarball`. `--quick` starts only the web
  * service. A full run needs `redis-server`, and also compiles and runs the other programs and the service's tests.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { readdirSync, readFileSync, rmSync } from "node:fs"
-import { delimiter, dirname, join } from "node:path"
+import { delimiter, join } from "node:path"
 import process from "node:process"
 import { Effect } from "effect"
 import { freePort, start, urlOf } from "../../redis/servers.ts"
 import * as examples from "../../support/examples.ts"
-import { type Edition, editions } from "./editions.ts"
 import * as job from "./job.ts"
 import * as support from "./support.ts"
-import * as tools from "./tools.ts"
 
 const page = readFileSync(join(support.root, "examples", "README.md"), "utf8")
 
-/** The commands of the block that follows a line of the page. */
-const commandsAfter = (line: string): ReadonlyArray<string> => {
-  const [, commands] = /^\n\n```sh\n(.*?)\n```/s.exec(page.split(`\n${line}`)[1] ?? "") ?? []
-  ok(commands !== undefined, `examples/README.md has no commands after "${line}"`)
-  return commands.split("\n")
-}
+/** The commands of the page's first block. The last one starts the web service. */
+const commands = /^```sh\n(.*?)\n```/ms.exec(page)?.[1]?.split("\n") ?? []
+ok(commands.length > 0, "examples/README.md has no commands")
 
 /** npm puts the project's own tools on the `PATH` of its scripts, and a newcomer has none of them. */
 const systemPath = (process.env.PATH ?? "").split(delimiter).filter((folder) => !folder.includes("node_modules"))
@@ -65,53 +60,49 @@ const shellIn =
   (command: string, more: NodeJS.ProcessEnv = {}) =>
     support.succeed("sh", ["-c", command], folder, { ...env, ...more })
 
-/** Installs the package beside an edition's Effect, and runs the page's commands. The last one starts the web service. */
-const followPage = async (edition: Edition, folder: string) => {
+/** Installs Effect and the package, and runs the page's commands. */
+const followPage = async (folder: string) => {
   const shell = shellIn(folder)
   deepStrictEqual(await shell("npm prefix"), `${folder}\n`, "npm would install into a project above the empty folder")
-  await shell(`npm install effect@${edition} ${JSON.stringify(support.tarball)}`)
-  const commands = [...commandsAfter(`With Effect ${edition}:`), ...commandsAfter("Then, with either:")]
+  await shell(`npm install effect ${JSON.stringify(support.tarball)}`)
   for (const command of commands.slice(0, -1)) await shell(command)
   await tryService(commands.at(-1) ?? "", folder)
 }
 
 const tryPrograms = async (folder: string, redis: string) => {
   for (const [name, lines] of Object.entries(examples.printed)) {
-    const output = await shellIn(folder)(`npx tsx examples/${name}.ts`, { REDIS_URL: redis })
+    const output = await shellIn(folder)(`node examples/${name}.ts`, { REDIS_URL: redis })
     for (const line of lines) ok(output.includes(line), `${name}.ts has not printed "${line}":\n${output}`)
   }
 }
 
 /** Installs the test runner that the page names, runs the service's tests, and compiles all files. */
-const tryTestsAndTypes = async (edition: Edition, folder: string) => {
+const tryTestsAndTypes = async (folder: string) => {
   const shell = shellIn(folder)
-  const [, ...runners] = new RegExp(`\`(\\S+)\` and \`(\\S+)\` with Effect ${edition}`).exec(page) ?? []
-  ok(runners.length > 0, `examples/README.md names no test runner for Effect ${edition}`)
-  // The test runner for Effect 4 needs a newer Node.js than this package.
-  const onNewerNode = { PATH: [dirname(await tools.node("24")), ...systemPath].join(delimiter) }
-  await shell(`npm install ${runners.join(" ")}`, onNewerNode)
-  match(await shell("npx vitest run examples", onNewerNode), /Test Files +1 passed/)
+  const [, ...runners] = /They need `(\S+)` and `(\S+)`/.exec(page) ?? []
+  ok(runners.length > 0, "examples/README.md names no test runner")
+  await shell(`npm install ${runners.join(" ")}`)
+  match(await shell("npx vitest run examples"), /Test Files +1 passed/)
   const files = readdirSync(join(folder, "examples"), { recursive: true, encoding: "utf8" })
   const programs = files.filter((file) => file.endsWith(".ts")).map((file) => join("examples", file))
-  await support.compile(folder, ["--noEmit", "--target", "es2023", ...programs])
+  await support.typeCheck(folder, programs)
 }
 
 const isQuick = process.argv.includes("--quick")
 
-const tryEdition = (edition: Edition) =>
-  Effect.gen(function* () {
-    const started = performance.now()
-    const folder = support.temporary("examples")
-    yield* Effect.addFinalizer(() => Effect.sync(() => rmSync(folder, { recursive: true })))
-    yield* Effect.promise(() => followPage(edition, folder))
-    if (!isQuick) {
-      const redis = urlOf(yield* Effect.flatMap(freePort, start))
-      yield* Effect.promise(() => tryPrograms(folder, redis))
-      yield* Effect.promise(() => tryTestsAndTypes(edition, folder))
-    }
-    const where = `on Node.js ${process.version} beside Effect ${support.versionOf(folder, "effect")}`
-    const seconds = ((performance.now() - started) / 1000).toFixed(0)
-    console.log(`${isQuick ? "the web service" : "the examples"} ${where}: ok (${seconds} s)`)
-  }).pipe(Effect.scoped)
+const main = Effect.gen(function* () {
+  const started = performance.now()
+  const folder = support.temporary("examples")
+  yield* Effect.addFinalizer(() => Effect.sync(() => rmSync(folder, { recursive: true })))
+  yield* Effect.promise(() => followPage(folder))
+  if (!isQuick) {
+    const redis = urlOf(yield* Effect.flatMap(freePort, start))
+    yield* Effect.promise(() => tryPrograms(folder, redis))
+    yield* Effect.promise(() => tryTestsAndTypes(folder))
+  }
+  const where = `on Node.js ${process.version} beside Effect ${support.versionOf(folder, "effect")}`
+  const seconds = ((performance.now() - started) / 1000).toFixed(0)
+  console.log(`${isQuick ? "the web service" : "the examples"} ${where}: ok (${seconds} s)`)
+}).pipe(Effect.scoped)
 
-await Effect.runPromise(Effect.forEach(editions, tryEdition))
+await Effect.runPromise(main)

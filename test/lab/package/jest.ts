@@ -2,13 +2,13 @@
 import { match, ok } from "node:assert/strict"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import type { Edition } from "./editions.ts"
+import process from "node:process"
 import * as support from "./support.ts"
 
 /** The test also loads a subpath with a peer, and a module that the package imports only when it is needed. */
-const testOf = (name: string) => `import { Effect, Schema } from "effect"
-import { GhostDB, GhostDBLive, GhostDBTest } from "${name}"
-import * as Redis from "${name}/Redis"
+const test = `import { Effect, Schema } from "effect"
+import { GhostDB, GhostDBLive, GhostDBTest } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
 
 const prices = GhostDB.store("price", Schema.Number, { ttl: "1 hour" })
 
@@ -22,20 +22,24 @@ test("a price is cached", async () => {
 `
 
 /** Adds Jest and a test to a project that has the package, `ioredis`, and a `gdb.conf` of three running nodes. */
-export const setUp = async (folder: string, edition: Edition): Promise<void> => {
+export const setUp = async (folder: string): Promise<void> => {
   const page = readFileSync(join(support.root, "examples/guide/errors.md"), "utf8")
   const [, install, config] = /^### `Must use import.*?^```sh\n(.*?)^```$.*?^```json\n(.*?)^```$/ms.exec(page) ?? []
   ok(install !== undefined && config !== undefined, "the guide lacks the recipe for Jest")
   await support.succeed("sh", ["-c", install], folder)
   writeFileSync(join(folder, "jest.config.json"), config)
-  writeFileSync(join(folder, "prices.test.ts"), testOf(support.nameOf(edition)))
+  writeFileSync(join(folder, "prices.test.ts"), test)
 }
 
-/** Runs the test on a binary of Node.js, in a project of each type of module. */
-export const run = async (folder: string, node: string): Promise<string> => {
+/** Runs the test in a project of each type of module. */
+export const run = async (folder: string): Promise<string> => {
   for (const type of ["commonjs", "module"]) {
     await support.succeed("npm", ["pkg", "set", `type=${type}`], folder)
-    const { stderr } = await support.run(node, ["node_modules/jest/bin/jest.js", "--cacheDirectory", ".cache"], folder)
+    const { stderr } = await support.run(
+      process.execPath,
+      ["node_modules/jest/bin/jest.js", "--cacheDirectory", ".cache"],
+      folder
+    )
     match(stderr, /Tests: +1 passed, 1 total/)
   }
   return `passes (Jest ${support.versionOf(folder, "jest")})`

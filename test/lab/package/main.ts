@@ -1,22 +1,20 @@
 /**
  * Tests the package as users get it; `npm run lab -- smoke`. It checks the declarations, and follows README's first
- * steps word for word, with each package manager and each Effect. Then it installs the packed package beside Effect 3,
- * and runs README's first program in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on
- * nodes of each dialect.
- * `test/lab/effect4/smoke.ts` goes on beside Effect 4. `--no-build` takes the tarball that `npm run build:tarball` has
- * written. `--quick` installs only that tarball, by npm, and tries one dialect.
+ * steps word for word, with each package manager. Then it installs the packed package, and runs README's first program
+ * in JavaScript and in TypeScript, and the `ghostdb` commands that end by themselves, on nodes of each dialect.
+ *
+ * `--no-build` takes the tarball that `npm run build:tarball` has written. `--quick` installs only that tarball, by
+ * npm, and tries one dialect.
  */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
-import { delimiter, dirname, join } from "node:path"
+import { join } from "node:path"
 import process from "node:process"
 import { gzipSync } from "node:zlib"
 import { build } from "esbuild"
 import * as declarations from "./declarations.ts"
-import { editions } from "./editions.ts"
 import * as newcomer from "./newcomer.ts"
 import * as support from "./support.ts"
-import * as tools from "./tools.ts"
 
 const folder = support.temporary("package")
 
@@ -33,29 +31,38 @@ const prints = async (args: ReadonlyArray<string>, code: number, stdout: RegExp)
   match(ended.stdout, stdout, what)
 }
 
-/** A new project installs Effect without a version, packages of Effect 4 and this one in one command. */
-const inOneCommand = async (tarball: string) => {
-  const project = join(folder, "new")
+/** Lets npm choose the versions for a new project with these packages, without installing them. */
+const resolve = (name: string, ...packages: ReadonlyArray<string>) => {
+  const project = join(folder, name)
   mkdirSync(project)
   writeFileSync(join(project, "package.json"), "{}")
-  const packages = ["effect", "@effect/sql-pg@4", "@effect/platform-node", "@effect/vitest@4", tarball]
-  // On an older Node.js, npm would choose the last `@effect/platform-node` that supports it.
-  const env = { PATH: `${dirname(await tools.node("24"))}${delimiter}${process.env.PATH}` }
-  await support.succeed("npm", ["install", "--package-lock-only", ...support.quiet, ...packages], project, env)
-  const locked = JSON.parse(readFileSync(join(project, "package-lock.json"), "utf8"))
-  match(locked.packages["node_modules/effect"].version, /^4\./)
+  return support.run("npm", ["install", "--package-lock-only", ...support.quiet, support.tarball, ...packages], project)
+}
+
+/** The package installs in one command with the latest packages of Effect, and npm refuses it beside Effect 3. */
+const peerRanges = async () => {
+  const latest = await resolve(
+    "latest",
+    "effect",
+    "@effect/sql-pg",
+    "@effect/platform-node",
+    "@effect/vitest",
+    "ioredis"
+  )
+  deepStrictEqual(latest.code, 0, latest.stderr)
+  match((await resolve("older", "effect@3")).stderr, /ERESOLVE.*peer effect@"\^4\./s)
 }
 
 const install = async (tarball: string) => {
   writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, type: "module" }))
-  await succeed("npm", ["install", ...support.quiet, tarball, "effect@3", "@effect/platform@0"])
+  await succeed("npm", ["install", ...support.quiet, tarball, "effect"])
 }
 
 /** Bundles a program that uses `get` and `put` over a layer. */
 const bundleOf = async (importing: string, layer: string, external: Array<string>) => {
   const contents = `import * as Effect from "effect/Effect"
 ${importing}
-Effect.runFork(GhostDB.put("a", 1).pipe(Effect.zipRight(GhostDB.get("a")), Effect.provide(${layer})))`
+Effect.runFork(GhostDB.put("a", 1).pipe(Effect.andThen(GhostDB.get("a")), Effect.provide(${layer})))`
   const { metafile, outputFiles } = await build({
     stdin: { contents, resolveDir: folder },
     bundle: true,
@@ -68,16 +75,13 @@ Effect.runFork(GhostDB.put("a", 1).pipe(Effect.zipRight(GhostDB.get("a")), Effec
   })
   const rooms = new Map<string, number>()
   const inputs = Object.entries(Object.values(metafile.outputs)[0]?.inputs ?? {})
-  deepStrictEqual(
-    Object.keys(metafile.inputs).filter((path) => path.includes("/dist/v4/")),
-    [],
-    "a bundle for Effect 3 has read the other edition"
-  )
   for (const [path, { bytesInOutput }] of inputs) {
-    const room = /\/dist\/([^/.]+)/.exec(path)?.[1] ?? "the program"
+    const room = /effect-ghostdb\/dist\/lib\/([^/.]+)/.exec(path)?.[1] ?? "the program"
     rooms.set(room, (rooms.get(room) ?? 0) + bytesInOutput)
   }
-  const hasQueues = inputs.some(([path, { bytesInOutput }]) => path.endsWith("/internal/queue.js") && bytesInOutput > 0)
+  const hasQueues = inputs.some(
+    ([path, { bytesInOutput }]) => path.endsWith("/effect/dist/Queue.js") && bytesInOutput > 0
+  )
   return { kibibytes: gzipSync(outputFiles[0]?.contents ?? "").length / 1024, rooms, hasQueues }
 }
 
@@ -103,10 +107,7 @@ import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from
     ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 158]
   ] as const
   for (const [name, importing, layer, bound] of programs) {
-    const [own, whole] = [
-      await bundleOf(importing, layer, ["effect", "@effect/*"]),
-      await bundleOf(importing, layer, [])
-    ]
+    const [own, whole] = [await bundleOf(importing, layer, ["effect"]), await bundleOf(importing, layer, [])]
     const sizes = `${own.kibibytes.toFixed(2)} KiB compressed, ${whole.kibibytes.toFixed(1)} with Effect`
     console.log(`get and put ${name}: ${sizes} (${composition(own.rooms)})`)
     ok(own.kibibytes < bound, `a program ${name} has gained code`)
@@ -122,7 +123,7 @@ const startUp = async () => {
     format: "esm",
     platform: "node",
     conditions: ["node"],
-    external: ["effect", "@effect/*"],
+    external: ["effect"],
     splitting: true,
     outdir: "unused",
     metafile: true,
@@ -147,7 +148,7 @@ const stackTrace = async () => {
   const program = `import { GhostDB } from "effect-ghostdb"; import { Schema } from "effect"
 try { GhostDB.store("price", Schema.Number, { ttl: "soon" }) } catch (error) { console.log(error.stack) }`
   const stack = await succeed(process.execPath, ["--enable-source-maps", "--input-type=module", "--eval", program])
-  const [, file, line] = /at named\d* \((?:file:\/\/)?(.*\/dist\/core\/model\/misuse\.js):(\d+)/.exec(stack) ?? []
+  const [, file, line] = /at named\d* \((?:file:\/\/)?(.*\/dist\/lib\/core\/model\/misuse\.js):(\d+)/.exec(stack) ?? []
   ok(file !== undefined, stack)
   match(readFileSync(file, "utf8").split("\n")[Number(line) - 1] ?? "", /throw illegal/)
 }
@@ -163,26 +164,28 @@ const withoutRedis = async () => {
   match((await ghostdb("serve", "--store", "redis://127.0.0.1:1")).stderr, /npm install ioredis/)
 }
 
-/** A nodes file at a URL needs a package, and the layer fails with its name instead of waiting for the file. */
-const withoutPlatform = async () => {
-  rmSync(join(folder, "node_modules", "@effect", "platform"), { recursive: true })
-  for (const failOpen of [false, true]) {
-    const program = `import { Effect } from "effect"; import { GhostDBLive } from "effect-ghostdb"
-const layer = GhostDBLive("http://user:s3cret@127.0.0.1:1/nodes?s3cret", { failOpen: ${failOpen} })
-const error = await Effect.runPromise(Effect.flip(Effect.provide(Effect.void, layer)))
-console.log(error._tag, error.message)`
-    match(
-      await succeed(process.execPath, ["--input-type=module", "--eval", program]),
-      /^NodesFileError http:\/\/127\.0\.0\.1:1\/nodes: .*npm install @effect\/platform@0\n$/
-    )
-  }
+/** `effect-ghostdb/v4` is another spelling of each import, so one program may mix the two. No other file is exported. */
+const spellings = async () => {
+  const program = `import { rejects, strictEqual } from "node:assert/strict"
+import { Effect, Option } from "effect"
+import { GhostDB } from "effect-ghostdb"
+import { GhostDBTest } from "effect-ghostdb/v4"
+import { get } from "effect-ghostdb/v4/GhostDB"
+const read = Effect.provide(Effect.andThen(GhostDB.put("key", 1), get("key")), GhostDBTest)
+strictEqual(Option.getOrNull(await Effect.runPromise(read)), 1)
+for (const subpath of ${JSON.stringify(support.subpaths.filter((subpath) => subpath !== "/Redis"))})
+  strictEqual(await import("effect-ghostdb/v4" + subpath), await import("effect-ghostdb" + subpath))
+for (const subpath of ["/index", "/v4/index", "/ghostdb", "/dist/lib/index.js"])
+  await rejects(import("effect-ghostdb" + subpath), { code: "ERR_MODULE_NOT_FOUND" })`
+  // The first is what Node.js loads, and the second what a bundler takes.
+  for (const conditions of [[], ["--conditions=module"]])
+    await succeed(process.execPath, [...conditions, "--input-type=module", "--eval", program])
+  console.log("both spellings of the import: ok")
 }
 
 const programs = async () => {
-  writeFileSync(join(folder, "first.js"), support.firstProgram(3))
-  writeFileSync(join(folder, "typed.ts"), support.firstProgram(3))
-  await support.compile(folder, ["typed.ts"])
-  for (const file of ["first.js", "typed.js"]) {
+  for (const file of ["first.js", "first.ts"]) {
+    writeFileSync(join(folder, file), support.firstProgram())
     match(await succeed(process.execPath, [file]), support.firstOutput)
     await prints(["get", "quote:AMZN", "--json"], 0, /"value":\{"symbol":"AMZN","price":3107\.3\}/)
     await prints(["delete", "quote:AMZN"], 0, /^REMOVED$/m)
@@ -213,10 +216,10 @@ const isQuick = process.argv.includes("--quick")
 try {
   const { tarball } = support
   if (!process.argv.includes("--no-build")) await support.pack()
-  for (const edition of editions) await declarations.check(tarball, edition)
+  await declarations.check(tarball)
   await newcomer.fromTarball(tarball)
   if (!isQuick) {
-    await inOneCommand(tarball)
+    await peerRanges()
     await newcomer.fromGit()
   }
   await install(tarball)
@@ -224,7 +227,7 @@ try {
   await bundles()
   await startUp()
   await stackTrace()
-  if (!isQuick) await support.checkWrongImports(folder, 3, [process.execPath])
+  await spellings()
   await withoutRedis()
   await prints(["--help"], 0, /serve/)
   await prints(["get", "key"], 2, /^$/)
@@ -240,7 +243,6 @@ try {
     await prints(["get", "key"], 0, /^1$/m)
   })
   console.log("the node of the compose file: ok")
-  await withoutPlatform()
 } finally {
   rmSync(folder, { recursive: true })
 }

@@ -1,6 +1,6 @@
 /**
- * Tests both editions of the packed package in its users' environments: package managers, runtimes, TypeScript versions, peers,
- * Jest; `npm run matrix`.
+ * Tests the packed package in its users' environments: package managers, runtimes, TypeScript, peers, Jest;
+ * `npm run matrix`. Each tool is at its latest release.
  *
  * `npm run matrix -- runtimes peers` runs only these groups. `--no-build` takes the tarball that
  * `npm run build:tarball` has written. Prints tables in Markdown.
@@ -11,11 +11,12 @@ import { join } from "node:path"
 import process from "node:process"
 import { parseArgs, stripVTControlCharacters } from "node:util"
 import { Effect } from "effect"
-import { build, transform } from "esbuild"
+import { build } from "esbuild"
+import manifest from "../../../package.json" with { type: "json" }
 import { root } from "../../docs/snippets.ts"
 import { freePort } from "../../support/ports.ts"
-import { type Edition, editions, translated, translating } from "./editions.ts"
 import * as jest from "./jest.ts"
+import * as manual from "./manual.ts"
 import * as support from "./support.ts"
 import * as tools from "./tools.ts"
 
@@ -48,37 +49,25 @@ const cell = async (group: string, name: string, check: () => Promise<string>) =
   console.error(`${row.ok ? "ok  " : "FAIL"} ${group}: ${name}: ${row.result.slice(0, 2000)} (${seconds} s)`)
 }
 
-const makeFolder = (name: string, manifest: object): string => {
+const makeFolder = (name: string, fields: object = {}): string => {
   const path = join(folder, name)
   mkdirSync(path)
-  writeFileSync(join(path, "package.json"), JSON.stringify({ private: true, type: "module", ...manifest }))
+  writeFileSync(join(path, "package.json"), JSON.stringify({ private: true, type: "module", ...fields }))
   return path
 }
-
-/** What a project with an edition's newest Effect has installed. A bundler needs the platform package of Effect 3. */
-const newest = { 3: ["effect@3", "@effect/platform@0"], 4: ["effect@4"] }
-
-const peerSets: ReadonlyArray<readonly [name: string, edition: Edition, peers: ReadonlyArray<string>]> = [
-  ["lowest", 3, ["effect@3.17.1", "@effect/platform@0.90.0", "@effect/experimental@0.54.0"]],
-  ["middle", 3, ["effect@3.19.19", "@effect/platform@0.94.5", "@effect/experimental@0.58.0"]],
-  ["newest", 3, [...newest[3], "@effect/experimental@0"]],
-  ["lowest 4", 4, ["effect@4.1.0"]]
-]
 
 const install = (path: string, ...packages: ReadonlyArray<string>) =>
   support.succeed("npm", ["install", ...support.quiet, ...packages], path)
 
-/** A folder in which the package is installed beside an edition's newest Effect, and whose nodes are running. */
-interface Project {
-  readonly edition: Edition
-  readonly served: string
-}
+const { tarball } = support
 
-const copyProgram = (edition: Edition, file: string, to: string) =>
-  writeFileSync(to, translated(edition, to, readFileSync(join(root, file), "utf8")))
+/** A folder in which the package is installed, and whose nodes run during all checks. */
+const served = makeFolder("served")
+
+const copyProgram = (file: string, to: string) => copyFileSync(join(root, file), to)
 
 /** Bundles the contract into one JavaScript file for each way to run it, in a folder where the package is installed. */
-const writeContract = async (path: string, edition: Edition) => {
+const writeContract = async (path: string) => {
   await build({
     absWorkingDir: root,
     entryPoints: ["live", "fetch", "worker", "shared"].map((name) => `test/lab/package/entries/${name}.ts`),
@@ -86,12 +75,8 @@ const writeContract = async (path: string, edition: Edition) => {
     outExtension: { ".js": ".mjs" },
     bundle: true,
     packages: "external",
-    // The paths in the project's tsconfig.json would lead to the sources instead of the installed package.
-    tsconfigRaw: {},
-    plugins: [translating(edition)],
     external: ["cloudflare:*"],
     format: "esm",
-    target: "es2022",
     logLevel: "error"
   })
 }
@@ -130,33 +115,30 @@ const runContract = async (
   return contractResult(await support.succeed(command, [...before, `${entry}.mjs`, ...args], path))
 }
 
-const denoCommand = async (version?: string) => [await tools.deno(version), "run", "-A"]
-
-/** The oldest versions that `examples/guide/runtimes.md` names, and the newest. */
-const ends = [
-  { end: "oldest", node: "20.15", bun: "1.2.16", deno: "2.8.0" },
-  { end: "newest", node: "latest", bun: "1", deno: "2" }
-]
+/** The command by which each runtime runs a file. */
+const commands: Readonly<Record<string, () => Promise<ReadonlyArray<string>>>> = {
+  "Node.js": async () => [process.execPath],
+  Bun: async () => [await tools.bun()],
+  Deno: async () => [await tools.deno(), "run", "-A"]
+}
 
 // Package managers
 
-const managers = async (tarball: string, { edition, served }: Project) => {
-  // package.json names these only in `peerDependenciesMeta`. The strict package managers must link them all the same.
-  const optional = edition === 3 ? { "@effect/platform": "0", "@effect/experimental": "0", "@effect/sql": "0" } : {}
-  const dependencies = { "effect-ghostdb": `file:${tarball}`, effect: String(edition), ...optional }
+const managers = async () => {
+  const dependencies = { "effect-ghostdb": `file:${tarball}`, effect: "latest" }
   const adapters = ["KeyValueStore", "Persistence", "PgCache", "Outbox"].map(
-    (name) => `import "${support.nameOf(edition)}/${name}"\n`
+    (name) => `import "effect-ghostdb/${name}"\n`
   )
   const program = async (
     name: string,
     install: (path: string) => Promise<unknown>,
     command: ReadonlyArray<string> = [process.execPath]
   ) =>
-    cell(`package managers, Effect ${edition}`, name, async () => {
-      const path = makeFolder(`manager-${edition}-${name.replaceAll(/\W/g, "-")}`, { dependencies })
+    cell("package managers", name, async () => {
+      const path = makeFolder(`manager-${name.replaceAll(/\W/g, "-")}`, { dependencies })
       await install(path)
       copyFileSync(join(served, "gdb.conf"), join(path, "gdb.conf"))
-      writeFileSync(join(path, "first.js"), adapters.join("") + support.firstProgram(edition))
+      writeFileSync(join(path, "first.js"), adapters.join("") + support.firstProgram())
       const [runner = "", ...args] = command
       const printed = await support.succeed(runner, [...args, "first.js"], path, env)
       ok(support.firstOutput.test(printed), printed)
@@ -192,7 +174,6 @@ const managers = async (tarball: string, { edition, served }: Project) => {
  * request is then repeated until its answer is another, for half a minute at most, and the last answer is added.
  */
 const worker = async (
-  served: string,
   entry: string,
   bindings: Readonly<Record<string, string>>,
   urls: ReadonlyArray<string>,
@@ -203,13 +184,12 @@ const worker = async (
     entryPoints: [entry],
     bundle: true,
     format: "esm",
-    target: "es2022",
     conditions: ["worker"],
     external: ["cloudflare:*"],
     write: false,
     logLevel: "error"
   })
-  const path = await tools.tool("workerd", ["miniflare@4"])
+  const path = await tools.tool("workerd", ["miniflare@latest"])
   writeFileSync(join(path, "worker.mjs"), outputFiles[0]?.text ?? "")
   writeFileSync(
     join(path, "run.mjs"),
@@ -217,7 +197,7 @@ const worker = async (
 import { Miniflare } from "miniflare"
 const [bindings, urls] = process.argv.slice(2).map((text) => JSON.parse(text))
 const script = readFileSync("worker.mjs", "utf8")
-const worker = new Miniflare({ modules: true, script, compatibilityDate: "2026-01-01", bindings })
+const worker = new Miniflare({ modules: true, script, compatibilityDate: "2026-01-01", bindings, cf: false })
 const ask = async (url) => (await worker.dispatchFetch(url)).text()
 const answers = await Promise.all(urls.map(ask))
 for (let tries = 0, last = answers[0]; ${untilChanged} && tries < 120 && last === answers[0]; tries++) {
@@ -232,21 +212,15 @@ console.log(JSON.stringify(answers))
   return JSON.parse((await support.succeed(process.execPath, args, path)).trim().split("\n").at(-1) ?? "")
 }
 
-const workers = async ({ edition, served }: Project) => {
-  await cell(`runtimes, Effect ${edition}`, "workerd, FetchTransport", async () => {
+const workers = async () => {
+  await cell("runtimes", "workerd, FetchTransport", async () => {
     const bindings = { LIVE: nodesIn(served), DEAD: `127.0.0.1:${await deadPort()}` }
-    const [answer = ""] = await worker(served, "worker.mjs", bindings, ["http://worker/"])
+    const [answer = ""] = await worker("worker.mjs", bindings, ["http://worker/"])
     return contractResult(answer)
   })
-  await cell(`runtimes, Effect ${edition}`, "workerd, examples/edge-worker.ts reloads a stale quote", async () => {
-    copyProgram(edition, "examples/edge-worker.ts", join(served, "edge-worker.ts"))
-    const answers = await worker(
-      served,
-      "edge-worker.ts",
-      { GHOSTDB_NODES: nodesIn(served) },
-      ["http://worker/OLD"],
-      true
-    )
+  await cell("runtimes", "workerd, examples/edge-worker.ts reloads a stale quote", async () => {
+    copyProgram("examples/edge-worker.ts", join(served, "edge-worker.ts"))
+    const answers = await worker("edge-worker.ts", { GHOSTDB_NODES: nodesIn(served) }, ["http://worker/OLD"], true)
     const [first, last] = answers.map((answer) => JSON.parse(answer).at)
     // The quote is served for five minutes, so only a reload that has outlived its response gives a later one.
     ok(last > first, answers.join("\n"))
@@ -257,52 +231,41 @@ const workers = async ({ edition, served }: Project) => {
     ["live", nodesIn(served)],
     ["dead", `127.0.0.1:${await deadPort()},127.0.0.1:${await deadPort()}`]
   ] as const) {
-    await cell(
-      `runtimes, Effect ${edition}`,
-      `workerd, ten requests at once to examples/edge-worker.ts, nodes ${name}`,
-      async () => {
-        copyProgram(edition, "examples/edge-worker.ts", join(served, "edge-worker.ts"))
-        const answers = await worker(served, "edge-worker.ts", { GHOSTDB_NODES: nodes }, ten)
-        ok(
-          answers.every((answer, i) => answer.startsWith(`{"symbol":"QUOTE${i}","price":3107.3,`)),
-          answers.join("\n")
-        )
-        return "answers"
-      }
-    )
-    await cell(
-      `runtimes, Effect ${edition}`,
-      `workerd, ten requests at once that share a client, nodes ${name}`,
-      async () => {
-        const failures = name === "live" ? [] : ["Unreachable", "Unreachable"]
-        const answers = await worker(served, "shared.mjs", { NODES: nodes }, ten)
-        ok(
-          // Whether workerd names a refusal as such depends on its version.
-          answers.every(
-            (answer) => answer.replaceAll("Refused", "Unreachable") === JSON.stringify({ value: 7, failures })
-          ),
-          answers.join("\n")
-        )
-        return name === "live" ? "answers" : "each says that no connection can be made"
-      }
-    )
+    await cell("runtimes", `workerd, ten requests at once to examples/edge-worker.ts, nodes ${name}`, async () => {
+      copyProgram("examples/edge-worker.ts", join(served, "edge-worker.ts"))
+      const answers = await worker("edge-worker.ts", { GHOSTDB_NODES: nodes }, ten)
+      ok(
+        answers.every((answer, i) => answer.startsWith(`{"symbol":"QUOTE${i}","price":3107.3,`)),
+        answers.join("\n")
+      )
+      return "answers"
+    })
+    await cell("runtimes", `workerd, ten requests at once that share a client, nodes ${name}`, async () => {
+      const failures = name === "live" ? [] : ["Unreachable", "Unreachable"]
+      const answers = await worker("shared.mjs", { NODES: nodes }, ten)
+      ok(
+        // Whether workerd names a refusal as such depends on its version.
+        answers.every(
+          (answer) => answer.replaceAll("Refused", "Unreachable") === JSON.stringify({ value: 7, failures })
+        ),
+        answers.join("\n")
+      )
+      return name === "live" ? "answers" : "each says that no connection can be made"
+    })
   }
 }
 
 /** Runs audited tests of declared tables under the test runners of Bun and Deno. */
-const audits = async (tarball: string, edition: Edition) => {
-  const path = makeFolder(`audits-${edition}`, {})
-  await install(path, tarball, `effect@${edition}`, "@electric-sql/pglite", "drizzle-orm")
-  copyProgram(edition, "test/lab/package/entries/audit.ts", join(path, "audit.test.ts"))
-  const runners = ends.flatMap(({ bun, deno, end }) =>
-    Object.entries({
-      [`${end} bun test`]: async () => support.run(await tools.bun(bun), ["test", "audit.test.ts"], path),
-      [`${end} deno test`]: async () =>
-        support.run(await tools.deno(deno), ["test", "-A", "--no-check", "audit.test.ts"], path)
-    })
-  )
-  for (const [name, run] of runners) {
-    await cell(`runtimes, Effect ${edition}`, `${name}, audits of a wrapped driver`, async () => {
+const audits = async () => {
+  const path = makeFolder("audits")
+  await install(path, tarball, "effect", "@electric-sql/pglite", "drizzle-orm")
+  copyProgram("test/lab/package/entries/audit.ts", join(path, "audit.test.ts"))
+  const runners = {
+    "bun test": async () => support.run(await tools.bun(), ["test", "audit.test.ts"], path),
+    "deno test": async () => support.run(await tools.deno(), ["test", "-A", "--no-check", "audit.test.ts"], path)
+  }
+  for (const [name, run] of Object.entries(runners)) {
+    await cell("runtimes", `${name}, audits of a wrapped driver`, async () => {
       const { stderr, stdout } = await run()
       const printed = stripVTControlCharacters(stdout + stderr)
       ok(/\b4 pass/.test(printed) && /\b0 fail/.test(printed), printed)
@@ -311,167 +274,107 @@ const audits = async (tarball: string, edition: Edition) => {
   }
 }
 
-/** Runs `PgCache` on PGlite, on the oldest and the newest Node.js, Bun and Deno. */
-const pgcache = async (tarball: string, edition: Edition) => {
-  const path = makeFolder(`pgcache-${edition}`, {})
-  await install(path, tarball, `effect@${edition}`, "@electric-sql/pglite")
-  const source = translated(
-    edition,
-    "pgcache.ts",
-    readFileSync(join(root, "test/lab/package/entries/pgcache.ts"), "utf8")
-  )
-  writeFileSync(join(path, "pgcache.mjs"), (await transform(source, { loader: "ts" })).code)
-  for (const { bun, deno, end, node } of ends) {
-    const commands = {
-      "Node.js": async () => [await tools.node(node)],
-      Bun: async () => [await tools.bun(bun)],
-      Deno: () => denoCommand(deno)
-    }
-    for (const [name, commandOf] of Object.entries(commands)) {
-      await cell(`runtimes, Effect ${edition}`, `${end} ${name}, PgCache on PGlite`, async () => {
-        const [command = "", ...args] = await commandOf()
-        const printed = await support.succeed(command, [...args, "pgcache.mjs"], path)
-        ok(printed.trim() === "passed", printed)
-        return "passes"
-      })
-    }
+/** Runs `PgCache` on PGlite, on each runtime. */
+const pgcache = async () => {
+  const path = makeFolder("pgcache")
+  await install(path, tarball, "effect", "@electric-sql/pglite")
+  copyProgram("test/lab/package/entries/pgcache.ts", join(path, "pgcache.ts"))
+  for (const [name, commandOf] of Object.entries(commands)) {
+    await cell("runtimes", `${name}, PgCache on PGlite`, async () => {
+      const [command = "", ...args] = await commandOf()
+      const printed = await support.succeed(command, [...args, "pgcache.ts"], path)
+      ok(printed.trim() === "passed", printed)
+      return "passes"
+    })
   }
 }
 
-const runtimes = async (project: Project) => {
-  const { edition, served } = project
-  const contract = (name: string, entry: "live" | "fetch", command: () => Promise<ReadonlyArray<string>>) =>
-    cell(`runtimes, Effect ${edition}`, `${name}, ${entry === "live" ? "GhostDBLive" : "FetchTransport"}`, async () => {
-      const [binary = "", ...args] = await command()
-      const version = (await support.succeed(binary, ["--version"], served)).split("\n")[0]?.replace(/^deno /, "")
-      return `${await runContract(entry, served, binary, ...args)} (${version})`
-    })
-  const nodes = ["20.15", "20", "22", "24", "latest"]
-  for (const version of nodes) await contract(`Node ${version}`, "live", async () => [await tools.node(version)])
-  await workers(project)
-  await contract("Node 20", "fetch", async () => [await tools.node("20")])
-  for (const { bun, deno, end } of ends) {
+const runtimes = async () => {
+  for (const [name, commandOf] of Object.entries(commands)) {
     for (const entry of ["live", "fetch"] as const) {
-      await contract(`${end} Bun`, entry, async () => [await tools.bun(bun)])
-      await contract(`${end} Deno`, entry, () => denoCommand(deno))
+      await cell("runtimes", `${name}, ${entry === "live" ? "GhostDBLive" : "FetchTransport"}`, async () => {
+        const [binary = "", ...args] = await commandOf()
+        const version = (await support.succeed(binary, ["--version"], served)).split("\n")[0]?.replace(/^deno /, "")
+        return `${await runContract(entry, served, binary, ...args)} (${version})`
+      })
     }
   }
+  await workers()
 }
 
 // TypeScript
 
-const typescript = async (tarball: string, edition: Edition) => {
-  const path = makeFolder(`typescript-${edition}`, {})
-  await install(path, tarball, ...newest[edition], "@types/node@20")
-  copyProgram(edition, "test/lab/package/runtime.contract.ts", join(path, "contract.ts"))
-  writeFileSync(join(path, "first.ts"), support.firstProgram(edition))
+const typescript = async () => {
+  const path = makeFolder("typescript")
+  await install(path, tarball, "effect", "@types/node", "typescript")
+  copyProgram("test/lab/package/runtime.contract.ts", join(path, "contract.ts"))
+  writeFileSync(join(path, "first.ts"), support.firstProgram())
   const resolutions = [
     ["nodenext", "nodenext"],
     ["node16", "node16"],
     ["esnext", "bundler"]
   ] as const
-  // Effect 4 needs TypeScript 5.9.
-  const versions = [...(edition === 3 ? ["5.4"] : []), "5.9", "latest"]
-  for (const version of versions) {
-    const compiler = await tools.tool(`typescript-${version}`, [`typescript@${version}`])
-    for (const [module, moduleResolution] of resolutions) {
-      const name = `TypeScript ${version} (${support.versionOf(compiler, "typescript")}), ${moduleResolution}`
-      await cell(`TypeScript, Effect ${edition}`, name, async () => {
-        const options = {
-          module,
-          moduleResolution,
-          skipLibCheck: false,
-          target: "es2022",
-          lib: ["es2023"],
-          types: ["node"]
-        }
-        const strict = { strict: true, exactOptionalPropertyTypes: true, noEmit: true }
-        writeFileSync(
-          join(path, "tsconfig.json"),
-          JSON.stringify({ compilerOptions: { ...options, ...strict }, files: ["contract.ts", "first.ts"] })
-        )
-        const tsc = join(compiler, "node_modules/.bin/tsc")
-        const { stdout } = await support.run(tsc, ["--pretty", "false", "-p", "."], path)
-        const errors = stdout.split("\n").filter((line) => /error TS/.test(line))
-        // Errors in the declarations of other packages are only counted.
-        const others = errors.filter((line) => /^node_modules\/(?!effect-ghostdb\/)/.test(line))
-        ok(errors.length === others.length, errors.filter((line) => !others.includes(line)).join("\n"))
-        return others.length === 0 ? "compiles" : `compiles; ${others.length} errors in packages of others`
-      })
-    }
+  for (const [module, moduleResolution] of resolutions) {
+    await cell("TypeScript", `${support.versionOf(path, "typescript")}, ${moduleResolution}`, async () => {
+      const options = { module, moduleResolution, skipLibCheck: false, lib: ["esnext"], types: ["node"] }
+      const strict = { strict: true, exactOptionalPropertyTypes: true, noEmit: true }
+      writeFileSync(
+        join(path, "tsconfig.json"),
+        JSON.stringify({ compilerOptions: { ...options, ...strict }, files: ["contract.ts", "first.ts"] })
+      )
+      const { stdout } = await support.run(join(path, "node_modules/.bin/tsc"), ["--pretty", "false", "-p", "."], path)
+      const errors = stdout.split("\n").filter((line) => /error TS/.test(line))
+      // Errors in the declarations of other packages are only counted.
+      const others = errors.filter((line) => /^node_modules\/(?!effect-ghostdb\/)/.test(line))
+      ok(errors.length === others.length, errors.filter((line) => !others.includes(line)).join("\n"))
+      return others.length === 0 ? "compiles" : `compiles; ${others.length} errors in packages of others`
+    })
   }
 }
 
 // Jest
 
-const inJest = async (tarball: string, { edition, served }: Project) => {
-  const path = makeFolder(`jest-${edition}`, {})
-  await install(path, tarball, `effect@${edition}`, "ioredis")
-  copyFileSync(join(served, "gdb.conf"), join(path, "gdb.conf"))
-  await jest.setUp(path, edition)
-  for (const version of ["20", "24"]) {
-    await cell(`Jest, Effect ${edition}`, `Node ${version}`, async () => jest.run(path, await tools.node(version)))
-  }
-}
+const inJest = () =>
+  cell("Jest", "the guide's recipe", async () => {
+    const path = makeFolder("jest")
+    await install(path, tarball, "effect", "ioredis")
+    copyFileSync(join(served, "gdb.conf"), join(path, "gdb.conf"))
+    await jest.setUp(path)
+    return jest.run(path)
+  })
 
 // Peers
 
-/** Checks on each runtime that the entry points of the other edition name the right ones. */
-const wrongImports = async ({ edition, served }: Project) => {
-  const runtimes: { readonly [name: string]: () => Promise<ReadonlyArray<string>> } = {
-    Node: () => Promise.resolve([process.execPath]),
-    Bun: async () => [await tools.bun()],
-    Deno: denoCommand
+const peers = async () => {
+  const ranges = Object.entries(manifest.peerDependencies)
+  const ends = {
+    lowest: ranges.map(([name, range]) => `${name}@${range.replace("^", "")}`),
+    newest: ranges.map(([name, range]) => `${name}@${range}`)
   }
-  for (const [name, command] of Object.entries(runtimes)) {
-    await cell(`peers, Effect ${edition}`, `the other edition by mistake, ${name}`, async () => {
-      await support.checkWrongImports(served, edition, await command())
-      return `${support.subpaths.length} entry points name the right one`
-    })
-  }
-}
-
-const peers = async (tarball: string, project: Project) => {
-  await wrongImports(project)
-  for (const [name, edition, packages] of peerSets) {
-    if (edition !== project.edition) continue
-    await cell(`peers, Effect ${edition}`, name, async () => {
-      const path = makeFolder(`peers-${name}`, {})
+  for (const [end, packages] of Object.entries(ends)) {
+    await cell("peers", end, async () => {
+      const path = makeFolder(`peers-${end}`)
       await install(path, tarball, ...packages)
-      await writeContract(path, edition)
+      await writeContract(path)
       // Uses its own nodes, because the contract flushes them.
       const result = await serving(path, () => runContract("live", path, process.execPath))
-      const adapters = ["KeyValueStore", "Persistence", "Resolver", "NearCache", "GhostDBTest", "HttpClientTransport"]
-      const imports = adapters.map((name) => `await import("${support.nameOf(edition)}/${name}")`).join(";")
+      const imports = support.subpaths.map((subpath) => `import "effect-ghostdb${subpath}"`).join(";")
       await support.succeed(process.execPath, ["--input-type=module", "--eval", imports], path)
-      const names = packages.map((name) => name.slice(0, name.lastIndexOf("@")))
-      return `${result}: ${names.map((name) => `${name} ${support.versionOf(path, name)}`).join(", ")}`
+      return `${result}: ${ranges.map(([name]) => `${name} ${support.versionOf(path, name)}`).join(", ")}`
     })
   }
-}
-
-const tryEdition = async (tarball: string, edition: Edition) => {
-  const project = { edition, served: makeFolder(`served-${edition}`, {}) }
-  await install(project.served, tarball, ...newest[edition])
-  await writeContract(project.served, edition)
-  await serving(project.served, async () => {
-    const groups = {
-      runtimes: () => runtimes(project),
-      audits: () => audits(tarball, edition),
-      pgcache: () => pgcache(tarball, edition),
-      peers: () => peers(tarball, project),
-      managers: () => managers(tarball, project),
-      typescript: () => typescript(tarball, edition),
-      jest: () => inJest(tarball, project)
-    }
-    for (const [name, run] of Object.entries(groups)) if (isWanted(name)) await run()
-  })
+  await cell("peers", "the manual's programs, beside the newest", () => manual.check(makeFolder("manual")))
 }
 
 try {
   mkdirSync(home)
   if (values["no-build"] !== true) await support.pack()
-  for (const edition of editions) await tryEdition(support.tarball, edition)
+  await install(served, tarball, "effect")
+  await writeContract(served)
+  await serving(served, async () => {
+    const groups = { runtimes, audits, pgcache, peers, managers, typescript, jest: inJest }
+    for (const [name, run] of Object.entries(groups)) if (isWanted(name)) await run()
+  })
 } finally {
   rmSync(folder, { recursive: true, force: true })
 }

@@ -1,11 +1,9 @@
 /** Follows README's first steps in an empty folder. The commands, the program and their output are README's own text. */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
-import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { basename, delimiter, dirname, join } from "node:path"
 import process from "node:process"
-import { importingRoot } from "../../../src/build/imports.js"
 import { needsDatabase, programsOf } from "../../docs/programs.ts"
-import { type Edition, editions } from "./editions.ts"
 import * as job from "./job.ts"
 import * as support from "./support.ts"
 import * as tools from "./tools.ts"
@@ -13,7 +11,7 @@ import * as tools from "./tools.ts"
 const readme = readFileSync(join(support.root, "README.md"), "utf8")
 
 /** README sends the users of other package managers to this page. */
-const installing = readFileSync(join(support.root, "examples/guide/effect4.md"), "utf8")
+const installing = readFileSync(join(support.root, "examples/guide/install.md"), "utf8")
 
 /** The first group of a pattern in a page. */
 const quoted = (page: string, pattern: RegExp): string => {
@@ -73,25 +71,26 @@ const environmentWith = (programs: ReadonlyArray<string>) => ({
 })
 
 /**
- * Installs the package by a command into a project with one edition's Effect, and goes on as README says. `packed` is a
- * file that the command expects in the project.
+ * Installs Effect, then the package by a command, and goes on as README says. `packed` is a file that the command
+ * expects in the project.
  */
-const follow = (edition: Edition, install: string, programs: ReadonlyArray<string> = [], packed?: string) =>
+const follow = (install: string, programs: ReadonlyArray<string> = [], packed?: string) =>
   inEmptyFolder(async (folder) => {
     const started = performance.now()
     const env = environmentWith(programs)
     const shell = (command: string) => support.succeed("sh", ["-c", command], folder, env)
     deepStrictEqual(await shell("npm prefix"), `${folder}\n`, "npm would install into a project above the empty folder")
     const [manager, add] = install.split(" ")
-    await shell(`${manager} ${add} effect@${edition}`)
+    await shell(`${manager} ${add} effect`)
     const effect = support.versionOf(folder, "effect")
     if (packed !== undefined) copyFileSync(packed, join(folder, basename(packed)))
     await shell(install)
     deepStrictEqual(support.versionOf(folder, "effect"), effect, "the command has changed the project's Effect")
-    // A newcomer gets tsx by agreeing to a question of npx.
-    symlinkSync(join(support.root, "node_modules", ".bin", "tsx"), join(folder, "node_modules", ".bin", "tsx"))
-    for (const { code, file } of files) writeFileSync(join(folder, file), edition === 3 ? importingRoot(code) : code)
-    await support.compile(folder, ["--noEmit", ...files.map(({ file }) => file)])
+    for (const { code, file } of files) writeFileSync(join(folder, file), code)
+    await support.typeCheck(
+      folder,
+      files.map(({ file }) => file)
+    )
     ok(session.some(([, , output = ""]) => support.firstOutput.test(output)))
     await serving(folder, env, async () => {
       for (const [, command = "", output = ""] of session) deepStrictEqual(await shell(command), output, command)
@@ -102,32 +101,25 @@ const follow = (edition: Edition, install: string, programs: ReadonlyArray<strin
     console.log(`README's first steps with ${versions}, by ${install}: ok (${seconds} s)`)
   })
 
-/** Bun installs the sources without building them, and ends with 0. Both editions and the command name the remedy. */
+/** Bun installs the sources without building them, and ends with 0. The command names the remedy. */
 const unbuilt = (url: string) =>
   inEmptyFolder(async (folder) => {
     const bun = await tools.bun()
-    await support.succeed(bun, ["add", "effect@4", url], folder)
-    for (const runtime of [bun, process.execPath]) {
-      for (const edition of editions) {
-        writeFileSync(join(folder, "first.mjs"), support.firstProgram(edition))
-        const { stderr } = await support.run(runtime, ["first.mjs"], folder)
-        match(stderr, /package-is-not-built\/install-the-file-that-npm-pack-makes/)
-      }
-    }
+    await support.succeed(bun, ["add", "effect", url], folder)
     const { stderr } = await support.run(join(folder, "node_modules", ".bin", "ghostdb"), ["serve"], folder)
     match(stderr, /is not built.*npm pack/)
-    console.log("the package says that it is not built: ok")
+    console.log("the command says that the package is not built: ok")
   })
 
 /** The commands by which other package managers install the packed file. */
 const adding = { pnpm: quoted(installing, /`(pnpm add \S+)`/), bun: quoted(installing, /`(bun add \S+)`/) }
 
-/** Follows README with the packed package, beside each Effect. */
+/** Follows README with the packed package. */
 export const fromTarball = async (tarball: string): Promise<void> => {
   const { name, version } = JSON.parse(readFileSync(join(support.root, "package.json"), "utf8"))
   for (const command of Object.values(adding))
     ok(command.endsWith(` ./${name}-${version}.tgz`), `the guide has ${command}`)
-  for (const edition of editions) await follow(edition, `npm install ${JSON.stringify(tarball)}`)
+  await follow(`npm install ${JSON.stringify(tarball)}`)
 }
 
 /** Follows README with a repository whose only branch is `main`, at the last commit. */
@@ -142,18 +134,16 @@ export const fromGit = (): Promise<void> =>
     const url = `git+file://${repository}`
     const install = quoted(readme, /^(npm install .*git\+URL)$/m).replace("git+URL", url)
     const pack = quoted(installing, /`(npm pack .*?git\+URL)`/).replace("git+URL", url)
-    // npm 12 refuses git URLs and the scripts of dependencies by default. It needs a newer Node.js than this package.
-    const npm12 = [await tools.node("24"), await tools.npm12()]
+    // npm 12 refuses git URLs and the scripts of dependencies by default.
+    const latestNpm = [await tools.npm()]
     // Packing takes a whole build, so all projects get the same file.
     await inEmptyFolder(async (folder) => {
-      await support.succeed("sh", ["-c", pack], folder, environmentWith(npm12))
+      await support.succeed("sh", ["-c", pack], folder, environmentWith(latestNpm))
       const [file = ""] = readdirSync(folder)
-      for (const edition of editions) {
-        await follow(edition, adding.pnpm, [await tools.pnpm()], join(folder, file))
-        await follow(edition, adding.bun, [await tools.bun()], join(folder, file))
-      }
+      await follow(adding.pnpm, [await tools.pnpm()], join(folder, file))
+      await follow(adding.bun, [await tools.bun()], join(folder, file))
     })
     await unbuilt(url)
-    await follow(4, install, npm12)
-    await follow(3, install)
+    await follow(install, latestNpm)
+    await follow(install)
   })

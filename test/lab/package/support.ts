@@ -2,16 +2,14 @@
 import { deepStrictEqual, ok } from "node:assert/strict"
 import { type ChildProcess, execFile, spawn } from "node:child_process"
 import { once } from "node:events"
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, renameSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, renameSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import process from "node:process"
 import { setTimeout as delay } from "node:timers/promises"
-import { importingRoot } from "../../../src/build/imports.js"
 import { programsOf } from "../../docs/programs.ts"
 import { root } from "../../docs/snippets.ts"
 import { entries } from "../../support/entries.ts"
-import type { Edition } from "./editions.ts"
 
 export { root }
 
@@ -21,7 +19,7 @@ export const temporary = (name: string): string => mkdtempSync(join(realpathSync
 const { GHOSTDB_NODES: _nodes, NODE_OPTIONS: _options, ...others } = process.env
 
 /** The variables of this process, without those that would change what a user's program does. */
-export const environment = others
+export const environment: NodeJS.ProcessEnv = { ...others, DENO_NO_UPDATE_CHECK: "1" }
 
 export interface Ended {
   readonly code: unknown
@@ -82,57 +80,27 @@ export const quiet = ["--no-audit", "--no-fund", "--prefer-offline"]
 export const versionOf = (folder: string, name: string): string =>
   JSON.parse(readFileSync(join(folder, "node_modules", name, "package.json"), "utf8")).version
 
-/** Runs one of this project's compilers in a folder, with strict options and the types of Node.js. */
-export const compile = (
-  folder: string,
-  args: ReadonlyArray<string>,
-  compiler: "tsgo" | "tsc" = "tsgo"
-): Promise<string> => {
+/** TypeScript 7. `node_modules/.bin/tsc` may be that or TypeScript 6, which is installed for its API. */
+export const tsc = join(root, "node_modules", "@typescript", "native", "bin", "tsc")
+
+/** Checks the types of files in a folder, with strict options and the types of Node.js. */
+export const typeCheck = (folder: string, args: ReadonlyArray<string>): Promise<string> => {
   // Effect's own declarations need types that it does not install.
-  const options = "--strict --exactOptionalPropertyTypes --skipLibCheck --module nodenext --target es2022 --types node"
-  const types = ["--typeRoots", join(root, "node_modules", "@types")]
-  return succeed(join(root, "node_modules", ".bin", compiler), [...options.split(" "), ...types, ...args], folder)
+  const options =
+    "--noEmit --strict --exactOptionalPropertyTypes --skipLibCheck --module nodenext --allowImportingTsExtensions"
+  const types = ["--types", "node", "--typeRoots", join(root, "node_modules", "@types")]
+  return succeed(process.execPath, [tsc, ...options.split(" "), ...types, ...args], folder)
 }
 
-/** The subpaths that each edition has, such as `/Redis`. That of the main entry point is empty. */
+/** The package's subpaths, such as `/Redis`. That of the main entry point is empty. */
 export const subpaths: ReadonlyArray<string> = entries.map(({ name }) => name.slice(1))
 
-/** The name by which a program imports an edition. */
-export const nameOf = (edition: Edition): string => (edition === 3 ? "effect-ghostdb" : "effect-ghostdb/v4")
-
-/** How the compiler's advice to import an edition begins. */
-export const adviceFor = (edition: Edition): string => `With Effect ${edition === 3 ? 3 : "4.1 or later"}, import`
-
-/**
- * README's first program with a store, which is also JavaScript: unchanged for Effect 4, and with the import that
- * its comment names for Effect 3.
- */
-export const firstProgram = (edition: Edition): string => {
+/** README's first program with a store, which is also JavaScript. */
+export const firstProgram = (): string => {
   const blocks = programsOf(readFileSync(join(root, "README.md"), "utf8")).flatMap(({ blocks }) => blocks)
-  const code = blocks.find((block) => block.includes("GhostDB.store(")) ?? ""
-  ok(code.includes(`from "${nameOf(4)}" // Effect 3: "${nameOf(3)}"`))
-  return edition === 3 ? importingRoot(code) : code
-}
-
-/**
- * Checks that each entry point of the other edition fails in a project with one edition's Effect, naming the right one,
- * and that the stack trace of an ordinary mistake gives no such advice.
- */
-export const checkWrongImports = async (folder: string, edition: Edition, command: ReadonlyArray<string>) => {
-  const [runtime = "", ...args] = command
-  for (const subpath of subpaths) {
-    const wrong = `${nameOf(edition === 3 ? 4 : 3)}${subpath}`
-    writeFileSync(join(folder, "wrong.mjs"), `import "${wrong}"\n`)
-    const { stderr } = await run(runtime, [...args, "wrong.mjs"], folder)
-    const advice = `with-effect-${edition === 3 ? 3 : "4.1-or-later"}-import/${nameOf(edition)}${subpath}.js`
-    ok(stderr.includes(advice), `${wrong}: ${stderr}`)
-  }
-  const mistake = `import { Schema } from "effect"
-import { GhostDB } from "${nameOf(edition)}"
-GhostDB.store("user", Schema.String, { ttl: "5 mins" })`
-  writeFileSync(join(folder, "wrong.mjs"), mistake)
-  const { stderr } = await run(runtime, [...args, "wrong.mjs"], folder)
-  ok(stderr.includes("a TTL is") && !/(needs|with)-effect-/.test(stderr), stderr)
+  const code = blocks.find((block) => block.includes("GhostDB.store("))
+  ok(code !== undefined, "README has no program with a store")
+  return code
 }
 
 /**

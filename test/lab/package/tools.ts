@@ -25,18 +25,14 @@ export const tool = (name: string, packages: ReadonlyArray<string>, script?: str
   return path
 }
 
-const binary = async (name: string, version: string, script?: string) =>
-  join(await tool(`${name}-${version}`, [`${name}@${version}`], script), "node_modules", ".bin", name)
+/** The program of a package's latest release. */
+const binary = async (name: string, script?: string) =>
+  join(await tool(name, [`${name}@latest`], script), "node_modules", ".bin", name)
 
 /** The install scripts of these two put the binary for this platform in place. */
-export const bun = (version = "1"): Promise<string> => binary("bun", version, "bun")
-export const pnpm = (): Promise<string> => binary("pnpm", "12", "pnpm")
+export const bun = (): Promise<string> => binary("bun", "bun")
+export const pnpm = (): Promise<string> => binary("pnpm", "pnpm")
 
-export const deno = (version = "2"): Promise<string> => binary("deno", version)
+export const deno = (): Promise<string> => binary("deno")
 
-export const npm12 = (): Promise<string> => binary("npm", "12")
-
-export const node = async (version: string): Promise<string> => {
-  const name = `node-${process.platform}-${process.arch}`
-  return join(await tool(`node-${version}`, [`${name}@${version}`]), "node_modules", name, "bin", "node")
-}
+export const npm = (): Promise<string> => binary("npm")

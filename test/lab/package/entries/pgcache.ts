@@ -1,6 +1,5 @@
 /** A program with `PgCache` on PGlite, for each runtime. It prints "passed", and must then end by itself. */
 import { deepStrictEqual, match, ok } from "node:assert/strict"
-import process from "node:process"
 import { PGlite } from "@electric-sql/pglite"
 import { Cause, Effect, Exit, Layer, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
@@ -44,8 +43,6 @@ const program = Effect.gen(function* () {
   deepStrictEqual(yield* other, ["Ann", 3])
   deepStrictEqual(yield* Effect.andThen(rename("Bea"), other), ["Bea", 4])
 
-  // An audit follows a driver's promises only from Node.js 20.16 on.
-  if (process.version.startsWith("v20.15.")) return
   const audited = Effect.provide(PgCache.layer([users], { driver, audit: true }))
   deepStrictEqual(yield* audited(Effect.andThen(nameOf(1), nameOf(1))), "Bea")
   const exit = yield* Effect.exit(audited(wrong(1)))
