@@ -17,8 +17,7 @@ const testsOf = ({ assertionResults, message, name, status }) => {
   // A file that cannot be loaded, or whose hook fails, has no failed test to show for it.
   if (status === "failed" && tests.every((test) => test.status !== "failed"))
     tests.push({ id: file, status, error: message })
-  // Some tests are impossible on Effect 4, and test/lab/effect4/test.ts demands a reason for each.
-  return name.includes("/dist-effect4/") ? tests.filter((test) => test.status !== "skipped") : tests
+  return tests
 }
 
 const reports = process.argv.slice(2).map((report) => JSON.parse(readFileSync(report, "utf8")))

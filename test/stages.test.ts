@@ -19,9 +19,9 @@ const scheduled = [...script.matchAll(/^(?:default|release|nightly)=\((.*)\)$/gm
   .flatMap(([, words = ""]) => words.split(" "))
   .filter((word) => !word.includes("$"))
 
-it("every test file belongs to a stage on Effect 3, unless it is written for Effect 4", () => {
+it("every test file belongs to a stage", () => {
   const run = ["quick", "servers", "long", "valkey", "drivers", "drill", "tools"].flatMap(filesOf)
-  expect(files.filter((file) => !run.includes(file) && !file.startsWith("test/effect4/"))).toEqual([])
+  expect(files.filter((file) => !run.includes(file))).toEqual([])
 })
 
 it("the stage servers repeats a quick file only for its cases that need a server", () => {
@@ -33,10 +33,10 @@ it("the stage servers repeats a quick file only for its cases that need a server
 it("such cases are also found in a contract that a file's helper imports", () => {
   const folder = mkdtempSync(join(tmpdir(), "cases-"))
   const write = (name: string, code: string) => writeFileSync(join(folder, name), code)
-  write("a.test.ts", 'import "./plain.js"; import "./helper.js"')
+  write("a.test.ts", 'import "./plain.ts"; import "./helper.ts"')
   write("plain.ts", "")
-  write("helper.ts", 'import "./contract.js"')
-  write("contract.ts", 'import "./helper.js"')
+  write("helper.ts", 'import "./contract.ts"')
+  write("contract.ts", 'import "./helper.ts"')
   expect(hasServerCases(join(folder, "a.test.ts"))).toBe(false)
   write("contract.ts", text("test/model.more.test.ts"))
   expect(hasServerCases(join(folder, "a.test.ts"))).toBe(true)
@@ -44,7 +44,7 @@ it("such cases are also found in a contract that a file's helper imports", () =>
 
 it("a file that no list names runs for each change, unless it needs Valkey", () => {
   const stagesOf = (file: string) => Object.keys(stages).filter((stage) => stages[stage]?.(file))
-  expect(stagesOf("test/cache/new.test.ts")).toEqual(expect.arrayContaining(["quick", "effect4"]))
+  expect(stagesOf("test/cache/new.test.ts")).toEqual(expect.arrayContaining(["quick", "newest"]))
   expect(stagesOf("test/redis/new.test.ts")).toEqual(expect.arrayContaining(["servers", "valkey"]))
   expect(stagesOf("test/redis/new.valkey.test.ts")).toEqual(["valkey"])
 })

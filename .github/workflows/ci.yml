@@ -26,7 +26,7 @@ jobs:
     outputs:
       stages: ${{ steps.list.outputs.stages }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - id: list
         shell: bash
         env:
@@ -44,13 +44,13 @@ jobs:
         stage: ${{ fromJSON(needs.list.outputs.stages) }}
     runs-on: ubuntu-latest
     # Runs as root, who may install the servers and the browser that some tests need.
-    container: node:20
+    container: node:26
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
-          # The stages `long` and `bytes` take the code of older releases from the history.
-          fetch-depth: ${{ contains(fromJSON('["long", "bytes"]'), matrix.stage) && '0' || '1' }}
+          # The stage `bytes` takes the previous release from the history.
+          fetch-depth: ${{ matrix.stage == 'bytes' && '0' || '1' }}
       # The folder belongs to another user, and some stages clone it.
       - run: git config --global safe.directory '*'
       # It installs Valkey, and PostgreSQL 12 and 18.

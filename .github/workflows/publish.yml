@@ -20,14 +20,14 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       - run: npm ci
       - run: bash .github/pack.sh "$GITHUB_REF_NAME" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: packages
           path: build/packages
@@ -41,10 +41,10 @@ jobs:
     permissions:
       id-token: write # npm trusts this workflow by its OIDC token, so there is no secret
     steps:
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
-          node-version: 24 # trusted publishing needs npm 11.5.1
-      - uses: actions/download-artifact@v5
+          node-version: 26
+      - uses: actions/download-artifact@v8
         with:
           name: packages
       # A version that is already there, such as the first one, is skipped.

@@ -1,5 +1,5 @@
 /**
- * Checks the site that `npm run docs` has built: every link and anchor has a target, and the reference is for Effect 4.
+ * Checks the site that `npm run docs` has built: every link and anchor has a target, and the reference has its examples.
  * In Chromium, users' searches lead to the right pages, and the guide fits a phone. With a folder as its argument, it
  * saves screenshots of both themes and of a phone there.
  */
@@ -107,7 +107,7 @@ const entryOf = (name: string) => {
   const [, entry = ""] = text("classes/GhostDB.GhostDB.html").split(` id="${name}">`)
   return entry.slice(0, entry.indexOf("</section>")).replace(/<.*?>/g, "")
 }
-if (!/effect-ghostdb\/v4.*Schema\.Tuple\(\[/s.test(entryOf("memoize"))) problems.push("memoize is not for Effect 4")
+if (!/effect-ghostdb.*Schema\.Tuple\(\[/s.test(entryOf("memoize"))) problems.push("memoize has no example")
 if (!/Most programs need only.*?GhostDB\.GhostDB\.html/s.test(text("modules/effect-ghostdb.html")))
   problems.push("the reference does not begin with GhostDB")
 if (!/Example.*store&lt;/s.test(entryOf("store").split("Type Parameters")[0] ?? ""))

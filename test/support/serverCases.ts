@@ -4,9 +4,9 @@ import { dirname, join } from "node:path"
 
 /** The helpers and contracts that a file imports. The package's sources declare no tests. */
 const helpersOf = (path: string, text: string) =>
-  Array.from(text.matchAll(/"(\.\.?\/[^"]+)\.js"/g), ([, name = ""]) => name)
+  Array.from(text.matchAll(/"(\.\.?\/[^"]+\.ts)"/g), ([, name = ""]) => name)
     .filter((name) => !name.includes("/src/"))
-    .map((name) => join(dirname(path), `${name}.ts`))
+    .map((name) => join(dirname(path), name))
     .filter(existsSync)
 
 /** Whether a test file, or a contract that it imports, has a case that needs a server or another program. */
