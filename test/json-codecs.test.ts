@@ -1,4 +1,4 @@
-/** Schemas of Effect 4 that do not encode JSON themselves, and its forms of a duration. */
+/** Schemas that do not encode JSON themselves, and all forms of a duration. */
 import { describe, expect, it } from "@effect/vitest"
 import {
   BigDecimal,

@@ -1,7 +1,6 @@
 /**
- * Replaced because Effect 4's suites differ. These tests restate their requirements for a `KeyValueStore`, a `PersistedCache` and
- * a persisted resolver, and run over every kind of client, so that other packages' code works as usual. Effect's suites also
- * count keys, which GhostDB cannot: see KeyValueStore.test.ts.
+ * What Effect requires of a `KeyValueStore`, a `PersistedCache` and a persisted resolver, over every kind of client, so
+ * that other packages' code works as usual. Effect also counts keys, which GhostDB cannot: see KeyValueStore.test.ts.
  */
 import { describe, expect, it } from "@effect/vitest"
 import { Context, Effect, Exit, Layer, Option, RequestResolver, Schema } from "effect"

@@ -1,4 +1,4 @@
-/** What `Resolver.forCallers` does with the entries and contexts that only the resolvers of Effect 4 have. */
+/** What `Resolver.forCallers` does with the entries and contexts of a resolver's requests. */
 import {
   Context,
   Effect,
@@ -94,7 +94,10 @@ test("a cached resolver keeps tenants apart although a combinator replaces its k
   const cached = yield* Resolver.cached(rows, { store: names, key: () => "7" })
   for (const resolver of [
     RequestResolver.grouped(cached, () => 1),
-    RequestResolver.race<NameOf, NameOf>(cached, RequestResolver.never)
+    RequestResolver.race(
+      cached,
+      RequestResolver.make<NameOf>(() => Effect.never)
+    )
   ]) {
     const request = ask(resolver)
     expect(yield* Effect.all([forTenant("a", request), forTenant("b", request), request], all)).toEqual([

@@ -1,4 +1,4 @@
-/** Effect 4 runs a batch with the context of its first caller, so `Outbox.reads` in a resolver reaches no other load. */
+/** Effect runs a batch with the context of its first caller, so `Outbox.reads` in a resolver reaches no other load. */
 import { Effect, Layer, ManagedRuntime, Schema } from "effect"
 import { SqlResolver } from "effect/sql"
 import { GhostDB, GhostDBTest, Resolver } from "effect-ghostdb"

@@ -27,7 +27,7 @@ it("the doc comments have examples with programs", () => {
 })
 
 for (const [at, { file, snippet }] of write("comment-examples", examples).entries()) {
-  // A test has the same name in both editions, whose line numbers differ.
+  // A test keeps its name when its example moves to another line.
   const module = moduleOf(snippet.source)
   const number = examples.slice(0, at + 1).filter(({ source }) => moduleOf(source) === module).length
   it(`example ${number} of ${module} runs, and prints what it says`, async () => {

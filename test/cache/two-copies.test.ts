@@ -194,8 +194,8 @@ describe("an SQL client that the other copy tracks", () => {
 
   it.effect("defers the removals of an effect that gets only the connection, as a batch of SqlResolver does", () =>
     Effect.gen(function* () {
-      // The clients of Effect 3 have a transaction under the first key. Those of Effect 4 name its key under the second.
-      const connection = Context.Service<object>("@effect/sql/SqlClient/TransactionConnection")
+      // A client has its transaction under a key of its own, which a reference names.
+      const connection = Context.Service<object>("test/TransactionConnection")
       const current = Context.Service<object>("effect/sql/CurrentTransactionService")
       const services = Context.add(Context.make(connection, {}), current, connection)
       const client: One.Transactions.Transactional = { withTransaction: (body) => Effect.provide(body, services) }

@@ -21,7 +21,7 @@ const programs = {
       Effect.void,
       services.reduce((earlier, next) => Layer.provide(next, earlier))
     ),
-  // On Effect 4, a nested `Effect.provide` reuses the layers that the outer ones have built.
+  // A nested `Effect.provide` reuses the layers that the outer ones have built.
   nested: (services: ReadonlyArray<Service>) =>
     services.reduceRight<Effect.Effect<void, unknown, GhostDB>>(
       (later, next) => Effect.provide(later, next),

@@ -1,4 +1,4 @@
-/** Replaced because a clock of Effect 4 has both times in nanoseconds. */
+/** Clocks that a test controls. */
 import * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

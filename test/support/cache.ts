@@ -12,7 +12,7 @@ export const counter = Effect.gen(function* () {
   return { ...gate, state, effect }
 })
 
-/** Turns of the event loop: Effect 3 needs one for all that fibers do, Effect 4 one for each of their steps. */
+/** Turns of the event loop. Fibers need one for each time that they yield. */
 const turns = 100
 
 /** Lets other fibers run until all of them are done or wait for the clock. */

@@ -1,4 +1,4 @@
-/** Replaced because `effect/persistence` has other names and classes, and this edition has two more layers. */
+/** The layers of `effect/persistence` and of this package, for the tests of layers. */
 import { Effect, Schema } from "effect"
 import { Persistable, PersistedCache, Persistence } from "effect/persistence"
 import * as GhostDBPersistence from "effect-ghostdb/Persistence"

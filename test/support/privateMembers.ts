@@ -21,6 +21,7 @@ export const sqlClient = Effect.provide(
       executeStream: () => Stream.empty
     }),
     compiler: Statement.makeCompilerSqlite(),
+    driver: "fake",
     spanAttributes: []
   }),
   Reactivity.layer

@@ -18,8 +18,7 @@ export const regions = {
 } satisfies Record<string, Region>
 
 /**
- * The exit of an effect in a region whose fiber is interrupted before each `step`, until the effect has ended. Effect 3
- * passes each interruption on to the children that the fiber has at that moment.
+ * The exit of an effect in a region whose fiber is interrupted before each `step`, until the effect has ended.
  */
 export const despiteInterruptions = <A, E, R>(
   region: Region,

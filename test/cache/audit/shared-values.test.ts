@@ -228,7 +228,7 @@ describe("the kinds of value", () => {
     it.live(name, () =>
       Effect.gen(function* () {
         const options = { ttl, audit: { equivalence: () => true } } as const
-        // The editions' schemas have different types, and each row gives the schema of its values.
+        // The schemas have different types, and each row gives the schema of its values.
         const store = GhostDB.store("kind", schema as Schema.Codec<A, string>, options)
         const read = store.getOrElse("1", Effect.sync(make))
         const look = (value: A) => [use(value), Hash.hash(value), Equal.equals(value, make()), JSON.stringify(value)]

@@ -63,7 +63,7 @@ describe("the invalidation follows the write", () => {
     "a write beside one that fails": (save) =>
       Effect.all([save, Effect.fail("refused")], { concurrency: 2 }).pipe(names.invalidating("1")),
     "a write in a batch of requests": (save) => {
-      const resolver = Requests.makeBatched((requests: Array<Save>) =>
+      const resolver = Requests.makeBatched((requests: ReadonlyArray<Save>) =>
         Effect.andThen(
           save,
           Effect.forEach(requests, (request) => Requests.succeed(request, requests.length), { discard: true })
@@ -266,7 +266,7 @@ test("a write keeps its forks and its batch", () =>
   Effect.gen(function* () {
     const forked = yield* Effect.forkChild(Effect.delay(Effect.succeed("sent"), 10)).pipe(names.invalidating("1"))
     expect(yield* Effect.andThen(pass(10), Fiber.join(forked))).toBe("sent")
-    const resolver = Requests.makeBatched((requests: Array<Save>) =>
+    const resolver = Requests.makeBatched((requests: ReadonlyArray<Save>) =>
       Effect.forEach(requests, (request) => Requests.succeed(request, requests.length), { discard: true })
     )
     const one = (id: string) => Effect.request(new Save({ id }), resolver).pipe(names.invalidating(id))

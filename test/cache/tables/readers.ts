@@ -161,7 +161,7 @@ class Ask extends Request.TaggedClass("Ask")<
 const complete = (request: Ask) =>
   Effect.flatMap(Effect.exit(request.answer), (exit) => Requests.complete(request, exit))
 
-/** A resolver with one body for the whole batch, which on Effect 4 has the context of the first caller. */
+/** A resolver with one body for the whole batch, which has the context of the first caller. */
 const answering = () =>
   Requests.makeBatched((batch: ReadonlyArray<Ask>) => Effect.forEach(batch, complete, { ...all, discard: true }))
 

@@ -214,7 +214,7 @@ describe("loads", () => {
 
   rule(
     "after one slow query, callers with a timeout get values again",
-    // Only Effect 3 interrupts the body of a resolver.
+    // Effect does not interrupt the body of a resolver.
     { ways: without(loading, "Resolver.forCallers"), gives: "Ann" },
     (way) =>
       Effect.gen(function* () {

@@ -62,8 +62,7 @@ describe("a key that is the package's own", () => {
       it.effect(`written by ${how} of ${process}, is a user's key and changes nothing of the package's`, () =>
         Effect.gen(function* () {
           const keyValues = Effect.flatMap(KeyValueStore.KeyValueStore, (store) => store.get("a")).pipe(
-            // An Option, or in Effect 4 the value itself.
-            Effect.map((found) => JSON.stringify(found).includes("kept")),
+            Effect.map((found) => found === "kept"),
             Effect.provide(GhostDBKeyValueStore.layer({ prefix: "p" }))
           )
           const read = Effect.all([rights.get("eve"), keyValues])

@@ -214,7 +214,7 @@ describe("GhostDBConfig", () => {
           [{}, "an object"],
           [true, "true"]
         ]
-        // The edition for Effect 4 takes nanoseconds and pairs, as Effect does.
+        // Nanoseconds and pairs are durations, as for Effect.
         for (const [value, shown] of bad.filter(([value]) => !isOtherForm(value))) {
           strictEqual(
             problem({ [name]: value }),

@@ -22,7 +22,7 @@ const exported = (keysInSpans: boolean) =>
     const reader = new PeriodicExportingMetricReader({ exporter: metrics })
     const sdk = NodeSdk.layer(() => ({
       resource: { serviceName: "test" },
-      spanProcessor: new SimpleSpanProcessor(spans),
+      spanProcessor: new SimpleSpanProcessor({ exporter: spans }),
       metricReader: reader
     }))
     const servers = yield* NodeServer.cluster({ host, nodes: 2 })
