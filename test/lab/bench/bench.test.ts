@@ -2,15 +2,21 @@
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { describe, expect, it, onTestFinished } from "vitest"
+import { Effect } from "effect"
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { isInstalled } from "../../redis/programs.ts"
 import * as Postgres from "../../support/postgres.ts"
 import { isLinux } from "../../support/tools.ts"
 import { root, run, succeed } from "../package/support.ts"
+import { buildPackage } from "./builds.ts"
 
-// Effect 4's driver for PostgreSQL would have to be installed first.
 const bench = (args: string, env?: NodeJS.ProcessEnv) =>
-  run(process.execPath, `--import tsx test/lab/main.ts bench --quick --effect 3 ${args}`.split(" "), root, env)
+  run(
+    process.execPath,
+    `--conditions=ghostdb-source test/lab/main.ts bench --quick --no-build ${args}`.split(" "),
+    root,
+    env
+  )
 
 /** The cells of each table, without the line beneath its headings. */
 const tablesOf = (markdown: string) =>
@@ -53,6 +59,8 @@ const headings = {
 }
 
 describe.runIf(isInstalled && isLinux)("the benchmark", () => {
+  beforeAll(() => Effect.runPromise(buildPackage))
+
   // Each table has a run of its own, because on a busy machine all of them take longer than one command may.
   it.runIf(Postgres.isInstalled).each(Object.entries(headings))(
     "prints the documents' table for --only %s, with a figure in each cell that has one there",

@@ -29,12 +29,6 @@ describe("the verdict", () => {
     expect(faultsAt(Number.NaN)).toHaveLength(1)
   })
 
-  it("accepts any figure for a feature that the release lacks, but not a missing one", () => {
-    const faultsOfNew = (own: number) => faultsOf([{ label: "new", own, other: undefined }], [], "2.0")
-    expect(faultsOfNew(1e6)).toEqual([])
-    expect(faultsOfNew(Number.NaN)).toHaveLength(1)
-  })
-
   it("accepts a recorded rise, but only in its own line", () => {
     expect(faultsAt(1100, {})).toEqual([])
     expect(faultsAt(1100, { line: "a miss" })).toHaveLength(1)

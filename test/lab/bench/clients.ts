@@ -1,6 +1,6 @@
 /** Runs a scenario, in which the client and other clients have a process each, and take turns. */
 import { Array as Arr, Effect, Schema } from "effect"
-import { scriptIn, temporary } from "./compile.ts"
+import { scriptIn, temporary } from "./builds.ts"
 import { contenders } from "./contenders.ts"
 import { type Options, turnsOf } from "./guide/measure.ts"
 import { type Load, Sample } from "./load.ts"
@@ -19,7 +19,7 @@ const rowsOf = (scenario: Scenario, installed: Installed, { against, own }: Opti
     const { label, peer } = contenders[contender]
     if (against !== undefined && !label.startsWith("effect-ghostdb")) return []
     const missing = peer === undefined || installed[peer] ? undefined : peer
-    return [own, ...Arr.fromNullable(against)].map((from) => ({
+    return [own, ...Arr.fromNullishOr(against)].map((from) => ({
       contender,
       label,
       peer,

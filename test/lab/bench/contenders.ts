@@ -68,7 +68,7 @@ const jsonHeaders = { "content-type": "application/json" }
 /** The options that make undici pipeline a POST. */
 const pipelined = { method: "POST", headers: jsonHeaders, idempotent: true, blocking: false } as const
 
-/** Undici's fastest way, with the handler that it uses internally. The newer one first parses all headers. */
+/** Undici's fastest way, which makes no stream of a reply's body. */
 const dispatchPost = (node: string): Post => {
   const to = pool(node)
   return (command, body) =>
@@ -77,14 +77,10 @@ const dispatchPost = (node: string): Post => {
       to.dispatch(
         { ...pipelined, path: `/${command}`, body },
         {
-          onConnect() {},
-          onHeaders: () => true,
-          onData(chunk) {
-            chunks.push(chunk)
-            return true
-          },
-          onComplete: () => resolve(String(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks))),
-          onError: reject
+          onRequestStart() {},
+          onResponseData: (_, chunk) => void chunks.push(chunk),
+          onResponseEnd: () => resolve(String(chunks.length === 1 ? chunks[0] : Buffer.concat(chunks))),
+          onResponseError: (_, error) => reject(error)
         }
       )
     })
@@ -94,7 +90,7 @@ const dispatchPost = (node: string): Post => {
 
 const ofEffect = async (load: Load, provided: Layer.Layer<GhostDB>): Promise<Contestant> => {
   const runtime = ManagedRuntime.make(provided)
-  await runtime.runtime()
+  await runtime.context()
   const value = textOf(load.bytes)
   const once: () => Effect.Effect<unknown, unknown, GhostDB> =
     load.command === "get" ? () => GhostDB.get(nextKey()) : () => GhostDB.put(nextKey(), value)
@@ -150,7 +146,7 @@ const ofBatches = (load: Load, run: (keys: ReadonlyArray<string>) => Promise<unk
 
 const many = async (load: Load): Promise<Contestant> => {
   const runtime = ManagedRuntime.make(client(load, SocketTransport.layer))
-  await runtime.runtime()
+  await runtime.context()
   const value = textOf(load.bytes)
   return ofBatches(load, async (keys) => {
     const results =

@@ -1,6 +1,6 @@
 /** What long values cost a full server: the CPU time of puts and gets, and how long small gets wait beside puts. */
 import { Effect, Schema } from "effect"
-import { scriptIn } from "./compile.ts"
+import { scriptIn } from "./builds.ts"
 import { type ProcessError, script } from "./processes.ts"
 import type { RecordsTask } from "./records.ts"
 import { median, table } from "./report.ts"
@@ -28,7 +28,7 @@ interface Result {
   readonly rows: ReadonlyArray<{ readonly label: string; readonly samples: ReadonlyArray<number> }>
 }
 
-/** Measures the node of a compiled directory and Redis, which take turns. */
+/** Measures the node of a staged build and Redis, which take turns. */
 export const measure = (directory: string, rounds: number): Effect.Effect<ReadonlyArray<Result>, ProcessError> =>
   Effect.gen(function* () {
     const servers = [

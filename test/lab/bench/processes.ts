@@ -111,7 +111,7 @@ export const program = (
     const port = yield* freePort
     const child = yield* started(command, args(port), { ipc: false })
     yield* accepts(port).pipe(
-      Effect.retry(Schedule.spaced("20 millis").pipe(Schedule.upTo("5 seconds"))),
+      Effect.retry(Schedule.spaced("20 millis").pipe(Schedule.upTo({ duration: "5 seconds" }))),
       Effect.raceFirst(ended(child, command))
     )
     return { id: child.pid ?? 0, port }

@@ -18,7 +18,6 @@ import * as Outbox from "effect-ghostdb/Outbox"
 import * as Redis from "effect-ghostdb/Redis"
 import { connect, drained, notes, run, users } from "../../outbox/support.ts"
 import * as RedisServers from "../../redis/servers.ts"
-import { load } from "../../released/releases.ts"
 import * as Postgres from "../../support/postgres.ts"
 
 const { values } = parseArgs({
@@ -126,30 +125,34 @@ const worksOnPartitions = (table: string) => ({
   DELETE: [`delete from ${table}`]
 })
 
-/** The cost of the triggers for rows that move. Its ratios are to 0.5.0, which lacks them. */
+/** The cost of the triggers for rows that move. Its ratios are to a declared table that has all but these. */
 const partitions = Effect.gen(function* () {
   const sql = yield* connect(yield* Postgres.start({ autovacuum: "off" }), "postgres", { maxConnections: 1 })
-  const released = yield* Effect.promise(() => load("0.5.0-1e3acdd"))
   const ratios: Record<string, Array<number>> = {}
   yield* Effect.gen(function* () {
-    for (const [table, { migration, table: declare }] of Object.entries({ former: released.Outbox, noted: Outbox })) {
+    for (const table of ["lacking", "noted"]) {
       yield* run(
         `create table ${table} (id int, part int, n int, primary key (id, part)) partition by list (part)`,
         `create table ${table}_0 partition of ${table} for values in (0)`,
         `create table ${table}_1 partition of ${table} default`,
-        migration([declare(table, { id: "integer" })])
+        Outbox.migration([Outbox.table(table, { id: "integer" })])
       )
     }
+    yield* run(`do $$ declare one record; begin
+      for one in select tgname, tgrelid::regclass from pg_trigger
+        where tgrelid::regclass::text like 'lacking%' and tgparentid = 0 and tgname ~ '^ghostdb_on_(merge|leave|enter)_'
+      loop execute format('drop trigger %I on %s', one.tgname, one.tgrelid); end loop;
+    end $$`)
     for (const _ of rounds) {
-      yield* run(`truncate former, noted, ${notes}`)
+      yield* run(`truncate lacking, noted, ${notes}`)
       const own = Object.values(worksOnPartitions("noted"))
-      for (const [at, [work, former]] of Object.entries(worksOnPartitions("former")).entries()) {
-        ratios[work] = [...(ratios[work] ?? []), (yield* cpuOf(own[at]!)) / (yield* cpuOf(former))]
+      for (const [at, [work, lacking]] of Object.entries(worksOnPartitions("lacking")).entries()) {
+        ratios[work] = [...(ratios[work] ?? []), (yield* cpuOf(own[at]!)) / (yield* cpuOf(lacking))]
       }
     }
   }).pipe(Effect.provideService(SqlClient.SqlClient, sql))
   for (const [work, all] of Object.entries(ratios))
-    console.log(`CPU of ${work} on partitions, over 0.5.0's: ${summary(all)}`)
+    console.log(`CPU of ${work} on partitions, over that without the triggers for moves: ${summary(all)}`)
 }).pipe(Effect.scoped)
 
 /** Commits are durable, and take at least 2 ms. A process that drains the outbox shares the machine's cores here. */

@@ -42,7 +42,7 @@ export interface Mode extends Options {
   readonly replicaLag?: number
   /** Whether the workers' drivers have the hook of `Outbox.driver`, and their layers have a second pool of node-postgres. */
   readonly hasHook?: boolean
-  /** Whether each worker has a neighbour of the last release, which runs the mode `tables`. */
+  /** Whether each worker has a neighbour of the previous release, which runs the mode `tables`. */
   readonly hasNeighbours?: boolean
   /** Runs in the checker's own process, from the start of the workers until the end. */
   readonly disturb?: (scene: Scene) => Effect.Effect<unknown, unknown, Scope.Scope>
@@ -285,7 +285,7 @@ export const modes: Readonly<Record<string, Mode>> = {
     about: "a declared table: single statements, cascades, transactions, Drizzle and another program"
   },
   drivers: { ...hooked, about: "a declared table, and writes of Drizzle and postgres.js through Outbox.driver" },
-  neighbours: { ...hooked, about: "the same, beside processes of the last release", hasNeighbours: true },
+  neighbours: { ...hooked, about: "the same, beside processes of the previous release", hasNeighbours: true },
   deploy: { ...declared, about: "the same, while processes that declare other columns come and go", disturb: deploys },
   kill: { ...late, about: "writing processes are killed with SIGKILL", write: slowToDelete, disturb: kills },
   outage: {

@@ -19,7 +19,7 @@ import type { Order, Verdict } from "./worker.ts"
 export const isInstalled = Postgres.isInstalled && PgBouncer.isInstalled && RedisPrograms.isInstalled
 
 export interface Options {
-  /** What is tried instead of the sources: a release on record, the folder of a checkout, or "bare". */
+  /** What is tried instead of the sources: the previous release's version, the folder of a checkout, or "bare". */
   readonly against?: string | undefined
   /** After so many seconds, callers count as starved. */
   readonly patience?: number | undefined

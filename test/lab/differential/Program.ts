@@ -104,7 +104,7 @@ export interface Setting {
   readonly pollMillis: number
   /** Whether the cache's deadline is an hour. Otherwise it is so short that the writers outlast an outage. */
   readonly isPatient: boolean
-  /** The option of the declared table. Releases before 0.8.0 only warn of it. */
+  /** The option of the declared table. */
   readonly ignoredColumns: ReadonlyArray<string> | undefined
 }
 

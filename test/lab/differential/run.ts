@@ -41,8 +41,7 @@ export const run = async (
   await admin.connect()
   await admin.query(schema(Math.max(...phases.flatMap(unitsOf).map(({ id }) => id))))
   if (subject) await admin.query(subject.Outbox.migration(declared(subject, setting), { listen: false }))
-  // Releases before 0.12.0 have no log.
-  if (subject?.PgCache) await admin.query(subject.PgCache.migration(declared(subject, setting)))
+  if (subject) await admin.query(subject.PgCache.migration(declared(subject, setting)))
   const rows = async () => {
     const all = "select 'items' as name, * from items union all select 'others', * from others"
     const text = `select unit, string_agg(concat_ws(':', name, n, note), ' ' order by name, n) from (${all}) a group by 1`

@@ -7,28 +7,27 @@
  *                   and `sentinel`
  *   --seed N        of what the processes do, default 1
  *   --pace N        the share of the usual reads and writes in a second, default 1
- *   --beside ROOT   every second process uses the sources of another release, in this folder
+ *   --beside ROOT   every second process uses the checkout in this folder, or `0.12.0`, the previous release
  *   --instead ROOT  all of them do, to compare the loads
  *   --audit KIND    audits every hit: `correct` must raise no alarm, and `forgetful`, which leaves one write in a hundred
  *                   without its invalidation, must raise alarms for those keys alone
  *   --without PART  with a part of `parts.ts` switched off, which must give old reads
  *
  * Exits with 1 if a read was too old, if an entry was lost for nothing, or if a command failed without a fault or
- * without naming one. An old value does not count if that
- * release read or loaded it, or replaced it in a mode with faults. `shards` and `sentinels` also fail if a hit rate is not
- * back within ten seconds after a trouble, or if 5 % of the reads are slow while a shard is away. `consistent` has processes
- * and a judge of its own, in the folder of that name, and ignores `--beside`, `--instead` and `--audit`.
+ * without naming one. `shards` and `sentinels` also fail if a hit rate is not back within ten seconds after a trouble, or
+ * if 5 % of the reads are slow while a shard is away. `consistent` has processes and a judge of its own, in the folder of
+ * that name. It takes `--beside` for one writer, and ignores `--instead` and `--audit`.
  */
 
 import { fork } from "node:child_process"
 import { once } from "node:events"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
-import { resolve } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Fiber } from "effect"
+import { folderOf } from "../../support/releasedCode.ts"
 import * as Random from "../simulation/Random.ts"
 import * as Alarms from "./alarms.ts"
 import * as Consistent from "./consistent/run.ts"
@@ -123,7 +122,6 @@ class Verdict {
   readonly reasons = new Map<string, number>()
   private readonly withinBound = new Tally()
   private readonly whileLost = new Tally()
-  private readonly ofOthers = new Tally()
   private reads = 0
   private comparable = 0
   private writes = 0
@@ -148,10 +146,7 @@ class Verdict {
 
   add(all: ReadonlyArray<Old>): void {
     for (const one of all) {
-      // The other release does not tell a node what it has replaced while that was away.
-      const isUntold = hasFaults(this.place) && runsOther(one.write[0] % processes)
-      if (!Number.isInteger(one.read[1]) || isUntold) this.ofOthers.add(one)
-      else if (this.place.excuses?.(one) === true) this.withinBound.add(one)
+      if (this.place.excuses?.(one) === true) this.withinBound.add(one)
       else if (this.recovery.excuses(one)) this.whileLost.add(one)
       else {
         this.old.add(one)
@@ -165,7 +160,6 @@ class Verdict {
       `${this.old} of ${this.reads} reads were old`,
       ...(this.place.excuses === undefined ? [] : [`${this.withinBound} within the bound`]),
       ...(this.place.episodes === undefined ? [] : [`${this.whileLost} while writes may have been lost`]),
-      ...(release === undefined ? [] : [`${this.ofOthers} by the other release`]),
       `${this.writes} writes`,
       `${this.errors} errors`,
       `${((1000 * loads) / this.comparable).toFixed(1)} loads for 1,000 reads`
@@ -191,7 +185,7 @@ const run = (start: (typeof places)[string][1]) =>
   Effect.gen(function* () {
     const dir = yield* folder
     const own = yield* Effect.promise(() => bundle(dir, root, "user"))
-    const other = release === undefined ? own : yield* Effect.promise(() => bundle(dir, resolve(release), "other"))
+    const other = release === undefined ? own : yield* Effect.promise(() => bundle(dir, folderOf(release), "other"))
     const { counts, url } = yield* source(Random.make(seed, "source"))
     const place: Place = yield* start(dir, Random.make(seed, "faults"))
     const all = yield* children
@@ -215,11 +209,10 @@ const run = (start: (typeof places)[string][1]) =>
           // Flushes would end most entries before an audit could raise an alarm.
           flushes: place.lost === undefined && audit === undefined,
           audit,
-          isOther: runsOther(me),
           // A process that ends takes the repair of its writes with it, and its near cache.
           seconds: episodes === undefined ? Math.min(left, random.between(lifetime / 6, lifetime)) : left
         }
-        const child = fork(work.isOther ? other : own, [JSON.stringify(work)], {
+        const child = fork(runsOther(me) ? other : own, [JSON.stringify(work)], {
           serialization: "advanced",
           execArgv: [],
           env: { ...process.env, FRESH_AUDIT: audit }
@@ -281,7 +274,9 @@ const run = (start: (typeof places)[string][1]) =>
 
 const place = places[mode]
 if (mode === "consistent") {
-  NodeRuntime.runMain(Consistent.run({ bundle, only: values.only?.split(","), pace, seconds, seed }))
+  NodeRuntime.runMain(
+    Consistent.run({ beside: values.beside, bundle, only: values.only?.split(","), pace, seconds, seed })
+  )
 } else if (place !== undefined) {
   NodeRuntime.runMain(run(place[1]))
 } else {

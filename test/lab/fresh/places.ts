@@ -156,7 +156,7 @@ const redis =
       if (options.isNear !== true) return { cache }
       // The connections that tell near caches of writes are lost.
       const trouble = Effect.delay(
-        Effect.promise(() => client.client("KILL", "TYPE", "pubsub")),
+        Effect.promise(() => client.call("client", "KILL", "TYPE", "pubsub")),
         "3 seconds"
       )
       return { cache, trouble, excuses: withinASecond }

@@ -5,6 +5,7 @@ import { join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
 import { Effect } from "effect"
 import { build, type Plugin } from "esbuild"
+import { packageIn } from "../../support/releasedCode.ts"
 import { parts, sourceWithout } from "./parts.ts"
 
 export const root = fileURLToPath(new URL("../../..", import.meta.url))
@@ -35,10 +36,10 @@ const switchOff = (without: string | undefined): Plugin => ({
   }
 })
 
-/** Gives the function that bundles a program with the sources of a release, and without that part of `parts.ts`. */
+/** Gives the function that bundles a program with the package in a folder, and without that part of `parts.ts`. */
 export const bundler =
   (without: string | undefined) =>
-  async (folder: string, release: string, name: string, program = "user.ts"): Promise<string> => {
+  async (folder: string, from: string, name: string, program = "user.ts"): Promise<string> => {
     const outfile = join(folder, `${name}.mjs`)
     await build({
       entryPoints: [fileURLToPath(new URL(program, import.meta.url))],
@@ -47,9 +48,8 @@ export const bundler =
       format: "esm",
       platform: "node",
       packages: "external",
-      tsconfig: join(release, "tsconfig.json"),
       logLevel: "error",
-      plugins: [switchOff(without)]
+      plugins: [packageIn(from), switchOff(without)]
     })
     return outfile
   }

@@ -1,8 +1,7 @@
 /** A process that reads and changes values through the cache, and tells what it has seen. Its argument is a {@link Work}. */
 import { request } from "node:http"
 import { Effect, Layer, Logger, Option, Predicate, References, Schedule } from "effect"
-import * as Package from "effect-ghostdb"
-import { Client, Gateway, GhostDB, GhostDBLive, NearCache, SocketTransport } from "effect-ghostdb"
+import { Client, Gateway, GhostDB, GhostDBLive, Invalidations, NearCache, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as Random from "../simulation/Random.ts"
 import { type Alarm, type Audit, alarmIn } from "./alarms.ts"
@@ -29,8 +28,6 @@ export interface Work {
   /** Whether some of its commands run in clients of their own. */
   readonly hasJobs: boolean
   readonly flushes: boolean
-  /** Whether it runs another release, which promises nothing: a half is added to what it loads or reads. */
-  readonly isOther: boolean
   readonly audit: Audit | undefined
 }
 
@@ -59,8 +56,7 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
   const ofNodes = (file: string) => GhostDBLive(file, { replicas: 40, revive: Schedule.spaced("1 second") })
   if ("nodes" in cache) {
     if (cache.isNear !== true) return ofNodes(cache.nodes)
-    // Not imported by name, since release 0.1.0 lacks it.
-    const invalidations = Package.Invalidations.throughNodes
+    const invalidations = Invalidations.throughNodes
     return Layer.provide(NearCache.layer({ capacity: 1000, ttl: "10 minutes", invalidations }), ofNodes(cache.nodes))
   }
   const redis = Redis.layer(cache.redis)
@@ -78,7 +74,7 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
 }
 
 const work: Work = JSON.parse(process.argv[2] ?? "")
-const { audit, flushes, hasJobs, isOther, me, pace, processes, seconds, seed, source } = work
+const { audit, flushes, hasJobs, me, pace, processes, seconds, seed, source } = work
 const random = Random.make(seed, `user ${me}`)
 /** Each run of a seed makes the same changes, however its reads go: one more `flush` is a hundred more loads. */
 const changes = Random.make(seed, `changes ${me}`)
@@ -89,8 +85,7 @@ const ask = (key: number, method: "GET" | "POST") =>
       .on("error", (error) => resume(Effect.fail(error)))
       .end()
   }).pipe(Effect.retry({ times: 5 }), Effect.orDie)
-const marked = (version: number) => (isOther ? Math.floor(version) + 0.5 : version)
-const load = (key: number) => Effect.map(ask(key, "GET"), marked)
+const load = (key: number) => ask(key, "GET")
 
 const nothing = () => ({
   reads: Array.of<Seen>(),
@@ -174,7 +169,7 @@ const reading = Effect.gen(function* () {
   )
   history.timings.push([begun, now() - begun, isComparable(key) ? hasLoaded : undefined])
   const version = found._tag === "Some" && found.value._tag === "Some" ? found.value.value : undefined
-  if (version !== undefined) history.reads.push([key, marked(version), way, begun, `process ${me}`])
+  if (version !== undefined) history.reads.push([key, version, way, begun, `process ${me}`])
 })
 
 /** Until when each key is left alone. An alarm needs an entry that outlasts an audit's grace, which a busy key never has. */
@@ -212,7 +207,7 @@ const program = Effect.suspend(() => {
 })
 
 /** Five processes that start at once on a busy machine may need several attempts to connect. */
-const connected =
+const connected: Effect.Effect<unknown, never, GhostDB> =
   "nodes" in work.cache
     ? Effect.void
     : Effect.repeat(Effect.delay(GhostDB.ping, "100 millis"), { until: (servers) => servers.length > 0, times: 100 })

@@ -49,7 +49,7 @@ const withSibling =
       (found) => found.get(`${key}`)
     )
 
-/** The checker sets this for processes that audit every hit. Others keep to `forSchema`, which every release has. */
+/** The checker sets this for processes that audit every hit. The others use `forSchema`. */
 const isAudited = process.env.FRESH_AUDIT !== undefined
 
 interface Options {
@@ -71,10 +71,7 @@ const plain = GhostDB.forSchema(version, { prefix: "plain:", ttl: long, ...(isAu
 const tagged = storeOf("tagged")
 const clearable = (key: number) => storeOf(`clearable-${key}`, { clearable: true })
 
-/** Release 0.1.0, which processes beside this one may run, lacks some ways, and takes the nearest that it has. */
-const isRecent = "refresh" in exact
-
-const versioned = (name: string) => storeOf("versioned", isRecent ? { version: name } : {})
+const versioned = (name: string) => storeOf("versioned", { version: name })
 const [first, second] = [versioned("1"), versioned("2")]
 
 /** A write that keeps stale values must not undo one that keeps none. */
@@ -91,9 +88,8 @@ const flagOf =
         Effect.map(load(key), (version) => version % 2)
       )
       if (flag === undefined) return undefined
-      const latest = Math.floor(yield* load(key))
-      // Another release marks what it has loaded with a half, which is kept.
-      return (latest % 2 === Math.floor(flag) ? latest : latest - 1) + (flag % 1)
+      const latest = yield* load(key)
+      return latest % 2 === flag ? latest : latest - 1
     })
 
 /** What the source answers for some versions. */
@@ -152,10 +148,8 @@ const families = {
     writes: {
       put: (key, version) => brief.put(`${key}`, version),
       delete: (key) => brief.delete(`${key}`),
-      refresh: (key, version) =>
-        isRecent ? brief.refresh(`${key}`, Effect.succeed(version)) : brief.put(`${key}`, version),
-      "expire beside keepStale": (key) =>
-        isRecent ? together(brief.expire(`${key}`, keepStale), brief.expire(`${key}`)) : brief.delete(`${key}`)
+      refresh: (key, version) => brief.refresh(`${key}`, Effect.succeed(version)),
+      "expire beside keepStale": (key) => together(brief.expire(`${key}`, keepStale), brief.expire(`${key}`))
     }
   },
   plain: {
@@ -176,9 +170,7 @@ const families = {
       expireTags: (key) => GhostDB.expireTags([`tag-${key}`]),
       delete: (key) => tagged.delete(`${key}`),
       "expireTags beside keepStale": (key) =>
-        isRecent
-          ? together(GhostDB.expireTags([`tag-${key}`], keepStale), GhostDB.expireTags([`tag-${key}`]))
-          : GhostDB.expireTags([`tag-${key}`])
+        together(GhostDB.expireTags([`tag-${key}`], keepStale), GhostDB.expireTags([`tag-${key}`]))
     }
   },
   clearable: {
@@ -234,9 +226,7 @@ const families = {
   flag: {
     reads: {
       "getOrElse of a flag": flagOf(plain.getOrElse),
-      "refresh of a flag": flagOf((key, load) =>
-        isRecent ? Effect.as(plain.refresh(key, load), undefined) : plain.getOrElse(key, load)
-      )
+      "refresh of a flag": flagOf((key, load) => Effect.as(plain.refresh(key, load), undefined))
     },
     writes: {
       put: (key, version) => plain.put(`flag-${key}`, version % 2),
@@ -299,6 +289,6 @@ export const familyOf = (key: number): Family => Object.values(families)[key % n
 /** Whether changing the key ends the entries of all others, too. */
 export const isSweeping = (key: number): boolean => familyOf(key) === families.flushed
 
-/** Whether the key's loads can be compared with those of release 0.1.0, which has one version where this loads two. Reads of the other two families nearly always ask the source. */
+/** Whether the key's loads count. The reads of the other families load two versions, or nearly always ask the source. */
 export const isComparable = (key: number): boolean =>
   !Array.of<Family>(families.versioned, families.unstored, families.flag).includes(familyOf(key))

@@ -69,13 +69,6 @@ export const install = (): void => {
   Math.random = () => (running ? running.random.next() : real.random())
 }
 
-/**
- * Lets go of the fibers of programs that have ended. Their time has stopped, so they never end, and Effect 3 would keep
- * each in its set of roots, with about a megabyte of its program.
- */
-export const forgetFibers = (): void =>
-  Reflect.get(globalThis, "effect/GlobalValue")?.get(Symbol.for("effect/FiberScope/Global"))?.roots.clear()
-
 const turn = () => new Promise((resolve) => real.setImmediate(resolve))
 
 export class Loop {

@@ -92,7 +92,7 @@ export type LayerPlan = "count" | "rename" | "failOpen" | NearPlan
 export interface ClientPlan {
   /** The innermost comes first. */
   readonly layers: ReadonlyArray<LayerPlan>
-  /** It has the code of the last release. */
+  /** It has the code of the previous release. */
   readonly isReleased?: true
   readonly failOpen?: true
   readonly failover?: "none" | "whenDown"

@@ -6,7 +6,7 @@ import type { Process } from "../simulation/Process.ts"
 import type { Channels } from "./Channels.ts"
 import type { ClientPlan } from "./Program.ts"
 
-/** The sources, or a recorded release. */
+/** The sources, or the previous release. */
 export type Code = typeof Package & { readonly Redis: typeof Redis }
 
 /** How a process gets its cache. */

@@ -531,7 +531,7 @@ const act = (scene: Scene, action: Exclude<Action, Fork>): Act => {
   switch (action.do) {
     case "transaction": {
       const removals = action.actions.filter((one) => fitsPipeline(scene, one))
-      const isPipeline = action.isPipeline && "invalidatingTags" in GhostDB && removals.length === action.actions.length
+      const isPipeline = action.isPipeline && removals.length === action.actions.length
       return isPipeline ? pipeline(scene, action, removals) : transaction(scene, action)
     }
     case "pause":

@@ -92,12 +92,12 @@ export const nodes = (
     channels,
     client: ({ Client, NodesFile, SocketTransport }, plan) =>
       Effect.gen(function* () {
-        const { failOpen, failover, isReleased } = plan
+        const { failOpen, failover } = plan
         const { nodes } = yield* Effect.fromResult(
           NodesFile.parse("gdb.conf", [`# ghostdb: replicas=${replicas}`, ...addresses].join("\n"))
         )
-        // Every other process takes the ring from the file. A release gets the option, since 0.3.0 ignores that line.
-        const ring = isReleased || clients.indexOf(plan) % 2 === 1 ? { nodes: addresses, replicas } : { nodes }
+        // Every other process takes the ring from the file.
+        const ring = clients.indexOf(plan) % 2 === 1 ? { nodes: addresses, replicas } : { nodes }
         return yield* Effect.provide(
           Client.make({ ...ring, metrics: false, failOpen, failover, maxRequestBytes }),
           yield* Layer.build(SocketTransport.layer)

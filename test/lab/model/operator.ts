@@ -1,4 +1,4 @@
-/** What `ghostdb expire` and `ghostdb clear` write. The command itself is not in the edition for Effect 4. */
+/** What `ghostdb expire` and `ghostdb clear` write. */
 import { Effect } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import * as Owners from "../../../src/cache/context/Owners.ts"

@@ -7,7 +7,7 @@ import * as Actions from "./actions.ts"
 import * as Audits from "./audits.ts"
 import type { Entry, History } from "./History.ts"
 import { inProcess } from "./inProcess.ts"
-import { forgetFibers, Loop } from "./Loop.ts"
+import { Loop } from "./Loop.ts"
 import { nodes } from "./nodes.ts"
 import {
   type ClientPlan,
@@ -109,7 +109,7 @@ class Run {
     const building = Effect.flatMap(Effect.exit(Scope.provide(build, scope)), (exit) => Deferred.done(built, exit))
     if (!plan.isPerRequest) process.after(0, phase.io, () => process.fork(building))
 
-    // Each read timeout has a circuit breaker of its own. The stores are made late, since early releases lack them.
+    // Each read timeout has a circuit breaker of its own.
     const flooded = (millis: number) =>
       code.GhostDB.store(`flood-${millis}`, Schema.Null, { ttl: 1, readTimeout: `${millis} millis` })
     this.floods.push((key) => {
@@ -133,8 +133,9 @@ class Run {
         }
         const namespace = step.namespace === "all" ? namespaces[at % 3] : step.namespace
         const own = inNamespace(scene, namespace, (scene) => Actions.runFiber(scene, step))
-        const leaves = step.leavesNamespace && "withoutNamespace" in code.GhostDB
-        const actions = (leaves ? code.GhostDB.withNamespace(code.GhostDB.withoutNamespace(own), "x") : own).pipe(
+        const actions = (
+          step.leavesNamespace ? code.GhostDB.withNamespace(code.GhostDB.withoutNamespace(own), "x") : own
+        ).pipe(
           Effect.provideService(code.GhostDB, all[tenant % all.length]!),
           Effect.provideService(Stacks.Tenant, tenant)
         )
@@ -203,7 +204,6 @@ export const run = async (
   { redisPort, released, sources }: Equipment,
   isTraced = false
 ): Promise<History> => {
-  forgetFibers()
   const one = new Run(program, isTraced)
   const codeOf = (isReleased: boolean | undefined) => (isReleased && released) || sources
   if (isInProcess(program.server)) {

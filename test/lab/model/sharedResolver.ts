@@ -33,10 +33,8 @@ const make = ({ GhostDB, Resolver }: Code) => {
 /** Each load gets all tags of its batch, so only equal reads share a resolver. Their namespaces may differ. */
 const resolvers = new WeakMap<Caller, Map<string, (act: Act) => Act>>()
 
-/** Releases before 0.5.0 lack `forCallers`, and Effect 3 does not split a batch by transaction. Those reads run directly. */
-export const inSharedResolver = ({ by, code, loading, postponed }: Scene, read: Read, act: Act): Act => {
-  const isPossible = "forCallers" in code.Resolver && postponed === undefined
-  if (!read.isInResolver || loading === undefined || !isPossible) return act
+export const inSharedResolver = ({ by, code, loading }: Scene, read: Read, act: Act): Act => {
+  if (!read.isInResolver || loading === undefined) return act
   const [own, name] = [resolvers.get(by) ?? new Map<string, (act: Act) => Act>(), JSON.stringify(read)]
   const ask = own.get(name) ?? make(code)
   resolvers.set(by, own.set(name, ask))

@@ -20,7 +20,7 @@ const nothingOf = (type: ts.Type, checker: ts.TypeChecker): string => {
   if (checker.isArrayType(type)) return "[]"
   if (type.getCallSignatures().length > 0) return "() => {}"
   if (type.getProperty("then") !== undefined) return "Promise.resolve()"
-  return has("EffectTypeId") ? "emptiedEffect" : "undefined"
+  return has("~effect/Effect") ? "emptiedEffect" : "undefined"
 }
 
 type Function = ts.FunctionLikeDeclaration & { readonly body: ts.ConciseBody }

@@ -1,6 +1,6 @@
 /**
- * Mutation testing with StrykerJS: `npm run lab -- mutate --help` explains the arguments. The first run installs Stryker,
- * and a Node.js that it accepts, into `build/mutants`. The verdicts of all runs are in `judged.jsonl` there.
+ * Mutation testing with StrykerJS: `npm run lab -- mutate --help` explains the arguments. The first run installs Stryker
+ * into `build/mutants`. The verdicts of all runs are in `judged.jsonl` there.
  */
 import { spawn, spawnSync } from "node:child_process"
 import { once } from "node:events"
@@ -16,16 +16,15 @@ import { BadRequest, type Request, requestOf, usage } from "./request.ts"
 const root = fileURLToPath(new URL("../../..", import.meta.url))
 const home = join(root, "build", "mutants")
 
-const packages = [
-  `node@npm:node-${process.platform}-${process.arch}@24`,
-  ...["core", "instrumenter", "vitest-runner"].map((name) => `@stryker-mutator/${name}@~10.1.1`)
-]
+const version = "10.3.0"
+
+const packages = ["core", "instrumenter", "vitest-runner"].map((name) => `@stryker-mutator/${name}@~${version}`)
 
 /** Installs the tools unless they are there. The runner takes its peer vitest from the project, in a folder above. */
 const install = (): boolean => {
-  const stamp = join(home, "installed")
+  const stamp = join(home, `installed-${version}`)
   if (existsSync(stamp)) return true
-  console.log("Installing StrykerJS and Node.js 24 into build/mutants.")
+  console.log("Installing StrykerJS into build/mutants.")
   mkdirSync(home, { recursive: true })
   const flags = ["--ignore-scripts", "--legacy-peer-deps", "--no-audit", "--no-fund", "--loglevel=error"]
   const { status } = spawnSync("npm", ["install", "--prefix", home, ...flags, ...packages], { stdio: "inherit" })
@@ -42,6 +41,7 @@ const run = async (request: Request): Promise<number> => {
     process.env.MUTANTS_JOB = job
     Job.write("request", request)
     Job.write("record", join(home, "judged.jsonl"))
+    // From the job's folder, these programs find Stryker.
     buildSync({
       entryPoints: ["run.ts", "plugins.ts"].map((file) => fileURLToPath(new URL(file, import.meta.url))),
       outdir: job,
@@ -51,7 +51,7 @@ const run = async (request: Request): Promise<number> => {
       platform: "node",
       packages: "external"
     })
-    const child = spawn(join(home, "node_modules/node/bin/node"), [join(job, "run.mjs")], {
+    const child = spawn(process.execPath, [join(job, "run.mjs")], {
       cwd: root,
       stdio: "inherit",
       env: { ...process.env, TMPDIR: temporary, NODE_COMPILE_CACHE: join(temporary, "compiled") }

@@ -132,7 +132,7 @@ it("a strict run fails for a mutant that is alive, and if no test has failed", (
 it("an emptied function returns a harmless value of its type, and each line keeps its number", () => {
   const path = join(mkdtempSync(join(tmpdir(), "emptied-")), "a.ts")
   const source = [
-    "declare const EffectTypeId: unique symbol, effect: { [EffectTypeId]: true }",
+    "declare const effect: { '~effect/Effect': true }",
     "export const run = () =>",
     "  effect",
     "export const odd = (all: Array<number>) => all.filter((one) => one % 2 === 1)",

@@ -61,10 +61,10 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
   }
 
   /** Ends this process. Stryker starts another and gives it the same mutant, whose verdict it finds in the job. */
-  const giveUp = ({ activeMutant }: MutantRunOptions) => {
+  const giveUp = async ({ activeMutant }: MutantRunOptions) => {
     // The loop of an earlier mutant may go on in the worker, while a killer is tried without a mutant.
     if (activeMutant.id !== none) Job.write("looping", [...Job.read("looping"), activeMutant.id])
-    worker.kill()
+    await worker.end()
     process.exit(1)
   }
 
@@ -90,15 +90,16 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
     const killers = tests.filter(({ id }) => result.killedBy?.includes(id))
     const without = { ...options, activeMutant: { ...options.activeMutant, id: none } }
     if (killers.length > 0 && (await run(without, killers)).status === "survived") return result
-    await worker.replace()
+    await worker.end()
     return killers.length > 0 ? run(options, tests) : result
   }
 
   return {
     capabilities: () => inner.capabilities(),
-    dispose: () => inner.dispose(),
+    dispose: () => inner.dispose().finally(worker.end),
     async init() {
       await inner.init()
+      for (const { config } of inner.ctx.projects) Object.assign(config, { pool: worker.name, poolRunner: worker })
       inner.ctx.config.sequence.sequencer = InOrderOfRound
       const onProgress = () => void silence?.refresh()
       inner.ctx.reporters.push({ onTestCaseResult: onProgress, onTestModuleEnd: onProgress })
@@ -133,14 +134,14 @@ const runner = (injector: unknown): Omit<Runner, "ctx"> => {
       const rounds = roundsFor(mutant, tests, readRecord(Job.read("record")), millis)
       // A mutant that acts while its module loads needs a worker that has not loaded it, and spoils that worker.
       const isStatic = options.testFilter === undefined
-      if (isStatic) await worker.replace()
+      if (isStatic) await worker.end()
       try {
         for (const round of rounds) {
           const result = await (isStatic ? run(options, round) : runAndConfirm(options, round))
           if (result.status !== "survived") return result
         }
       } finally {
-        if (isStatic) await worker.replace()
+        if (isStatic) await worker.end()
       }
       return rounds.flat().length < tests.length
         ? { status: "error", errorMessage: spared }

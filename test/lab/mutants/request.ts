@@ -45,8 +45,8 @@ export interface Request {
   readonly list: boolean
 }
 
-/** The tests load no declaration, and nothing that is written for Effect 4. */
-const isSource = (file: string) => /^src\/(?!effect4\/).*(?<!\.d)\.ts$/.test(file)
+/** The tests load no declaration. */
+const isSource = (file: string) => /^src\/.*(?<!\.d)\.ts$/.test(file)
 
 const whole = (file: string): Place => ({ file, first: 1, last: Number.MAX_SAFE_INTEGER })
 
@@ -58,7 +58,7 @@ const placesOf = (root: string, argument: string): ReadonlyArray<Place> => {
   const files = (isFolder ? readdirSync(path, { recursive: true, encoding: "utf8" }).sort() : [""])
     .map((file) => relative(root, join(path, file)))
     .filter(isSource)
-  if (files.length === 0) throw new BadRequest(`${name} has no source for Effect 3 in src.`)
+  if (files.length === 0) throw new BadRequest(`${name} has no source in src.`)
   if (first === undefined) return files.map(whole)
   if (isFolder) throw new BadRequest(`${name} is a folder, and has no lines.`)
   if (Number(first) < 1 || Number(last) < Number(first)) throw new BadRequest(`${argument} names no line.`)

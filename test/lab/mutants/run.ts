@@ -1,4 +1,4 @@
-/** Chooses the mutants of the job, and has Stryker judge them. `main.ts` starts this on a Node.js that Stryker accepts. */
+/** Chooses the mutants of the job, and has Stryker judge them. */
 import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"
 import process from "node:process"
@@ -29,7 +29,7 @@ const mutantsIn = async (files: ReadonlyArray<string>) => {
 /** Moves into a copy of the project, so that its files can be edited meanwhile. */
 const enterCopy = () => {
   const copy = join(process.env.MUTANTS_JOB ?? "", "copy")
-  const parts = readdirSync(".").filter((name) => !/^(\.git|build|dist|dist-effect4|node_modules)$/.test(name))
+  const parts = readdirSync(".").filter((name) => !/^(\.git|build|dist|node_modules)$/.test(name))
   for (const part of parts) cpSync(part, join(copy, part), { recursive: true })
   symlinkSync(resolve("node_modules"), join(copy, "node_modules"))
   process.chdir(copy)

@@ -1,33 +1,69 @@
 /**
- * Keeps vitest's worker from one run to the next. A new one loads Effect and the package and runs them unoptimized,
- * which takes many times as long as the tests that kill most mutants. Vitest has no option for this, so its pool is changed.
+ * A pool for vitest that keeps its worker from one run to the next. A new one loads Effect and the package and runs them
+ * unoptimized, which takes many times as long as the tests that kill most mutants.
  */
-import process from "node:process"
-import { Tinypool } from "tinypool"
+import { EventEmitter } from "node:events"
+import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer, type PoolWorker } from "vitest/node"
 
-export interface Worker {
-  /** Replaces the worker between two runs, as vitest would after each. */
-  replace(): Promise<void>
-  /** Ends the worker, after which vitest is of no use. None of its time limits can end an endless loop. */
-  kill(): void
+export interface Worker extends PoolRunnerInitializer {
+  /** Ends the worker's process, even in an endless loop. The next run starts another. */
+  end(): Promise<void>
 }
 
+const name = "kept"
+
 export const keep = (): Worker => {
-  const { recycleWorkers, run } = Tinypool.prototype
-  let used: Tinypool | undefined
-  Tinypool.prototype.recycleWorkers = async () => {}
-  Tinypool.prototype.run = function (this: Tinypool, ...args) {
-    used = this
-    return run.apply(this, args)
+  let kept: ForksPoolWorker | undefined
+  /** The listeners of the current run. */
+  const events = new EventEmitter()
+
+  const end = async () => {
+    const ending = kept
+    kept = undefined
+    events.removeAllListeners()
+    await ending?.stop()
   }
-  return {
-    async replace() {
-      if (used !== undefined) await recycleWorkers.call(used)
-      used = undefined
-    },
-    kill() {
-      // The workers are processes, and this is their id.
-      for (const { threadId } of used?.threads ?? []) process.kill(threadId, "SIGKILL")
+
+  const start = async (options: PoolOptions) => {
+    const fork = new ForksPoolWorker(options)
+    await fork.start()
+    for (const event of ["message", "error", "exit"]) {
+      fork.on(event, (...args) => {
+        if (kept !== fork) return
+        if (event === "exit") kept = undefined
+        if (events.listenerCount(event) > 0) events.emit(event, ...args)
+      })
+    }
+    kept = fork
+  }
+
+  const answer = (type: "started" | "stopped") =>
+    void events.emit("message", { type, __vitest_worker_response__: true })
+
+  const createPoolWorker = (options: PoolOptions): PoolWorker => {
+    const isNew = kept === undefined
+    /** Vitest sends no `stop` to a worker that it has given up. */
+    let hasFinished = false
+    return {
+      name,
+      cacheFs: true,
+      on: (event, listener) => void events.on(event, listener),
+      off: (event, listener) => void events.off(event, listener),
+      deserialize: (data) => data,
+      start: async () => (isNew ? start(options) : undefined),
+      stop: async () => (hasFinished ? void events.removeAllListeners() : end()),
+      send(message) {
+        if (message.type === "start" && !isNew) answer("started")
+        else if (message.type === "stop") {
+          hasFinished = true
+          answer("stopped")
+        } else if (message.type === "run") {
+          // A worker gets the configuration at its start, but each run has its own filter and time limits.
+          const context = { ...message.context, config: options.project.serializedConfig }
+          kept?.send({ ...message, context })
+        } else kept?.send(message)
+      }
     }
   }
+  return { name, createPoolWorker, end }
 }

@@ -74,9 +74,9 @@ export const post = (address: string, command: string, body = "{}") =>
 
 /** Retries until there is an answer. */
 const soon = <A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A> =>
-  Effect.orDie(Effect.retry(effect, Schedule.spaced("50 millis").pipe(Schedule.upTo("20 seconds"))))
+  Effect.orDie(Effect.retry(effect, Schedule.spaced("50 millis").pipe(Schedule.upTo({ duration: "20 seconds" }))))
 
-const Leader = Schema.fromJsonString(Schema.Struct({ Message: Schema.TemplateLiteral(Schema.String, ":11000") }))
+const Leader = Schema.fromJsonString(Schema.Struct({ Message: Schema.TemplateLiteral([Schema.String, ":11000"]) }))
 
 const Done = Schema.fromJsonString(Schema.Struct({ Message: Schema.Literal("OK") }))
 

@@ -11,7 +11,7 @@ for (const { dialect, server } of RealCluster.servers) {
   const size = 3
   const layer = RealCluster.make(server, size).pipe(
     // The servers start in real time, whatever clock the test uses.
-    Effect.provideService(Clock.Clock, Clock.make()),
+    Effect.provideService(Clock.Clock, Clock.Clock.defaultValue()),
     Effect.map((nodes) => Client.layer({ nodes: nodes.map(({ address }) => address) })),
     Layer.unwrap,
     Layer.provide(SocketTransport.layer)

@@ -8,7 +8,7 @@ import { clientOf, figure, scenario } from "./support.ts"
 const until = <A, E>(effect: Effect.Effect<A, E>, holds: (answer: A) => boolean) =>
   Effect.retry(
     Effect.filterOrFail(effect, holds, (answer) => new Error(`still ${JSON.stringify(answer)}`)),
-    Schedule.spaced("100 millis").pipe(Schedule.upTo("20 seconds"))
+    Schedule.spaced("100 millis").pipe(Schedule.upTo({ duration: "20 seconds" }))
   )
 
 for (const version of RealCluster.versions.filter((version) => version !== "v1")) {

@@ -28,6 +28,6 @@ await Effect.gen(function* () {
   const limiter = yield* limiterOn(yield* GhostDB)
   for (let answer: unknown = "ready"; ; ) {
     const { call, concurrency, times } = yield* answering(answer)
-    answer = yield* Effect.merge(Effect.mapError(passed(limiter, call, times, concurrency), String))
+    answer = yield* Effect.catch(passed(limiter, call, times, concurrency), (error) => Effect.succeed(String(error)))
   }
 }).pipe(Effect.scoped, Effect.provide(client), Effect.runPromise)

@@ -19,6 +19,7 @@ buildSync({
   entryPoints: [fileURLToPath(new URL("limited.ts", import.meta.url))],
   outfile: program,
   bundle: true,
+  conditions: ["ghostdb-source"],
   external: ["ioredis"],
   format: "esm",
   platform: "node"

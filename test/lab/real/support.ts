@@ -1,6 +1,6 @@
 /** Clients of real servers, load on them, and measurements. */
 import { it } from "@effect/vitest"
-import { Clock, Effect, type Fiber, Logger, Ref, type Scope, Stream } from "effect"
+import { Clock, Effect, Fiber, Logger, Ref, type Scope, Stream } from "effect"
 import {
   Client,
   type GhostDBOptions,
@@ -81,7 +81,7 @@ export const load = <A>(
     for (let i = 0; i < concurrency; i++) workers.push(yield* Effect.forkScoped(worker))
     const stop = Effect.gen(function* () {
       yield* Ref.set(isOn, false)
-      for (const fiber of workers) yield* fiber.await
+      for (const fiber of workers) yield* Fiber.await(fiber)
       return outcomes
     })
     return { stop }

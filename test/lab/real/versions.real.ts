@@ -57,7 +57,7 @@ const v1: ReadonlyArray<Sample> = python
   }))
 
 const GobjReply = Schema.fromJsonString(Schema.Struct({ Gobj: Schema.Struct({ Value: Schema.Unknown }) }))
-const V1Reply = Schema.fromJsonString(Schema.Struct({ Value: Schema.UnknownFromJsonString }))
+const V1Reply = Schema.fromJsonString(Schema.Struct({ Value: Schema.fromJsonString(Schema.Unknown) }))
 
 /** If the TTL is a number, as in the Python SDK, a raft server writes a line about it before the reply. */
 const valueIn = (version: Dialect, reply: string) => {

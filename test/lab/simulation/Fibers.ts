@@ -1,7 +1,4 @@
-/**
- * Replaced because Effect 4 keeps in the context what Effect 3 has in fiber references and default services, and because each
- * fiber has its own dispatcher.
- */
+/** The fibers of a simulated process, which take their clock, scheduler and random numbers from the simulation. */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

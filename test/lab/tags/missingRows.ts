@@ -1,22 +1,21 @@
 /**
  * Reads rows that do not exist, with a tag that is made of the key, and prints what Redis and a node hold at once and
- * `--minutes` later. It fails if anything is left then. `--release FOLDER` measures a release of `test/released` instead.
+ * `--minutes` later. It fails if anything is left then.
  */
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Array as Arr, Console, Effect, Layer, Option, Schema } from "effect"
+import { Client, GhostDB, SocketTransport } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
 import { call, freePort, start, urlOf } from "../../redis/servers.ts"
-import { load, sources } from "../../released/releases.ts"
 import { standalone } from "../../support/standalone.ts"
 
 const { values: args } = parseArgs({
   options: {
     reads: { type: "string", default: "100000" },
-    minutes: { type: "string", default: "15" },
-    release: { type: "string" }
+    minutes: { type: "string", default: "15" }
   }
 })
-const { Client, GhostDB, Redis, SocketTransport } = args.release === undefined ? sources : await load(args.release)
 
 // A busy machine must not pass for an outage, in which a load makes no version.
 const patient = { attemptTimeout: "1 minute", deadline: "2 minutes" } as const

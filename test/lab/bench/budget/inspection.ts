@@ -13,8 +13,8 @@ await session.post("Profiler.enable")
 export type Shares = Record<"package" | "effect" | "libraries" | "runtime", number>
 
 const ownerOf = (url: string): keyof Shares => {
-  if (url.startsWith(new URL("../../../../src/", import.meta.url).href)) return "package"
-  if (/\/node_modules\/effect4?\//.test(url)) return "effect"
+  if (url.startsWith(new URL("../../../../dist/", import.meta.url).href)) return "package"
+  if (/\/node_modules\/effect\//.test(url)) return "effect"
   return url.startsWith("file:") ? "libraries" : "runtime"
 }
 
@@ -32,8 +32,8 @@ export const sharesOf = async (run: () => Promise<unknown>): Promise<Shares> => 
 
 export type Counts = Record<"fibers" | "scopes" | "timers" | "statements", number>
 
-/** The private functions by which Effect 3 and Effect 4 make these. Neither has a public count of both. */
-const makers = { fibers: ["FiberRuntime", "FiberImpl"], scopes: ["scopeUnsafeMake", "makeScope"] }
+/** The private functions by which Effect makes these. It has no public count of scopes. */
+const makers = { fibers: "FiberImpl", scopes: "makeScope" }
 
 let wire: ReturnType<typeof Wire.install> | undefined
 
@@ -56,8 +56,8 @@ export const countsOf = async (place: Place, run: () => Promise<unknown>): Promi
   hook.disable()
   const { result } = await session.post("Profiler.takePreciseCoverage")
   const functions = result.flatMap(({ functions, url }) => (ownerOf(url) === "effect" ? functions : []))
-  const callsOf = (names: ReadonlyArray<string>) =>
-    sum(functions.map(({ functionName, ranges }) => (names.includes(functionName) ? ranges[0]!.count : 0)))
+  const callsOf = (name: string) =>
+    sum(functions.map(({ functionName, ranges }) => (functionName === name ? ranges[0]!.count : 0)))
   return {
     fibers: callsOf(makers.fibers),
     scopes: callsOf(makers.scopes),

@@ -1,7 +1,7 @@
 /** The tables of what an application on Drizzle spends on a transaction, on a lone hit, and while it is idle. */
 import { Array as Arr, Effect } from "effect"
+import { scriptIn } from "../builds.ts"
 import { fixedHeap } from "../calls/heap.ts"
-import { scriptIn } from "../compile.ts"
 import { shown, type Tables } from "../guide/cells.ts"
 import { turnsOf } from "../guide/measure.ts"
 import type { Database } from "../guide/places.ts"
@@ -12,7 +12,7 @@ import type { Counts, Shares } from "./inspection.ts"
 import type { Message, Round, Task } from "./process.ts"
 
 export interface Options {
-  /** The compiled checkouts, by their names. */
+  /** The staged builds, by their names. */
   readonly builds: ReadonlyMap<string, string>
   readonly rounds: number
   /** How many calls of each row come before the first round. */

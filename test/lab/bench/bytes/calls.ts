@@ -1,8 +1,8 @@
 /** The bytes of single calls. */
 import { Effect } from "effect"
+import { scriptIn } from "../builds.ts"
 import type { Calls, Message, Task } from "../calls/caller.ts"
 import { byteRows, readRows, rows } from "../calls/rows.ts"
-import { scriptIn } from "../compile.ts"
 import { type Database, onNode, onRedis } from "../guide/places.ts"
 import { script } from "../processes.ts"
 import { median } from "../report.ts"
@@ -28,7 +28,7 @@ const bytesOf = Effect.fnUntraced(function* (calls: Calls, from: string, { place
   return median(samples)
 }, Effect.scoped)
 
-/** A line for each of this package's rows. `own` and `other` are compiled checkouts. */
+/** A line for each of this package's rows. `own` and `other` are staged builds. */
 export const measure = (database: Database, own: string, other: string) =>
   Effect.forEach(all, ([label, calls]) =>
     Effect.all(

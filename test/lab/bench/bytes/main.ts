@@ -1,35 +1,31 @@
 /**
- * Compares the bytes that requests and single calls allocate with those of the previous release, in both editions:
+ * Compares the bytes that requests and single calls allocate with those of the previous release:
  * `npm run lab -- bytes`. It fails if a line has risen by more than 3 %, unless `rises.ts` allows that.
  *
- *   --against DIR   compares with that checkout instead, without the recorded rises. `.` shows how well the bytes repeat
+ *   --against DIR   compares with that built checkout instead, without the recorded rises. `.` shows how well the bytes repeat
  *   --only PART     `service`, `paths` or `calls`
- *   --effect N      one edition, 3 or 4
  */
-import { resolve } from "node:path"
 import { parseArgs } from "node:util"
 import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect } from "effect"
 import * as Postgres from "../../../support/postgres.ts"
-import { previous } from "../../../support/releasedCode.ts"
-import { compiled, installPackages, root } from "../compile.ts"
+import { folderOf, previous } from "../../../support/releasedCode.ts"
+import { buildPackage, root, staged } from "../builds.ts"
 import { onPostgres } from "../guide/places.ts"
 import { grouped, table } from "../report.ts"
 import { progress } from "../service/measure.ts"
 import * as Calls from "./calls.ts"
 import * as Paths from "./paths.ts"
-import { checkOut } from "./release.ts"
 import { rises } from "./rises.ts"
 import * as Service from "./service.ts"
 import { faultsOf, limitOf } from "./verdict.ts"
 
 const { values: args } = parseArgs({
-  options: { against: { type: "string" }, only: { type: "string" }, effect: { type: "string" } }
+  options: { against: { type: "string" }, only: { type: "string" } }
 })
 const parts = Object.entries({ service: Service.measure, paths: Paths.measure, calls: Calls.measure }).filter(
   ([name]) => name === (args.only ?? name)
 )
-const editions = ([4, 3] as const).filter((effect) => args.effect === undefined || args.effect === String(effect))
 
 const fail = (message: string) => {
   process.exitCode = 1
@@ -38,26 +34,23 @@ const fail = (message: string) => {
 
 const listed = (counts: ReadonlyArray<number>) => counts.map((count) => count.toFixed(1)).join(", ")
 
-const linesOf = Effect.fnUntraced(function* (effect: 3 | 4, checkout: string) {
-  const prepared = (checkout: string) =>
-    Effect.tap(compiled(checkout, effect), (directory) => (effect === 4 ? installPackages(directory) : Effect.void))
-  const [own, other] = [yield* prepared(root), yield* prepared(checkout)]
+const linesOf = Effect.fnUntraced(function* (folder: string) {
+  yield* buildPackage
+  const [own, other] = [yield* staged(root), yield* staged(folder)]
   const database = yield* onPostgres
   const lines = yield* Effect.forEach(parts, ([name, measure]) =>
-    Effect.andThen(progress(`${name}, on Effect ${effect}`), Effect.scoped(measure(database, own, other)))
+    Effect.andThen(progress(name), Effect.scoped(measure(database, own, other)))
   )
-  return lines.flat().map((line) => ({ ...line, label: `Effect ${effect}, ${line.label}` }))
+  return lines.flat()
 }, Effect.scoped)
 
 const main = Effect.gen(function* () {
   if (parts.length === 0) return yield* fail("--only is service, paths or calls")
-  if (editions.length === 0) return yield* fail("--effect is 3 or 4")
   if (!Postgres.isInstalled) return yield* fail("the comparison needs PostgreSQL")
-  const checkout = args.against === undefined ? yield* checkOut : resolve(args.against)
-  const lines = (yield* Effect.forEach(editions, (effect) => linesOf(effect, checkout))).flat()
+  const lines = yield* linesOf(folderOf(args.against ?? previous))
 
   // A run of some lines cannot tell whether a record names one of the others.
-  const isWhole = args.only === undefined && args.effect === undefined
+  const isWhole = args.only === undefined
   const recorded =
     args.against === undefined ? rises.filter(({ line }) => isWhole || lines.some(({ label }) => label === line)) : []
   yield* Console.log(
@@ -73,10 +66,10 @@ const main = Effect.gen(function* () {
       ...lines.map(({ counts, label, other, own }) => [
         label,
         grouped(own),
-        ...(other === undefined
-          ? ["", "", ""]
-          : [grouped(other), (own / other).toFixed(3), String(limitOf(label, recorded, previous))]),
-        counts === undefined ? "" : listed(counts[0]) + (counts[1] === undefined ? "" : ` (${listed(counts[1])})`)
+        grouped(other),
+        (own / other).toFixed(3),
+        String(limitOf(label, recorded, previous)),
+        counts === undefined ? "" : `${listed(counts[0])} (${listed(counts[1])})`
       ])
     ])
   )

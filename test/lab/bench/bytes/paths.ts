@@ -1,8 +1,6 @@
 /** The budgets of a writer's wait, a miss and a confirmed hit. */
-import { existsSync } from "node:fs"
-import { join } from "node:path"
 import { Effect } from "effect"
-import { scriptIn } from "../compile.ts"
+import { scriptIn } from "../builds.ts"
 import type { Database } from "../guide/places.ts"
 import { script } from "../processes.ts"
 import { median } from "../report.ts"
@@ -28,25 +26,24 @@ const budgetsOf = Effect.fnUntraced(function* (from: string, part: string, place
   return labels.map((label, at) => ({ label, bytes: bytes[at]!, counts: counts[at] as ReadonlyArray<number> }))
 }, Effect.scoped)
 
-/** A line for each path. `own` and `other` are compiled checkouts. */
+/** A line for each path. `own` and `other` are staged builds. */
 export const measure = Effect.fnUntraced(function* ({ placesWith }: Database, own: string, other: string) {
   const places = yield* placesWith("paths", seed)
-  const lines = yield* Effect.forEach(["outbox", "pgcache"], (part) => {
-    const ofOther = existsSync(join(other, "src", part)) ? budgetsOf(other, part, places) : Effect.succeed([])
-    return Effect.zipWith(
+  const lines = yield* Effect.forEach(["outbox", "pgcache"], (part) =>
+    Effect.zipWith(
       budgetsOf(own, part, places),
-      ofOther,
+      budgetsOf(other, part, places),
       (ofOwn, ofOther) =>
         ofOwn.map(
           ({ bytes, counts, label }, at): Line => ({
             label,
             own: bytes,
-            other: ofOther[at]?.bytes,
-            counts: [counts, ofOther[at]?.counts]
+            other: ofOther[at]!.bytes,
+            counts: [counts, ofOther[at]!.counts]
           })
         ),
       { concurrent: true }
     )
-  })
+  )
   return lines.flat()
 })

@@ -16,7 +16,7 @@ const contenders = ["plain", "query", "local", "query-nodes-3"].flatMap((name) =
 /** There is one caller, because timing decides which reads of several callers share a request or a load. */
 const mixes: ReadonlyArray<Mix> = [0, 30].map((writes) => ({ writes, delay: 0, callers: 1, processes: 1 }))
 
-/** A line for each contender in each mix. `own` and `other` are compiled checkouts. */
+/** A line for each contender in each mix. `own` and `other` are staged builds. */
 export const measure = Effect.fnUntraced(function* ({ placesWith }: Database, own: string, other: string) {
   const measured = yield* Service.measure(yield* placesWith("clubs", seed), {
     builds: new Map([

@@ -4,17 +4,16 @@
 export interface Line {
   readonly label: string
   readonly own: number
-  /** It is undefined if the other checkout lacks the feature, and the line then has no limit. */
-  readonly other: number | undefined
+  readonly other: number
   /** The fibers, scopes and timers of a call, in this checkout and in the other. They decide nothing. */
-  readonly counts?: readonly [own: ReadonlyArray<number>, other: ReadonlyArray<number> | undefined]
+  readonly counts?: readonly [own: ReadonlyArray<number>, other: ReadonlyArray<number>]
 }
 
 /** A rise above the {@link tolerance} that is accepted. */
 export interface Rise {
   /** The line's label, as the table has it. */
   readonly line: string
-  /** The release that it was compared with, as `releases` in `test/support/releasedCode.ts` names it. */
+  /** The release that it was compared with, as `previous` in `test/support/releasedCode.ts` names it. */
   readonly against: string
   /** The highest ratio that is accepted, such as 1.08. */
   readonly upTo: number
@@ -32,7 +31,7 @@ export const limitOf = (label: string, rises: ReadonlyArray<Rise>, release: stri
 /** A sentence for each line that is above its limit, and for each record that does not apply. */
 export const faultsOf = (lines: ReadonlyArray<Line>, rises: ReadonlyArray<Rise>, release: string): Array<string> => [
   ...lines.flatMap(({ label, other, own }) => {
-    const [ratio, limit] = [own / (other ?? own), limitOf(label, rises, release)]
+    const [ratio, limit] = [own / other, limitOf(label, rises, release)]
     return ratio <= limit ? [] : [`"${label}" allocates ${ratio.toFixed(3)} times as much, and its limit is ${limit}.`]
   }),
   ...rises.flatMap(({ against, line }) => {

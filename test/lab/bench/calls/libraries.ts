@@ -103,7 +103,12 @@ const cacheManager = async ({ port, row }: Setup): Promise<Caller<Call>> => {
   const { createCache } = await import("cache-manager")
   const { createKeyv, Keyv } = await import("@keyv/redis")
   const redis = createKeyv(`redis://${host}:${port}`, { namespace: "cache-manager" })
-  const cache = createCache({ stores: row.call === "near" ? [new Keyv(), redis] : [redis], ttl })
+  // cache-manager is written for Keyv 5, whose `get` could do what `getRaw` does in Keyv 6. Its `wrap` needs only these.
+  const stores = (row.call === "near" ? [new Keyv(), redis] : [redis]).map((keyv) => ({
+    get: (key: string) => keyv.getRaw(key),
+    set: (key: string, value: unknown, ttl: number) => keyv.set(key, value, ttl)
+  }))
+  const cache = createCache({ stores: stores as never, ttl })
   const { revive }: Shape = shapes[row.shape]
   return withPromises(async ({ key, load }) => revive(await cache.wrap(key, load)))
 }
@@ -130,15 +135,13 @@ const effect = async ({ port, row }: Setup): Promise<Caller<Call>> => {
     return withEffect(onRedis(host, port), await limiting())
   }
   const Cache = await import("effect/Cache")
-  // Effect 4 has a function where Effect 3 has a method.
-  const get = Reflect.get(Cache, "get") ?? ((cache: { get(key: string): unknown }, key: string) => cache.get(key))
   let current: Call
   const lookup = (_: string) => Effect.sync(current.load)
   return withEffect(
     Layer.empty,
     Effect.map(Cache.make({ capacity, timeToLive: ttl, lookup }), (cache) => (call: Call) => {
       current = call
-      return get(cache, call.key)
+      return Cache.get(cache, call.key)
     })
   )
 }

@@ -74,7 +74,7 @@ export const ghostdb = async (setup: Setup): Promise<SqlReads> => {
 
   const todos = Outbox.table("todos", { org_id: "integer" })
   const users = Outbox.table("users", { id: "integer" })
-  const schema: Schema.Schema.AnyNoContext = schemas[row.query]
+  const schema: Schema.Codec<unknown, unknown> = schemas[row.query]
   // A read may wait longer than by default, in case the machine is busy.
   const store = GhostDB.store(row.query, schema, {
     key: Schema.Number,
@@ -122,7 +122,7 @@ export const ghostdb = async (setup: Setup): Promise<SqlReads> => {
   }
 }
 
-/** Its queries are prepared, like those of Effect 4's driver. */
+/** Its queries are prepared, like those of Effect's driver. */
 const withPg = async ({ onLoad, place, row }: Setup) => {
   const { default: pg } = await import("pg")
   const pool = new pg.Pool({ connectionString: urlOfDatabase(place) })

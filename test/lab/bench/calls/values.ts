@@ -51,7 +51,7 @@ const withDate = (one: Order): Order =>
   typeof one.createdAt === "string" ? { ...one, createdAt: new Date(one.createdAt) } : one
 
 export interface Shape {
-  readonly schema: Schema.Schema.AnyNoContext
+  readonly schema: Schema.Codec<unknown, unknown>
   /** How many different values the calls go through. There are more than calls in flight, so that none share a read. */
   readonly keys: number
   readonly make: (id: number) => unknown

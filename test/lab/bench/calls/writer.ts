@@ -1,6 +1,6 @@
 /**
- * The process of one row of writes. Its argument is a {@link Task} in JSON. It reports "ready", or "absent" if its
- * checkout lacks what the row needs. Then it answers each message with one write, and its round trips if it counts those.
+ * The process of one row of writes. Its argument is a {@link Task} in JSON. It reports "ready". Then it answers each
+ * message with one write, and its round trips if it counts those.
  */
 import { deepStrictEqual } from "node:assert/strict"
 import * as Effect from "effect/Effect"
@@ -76,7 +76,7 @@ const checked = async (runtime: ManagedRuntime.ManagedRuntime<GhostDB, unknown>,
   return write
 }
 
-const start = async (): Promise<Write | undefined> => {
+const start = async (): Promise<Write> => {
   if (row.work !== "driver") {
     if (isPlain) {
       const runtime = ManagedRuntime.make(Service.plain(place))
@@ -86,9 +86,7 @@ const start = async (): Promise<Write | undefined> => {
     return checked(runtime, () => runtime.runPromise(withEffectSql))
   }
   if (isPlain) return () => pool.query(update, [1])
-  // A checkout of an earlier release has no drivers, or ignores no columns.
-  const driver = Outbox.driver?.(pool)
-  if (driver === undefined || (ignoredColumns && !tables[0]?.ignoredColumns)) return undefined
+  const driver = Outbox.driver(pool)
   await pool.query(Outbox.migration(tables))
   const own = new pg.Pool({ connectionString: urlOfDatabase(place), max: 2 })
   const layer = Outbox.layer(tables, { driver: own, pollInterval: options.pollInterval, listen: options.listen })
@@ -98,8 +96,8 @@ const start = async (): Promise<Write | undefined> => {
 const write = await start()
 process.on("message", async () => {
   const before = trips()
-  await write?.()
+  await write()
   process.send?.(trips() - before)
 })
 process.on("disconnect", () => process.exit())
-process.send?.(write === undefined ? "absent" : "ready")
+process.send?.("ready")

@@ -24,9 +24,9 @@ export const make = Effect.fnUntraced(function* (options: Options) {
   return { ofPage, more: comparison(measured) } satisfies Tables
 })
 
-/** A table of the plain hits: their CPU time with Effect 4's schema compiler, divided by that without. */
+/** A table of the plain hits: their CPU time with Effect's schema compiler, divided by that without. */
 export const ofCompiler = Effect.fnUntraced(function* (options: Options) {
-  const nodeArgs = [...fixedHeap, "--import", import.meta.resolve("effect4/schema/SchemaJITCompiler/enable")]
+  const nodeArgs = [...fixedHeap, "--import", import.meta.resolve("effect/schema/SchemaJITCompiler/enable")]
   const lines = [["call", "with the compiler ÷ without"]]
   for (const row of rows) {
     if ((row.call !== "hit" && row.call !== "near") || row.hasTags || row.sharesValues) continue

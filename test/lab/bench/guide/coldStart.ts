@@ -1,10 +1,10 @@
-/** The guide's table of cold starts: a program on Effect 4 and Redis up to its first answer, as it is and bundled. */
-import { cp, mkdir, readFile, symlink, writeFile } from "node:fs/promises"
+/** The guide's table of cold starts: a program on Redis up to its first answer, as it is and bundled. */
+import { readFile, writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { gzipSync } from "node:zlib"
 import { Array as Arr, Effect } from "effect"
 import { build } from "esbuild"
-import { effect4, root, temporary } from "../compile.ts"
+import { copyPackage, root, temporary } from "../builds.ts"
 import { script } from "../processes.ts"
 import { median, table } from "../report.ts"
 import * as Servers from "../servers.ts"
@@ -17,8 +17,8 @@ const imports = {
 
 /** It sends the CPU milliseconds of its process after a miss. Its argument is the port of Redis. */
 const program = `
-import { GhostDB } from "effect-ghostdb/v4"
-import * as Redis from "effect-ghostdb/v4/Redis"
+import { GhostDB } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
 
 const quotes = GhostDB.store("quote", Schema.Struct({ symbol: Schema.String, price: Schema.Number }), { ttl: "5 minutes" })
 const program = Effect.gen(function* () {
@@ -32,22 +32,12 @@ await Effect.runPromise(Effect.provide(program, Redis.layer({ url: "redis://127.
 /** The guide's remedy for `ioredis`, which is CommonJS. */
 const banner = { js: `import Mod from "node:module"; var require = Mod.createRequire(import.meta.url)` }
 
-/** The package is copied, since through a link it would find this project's Effect 3. */
-const install = async (project: string) => {
-  // Without a manifest of its own, esbuild would take the program for a part of this package.
-  await writeFile(join(project, "package.json"), "{}")
-  const modules = join(project, "node_modules")
-  await mkdir(modules)
-  await symlink(effect4, join(modules, "effect"), "junction")
-  for (const path of ["package.json", "src/entry", "dist/v4", "dist/package-is-not-built"]) {
-    await cp(join(root, path), join(modules, "effect-ghostdb", path), { recursive: true })
-  }
-}
-
 /** The package must be built. */
 export const make = Effect.fnUntraced(function* (rounds: number) {
   const project = yield* temporary
-  yield* Effect.promise(() => install(project))
+  // Without a manifest of its own, the program would count as a part of this package.
+  yield* Effect.promise(() => writeFile(join(project, "package.json"), "{}"))
+  yield* copyPackage(root, join(project, "node_modules", "effect-ghostdb"))
   const programs = yield* Effect.forEach(Object.entries(imports), ([label, importing], at) =>
     Effect.promise(async () => {
       const [source, outfile] = [join(project, `program-${at}.mjs`), join(project, `bundle-${at}.mjs`)]

@@ -1,8 +1,8 @@
 /** The table of what `Outbox.driver` adds to a plain read. */
-import { Effect } from "effect"
+import { Array as Arr, Effect } from "effect"
+import { scriptIn } from "../builds.ts"
 import type { Task } from "../calls/driverReader.ts"
 import { type DriverRow, driverRows } from "../calls/rows.ts"
-import { scriptIn } from "../compile.ts"
 import { script } from "../processes.ts"
 import { median, table } from "../report.ts"
 import { shown, type Tables } from "./cells.ts"
@@ -12,7 +12,7 @@ import type { Database } from "./places.ts"
 /** For each round of new processes, the CPU microseconds of a bare read, and of one through each checkout's hook. */
 const generation = Effect.fnUntraced(function* (row: DriverRow, { places }: Database, options: Options) {
   const { against, millis, own, rounds, warmUpMillis } = options
-  const running = yield* Effect.forEach([own, own, ...Arr.fromNullable(against)], (from, at) =>
+  const running = yield* Effect.forEach([own, own, ...Arr.fromNullishOr(against)], (from, at) =>
     Effect.gen(function* () {
       const task: Task = { row, place: (yield* places).place, isBare: at === 0, millis, warmUpMillis: 2 * warmUpMillis }
       return yield* script(scriptIn(from, "calls/driverReader"), [JSON.stringify(task)])

@@ -1,13 +1,13 @@
 /** Measures a row of calls: its contenders have a process each, and take turns. */
 import { Array as Arr, Effect, Schema } from "effect"
+import { scriptIn } from "../builds.ts"
 import type { Calls, Message, Task } from "../calls/caller.ts"
-import { scriptIn } from "../compile.ts"
 import { type Script, script } from "../processes.ts"
 import { median } from "../report.ts"
 import type { Places } from "./places.ts"
 
 export interface Options {
-  /** The compiled checkout. */
+  /** The staged build. */
   readonly own: string
   /** Another one, which this package's rows are compared with. */
   readonly against: string | undefined
@@ -24,7 +24,7 @@ export interface Options {
 /** One process of a row. */
 export interface Contender {
   readonly name: string
-  /** The compiled checkout. */
+  /** The staged build. */
   readonly from: string
   readonly calls: Calls
   readonly nodeArgs?: ReadonlyArray<string>
@@ -157,7 +157,7 @@ export const measureRow = Effect.fnUntraced(function* (
   const [own, ...rest] = yield* measure(
     [
       { name: "effect-ghostdb", from: options.own, calls },
-      ...Arr.fromNullable(options.against).map((from) => ({ name: "the other checkout", from, calls })),
+      ...Arr.fromNullishOr(options.against).map((from) => ({ name: "the other checkout", from, calls })),
       ...libraries.map(([name, calls]) => ({ name, from: options.own, calls }))
     ],
     places,

@@ -1,7 +1,7 @@
 /** The guide's table of how many reads for each write declared tables need to pay. */
 import { Array as Arr, Effect } from "effect"
+import { scriptIn } from "../builds.ts"
 import type { Round, Task } from "../calls/mixer.ts"
-import { scriptIn } from "../compile.ts"
 import { script } from "../processes.ts"
 import { median, table } from "../report.ts"
 import { shown, type Tables } from "./cells.ts"

@@ -20,7 +20,7 @@ const nearCaches = [
 ] as const
 
 export const ofRequest = Effect.fnUntraced(function* ({ places }: Database, options: Options) {
-  const checkouts = [options.own, ...Arr.fromNullable(options.against)]
+  const checkouts = [options.own, ...Arr.fromNullishOr(options.against)]
   const contenders = nearCaches.flatMap(([label, nearCache]) =>
     checkouts.map(
       (from, at): Contender => ({

@@ -1,8 +1,8 @@
 /** The table of what writes and idle processes cost PostgreSQL. V8 has no part in that, so it has no generations. */
 import { Array as Arr, Effect } from "effect"
+import { scriptIn } from "../builds.ts"
 import { type WriteRow, writeRows } from "../calls/rows.ts"
 import type { Task } from "../calls/writer.ts"
-import { scriptIn } from "../compile.ts"
 import { script } from "../processes.ts"
 import { median, table } from "../report.ts"
 import { shown, type Tables } from "./cells.ts"
@@ -27,7 +27,7 @@ const start = Effect.fnUntraced(function* ({ places }: Database, from: string, t
 const tripsOf = Effect.fnUntraced(function* (row: WriteRow, database: Database, from: string | undefined) {
   if (from === undefined || row.work === "idle") return ""
   const { process } = yield* start(database, from, { row, isPlain: false, countsTrips: true })
-  if ((yield* process.receive) !== "ready") return ""
+  yield* process.receive
   const counts = yield* Effect.replicateEffect(Effect.delay(process.ask("write"), pause), writesOfRound)
   return String(median(counts.map(Number)))
 }, Effect.scoped)
@@ -42,10 +42,8 @@ const measure = Effect.fnUntraced(function* (row: WriteRow, database: Database, 
     other: yield* optional(against, false),
     plain: yield* optional(row.work === "idle" ? undefined : own, true)
   }
-  const running = yield* Effect.filter(
-    Object.values(all).filter((one) => one !== undefined),
-    ({ process }) => Effect.map(process.receive, (state) => state === "ready")
-  )
+  const running = Object.values(all).filter((one) => one !== undefined)
+  yield* Effect.forEach(running, ({ process }) => process.receive)
   yield* database.openTransactions(row.open)
 
   /** Runs some work, and gives each process a sample of what PostgreSQL has spent meanwhile. */
@@ -73,7 +71,6 @@ const ratioOf = (one: Samples, other: Samples) =>
   one.length === 0 || other.length === 0 ? "" : shown(median(Arr.zipWith(one, other, (a, b) => a / b)))
 
 const cellsOf = ({ work }: WriteRow, samples: Samples, plain: Samples) => {
-  if (samples.length === 0) return ["absent", ""]
   const micros = median(samples)
   return [work === "idle" ? `${shown(micros / 10_000)} % of a core` : `${shown(micros)} µs`, ratioOf(samples, plain)]
 }
@@ -85,6 +82,7 @@ export const make = Effect.fnUntraced(function* (database: Database, options: Op
     ["work", ...headings],
     ...measured.map(({ own, plain, row, trips }) => [row.label, trips.own, ...cellsOf(row, own, plain)])
   ])
+  if (options.against === undefined) return { ofPage, more: [] } satisfies Tables
   const compared = table([
     ["work, by the other checkout", ...headings, "this ÷ the other"],
     ...measured.map(({ other, own, plain, row, trips }) => [
@@ -94,5 +92,5 @@ export const make = Effect.fnUntraced(function* (database: Database, options: Op
       ratioOf(own, other)
     ])
   ])
-  return { ofPage, more: options.against === undefined ? [] : [compared] } satisfies Tables
+  return { ofPage, more: [compared] } satisfies Tables
 })

@@ -13,7 +13,7 @@ import { seeded } from "../service/requests.ts"
 import type { Cost, Message, Setting } from "./process.ts"
 
 interface Options {
-  /** The compiled checkouts, by their names. */
+  /** The staged builds, by their names. */
   readonly builds: ReadonlyMap<string, string>
   readonly rounds: number
   /** Whether there are a tenth of the lists and of the small capacity, and the large value has no warm-up. */

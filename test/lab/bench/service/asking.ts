@@ -1,10 +1,10 @@
 /** The benchmark's side of its questions to the scripts that use `answerWith`. */
 import { Deferred, Effect } from "effect"
-import { scriptIn } from "../compile.ts"
+import { scriptIn } from "../builds.ts"
 import { type ProcessError, script } from "../processes.ts"
 import type { Numbered } from "./answering.ts"
 
-/** Starts a script of a compiled checkout, and gives a function that asks it. */
+/** Starts a script of a staged build, and gives a function that asks it. */
 export const started = <Message extends object>(
   from: string,
   name: string,

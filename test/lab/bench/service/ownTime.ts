@@ -22,7 +22,7 @@ export const stopwatch = (nanos: () => bigint) => {
   }
 }
 
-/** Puts a stopwatch beneath the clock of both editions of Effect. */
+/** Puts a stopwatch beneath Effect's clock. */
 export const install = () => {
   const watch = stopwatch(process.hrtime.bigint)
   process.hrtime.bigint = watch.now

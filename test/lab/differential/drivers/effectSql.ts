@@ -26,7 +26,6 @@ const sqlOf = (sql: SqlClient.SqlClient, run: Run): Sql => ({
 })
 
 export const effectSql: Open = async ({ setting, subject, url }) => {
-  // Only the client for Effect 4 prepares statements, and has the option.
   const options = { url: Redacted.make(url), maxConnections: setting.size, prepare: !setting.hasPgBouncer }
   const bare = PgClient.layer({ ...options, connectTimeout: "1 hour" })
   const database = subject ? bare.pipe(subject.Transactions.track(SqlClient.SqlClient, { singleWrites: true })) : bare

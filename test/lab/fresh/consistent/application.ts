@@ -1,12 +1,9 @@
 /** What writers and readers have in common: their client, their stores, and the source of the values. */
 import { openSync, readSync, writeSync } from "node:fs"
 import { type Layer, Schema } from "effect"
-import type * as Package from "effect-ghostdb"
-import type * as Redis from "effect-ghostdb/Redis"
+import { GhostDB, GhostDBLive } from "effect-ghostdb"
+import * as Redis from "effect-ghostdb/Redis"
 import type { Cache } from "../user.ts"
-
-/** The sources, or a recorded release. */
-export type Code = typeof Package & { readonly Redis: typeof Redis }
 
 /** Each key has one writer, and one way in which that tells the cache of a change. */
 export const writers = 2
@@ -20,17 +17,15 @@ export type News = readonly [key: number, version: number, at: number]
 /** The milliseconds of a clock that all processes of a machine share. */
 export const now = () => Number(process.hrtime.bigint() / 1000n) / 1000
 
-export const clientOf = ({ GhostDBLive, Redis }: Code, cache: Cache): Layer.Layer<Package.GhostDB, unknown> =>
+export const clientOf = (cache: Cache): Layer.Layer<GhostDB, unknown> =>
   "nodes" in cache ? GhostDBLive(cache.nodes, { replicas: 40 }) : Redis.layer(cache.redis)
 
 export const tagOf = (key: number | string) => `row:${key}`
 
-/** Gives the store of a key. */
-export const storesOf = ({ GhostDB }: Code) => {
-  const plain = GhostDB.store("plain", Schema.Number, { ttl: "1 hour" })
-  const tagged = GhostDB.store("tagged", Schema.Number, { ttl: "1 hour", tags: (_, key) => [tagOf(key)] })
-  return (key: number) => (wayOf(key) === "expireTags" ? tagged : plain)
-}
+const plain = GhostDB.store("plain", Schema.Number, { ttl: "1 hour" })
+const tagged = GhostDB.store("tagged", Schema.Number, { ttl: "1 hour", tags: (_, key) => [tagOf(key)] })
+
+export const storeOf = (key: number) => (wayOf(key) === "expireTags" ? tagged : plain)
 
 /** The source is a file with the version of each key, in four bytes. */
 export const sourceIn = (file: string) => {

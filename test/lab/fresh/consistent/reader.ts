@@ -5,12 +5,11 @@
  */
 import { createSocket } from "node:dgram"
 import { Effect, Fiber, Layer, Option, References } from "effect"
-import * as Package from "effect-ghostdb"
 import { type GhostDB, Invalidations, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import * as Random from "../../simulation/Random.ts"
 import type { Cache } from "../user.ts"
-import { clientOf, keys, type News, now, sourceIn, storesOf, wayOf } from "./application.ts"
+import { clientOf, keys, type News, now, sourceIn, storeOf, wayOf } from "./application.ts"
 import { cut, hold, release, watch } from "./channel.ts"
 
 export type Kind = "consistent" | "ordinary" | "none"
@@ -49,8 +48,7 @@ export interface Report {
 const maxRequests = 16
 
 const { cache, kind, seed, source: file }: Work = JSON.parse(process.argv[2] ?? "")
-const code = { ...Package, Redis }
-const [source, storeOf, random] = [sourceIn(file), storesOf(code), Random.make(seed, "reader")]
+const [source, random] = [sourceIn(file), Random.make(seed, "reader")]
 
 /** The latest news of each key. */
 let known: ReadonlyArray<News> = keys.map((key) => [key, 0, 0])
@@ -126,7 +124,7 @@ const nearCache = NearCache.layer({
   consistent: kind === "consistent",
   invalidations: "nodes" in cache ? Invalidations.throughNodes : Redis.invalidations(cache.redis)
 })
-const client = clientOf(code, cache)
+const client = clientOf(cache)
 
 watch()
 process.on("disconnect", () => process.exit(0))

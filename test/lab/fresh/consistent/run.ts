@@ -1,15 +1,13 @@
 /**
- * The mode `consistent`. Two writers, of which one runs the last release, tell four readers of each write. Two readers
- * have a consistent near cache. One has an ordinary near cache, and must get old values. One has none, and shows what a
- * failover does by itself.
+ * The mode `consistent`. Two writers tell four readers of each write. Two readers have a consistent near cache. One has
+ * an ordinary near cache, and must get old values. One has none, and shows what a failover does by itself.
  */
 import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { pathToFileURL } from "node:url"
 import { Console, Effect, Fiber, type Scope } from "effect"
-import { bundleOf, previous } from "../../../support/releasedCode.ts"
+import { folderOf } from "../../../support/releasedCode.ts"
 import * as Random from "../../simulation/Random.ts"
 import type { Episode } from "../groups.ts"
 import { changingNodes, type Place, places, type Start } from "../places.ts"
@@ -26,6 +24,8 @@ export interface Options {
   readonly seed: number
   readonly pace: number
   readonly only: ReadonlyArray<string> | undefined
+  /** The package of the second writer, if that is not the sources. */
+  readonly beside: string | undefined
   readonly bundle: ReturnType<typeof bundler>
 }
 
@@ -57,8 +57,6 @@ const servers: Readonly<Record<string, readonly [Start, ...Array<Failover>]>> = 
   sentinel: [startOf("sentinels"), ["planned", 4, afterFailover], ["kill", 2, afterFailover]]
 }
 
-const release = pathToFileURL(bundleOf(previous)).href
-
 const kinds: ReadonlyArray<Reader.Kind> = ["consistent", "consistent", "ordinary", "none"]
 
 /** A failover is counted until so many milliseconds after the servers serve all keys again. */
@@ -70,7 +68,7 @@ const ended = "a process has ended"
 
 const on = Effect.fnUntraced(function* (
   name: string,
-  { bundle, pace, seconds, seed }: Options
+  { beside, bundle, pace, seconds, seed }: Options
 ): Effect.fn.Return<boolean, unknown, Scope.Scope> {
   const [startServers, ...failovers] = servers[name]!
   const dir = yield* folder
@@ -80,6 +78,10 @@ const on = Effect.fnUntraced(function* (
   const [reader, writer] = yield* Effect.forEach(["reader", "writer"], (program) =>
     Effect.promise(() => bundle(dir, root, program, `consistent/${program}.ts`))
   )
+  const other =
+    beside === undefined
+      ? writer
+      : yield* Effect.promise(() => bundle(dir, folderOf(beside), "other", "consistent/writer.ts"))
   const all = yield* children
   const start = (program: string, work: Reader.Work | Writer.Work) => {
     const child = fork(program, [JSON.stringify(work)], { execArgv: [] })
@@ -99,8 +101,8 @@ const on = Effect.fnUntraced(function* (
   const atOnce = { concurrency: "unbounded" } as const
   const ports = (yield* Effect.forEach(readers, firstMessage, atOnce)).map(([port]) => Number(port))
   const writes = { returned: 0, failed: 0 }
-  const writers = [undefined, release].map((release, me) =>
-    start(writer!, { cache, source, seed, pace, me, release, readers: ports }).on(
+  const writers = [writer, other].map((program, me) =>
+    start(program!, { cache, source, seed, pace, me, readers: ports }).on(
       "message",
       (outcome: Writer.Outcome) => writes[outcome]++
     )

@@ -1,11 +1,10 @@
 /** A process that changes its keys, and tells the readers as soon as a write has returned. Its argument is a {@link Work}. */
 import { createSocket } from "node:dgram"
 import { Effect, References } from "effect"
-import * as Package from "effect-ghostdb"
-import * as Redis from "effect-ghostdb/Redis"
+import { GhostDB } from "effect-ghostdb"
 import * as Random from "../../simulation/Random.ts"
 import type { Cache } from "../user.ts"
-import { type Code, clientOf, keys, type News, now, sourceIn, storesOf, tagOf, wayOf, writers } from "./application.ts"
+import { clientOf, keys, type News, now, sourceIn, storeOf, tagOf, wayOf, writers } from "./application.ts"
 
 export interface Work {
   readonly cache: Cache
@@ -16,22 +15,19 @@ export interface Work {
   readonly me: number
   /** The UDP ports of the readers. */
   readonly readers: ReadonlyArray<number>
-  /** The URL of a release's code, if it runs that. */
-  readonly release: string | undefined
 }
 
 /** It sends this after each write. */
 export type Outcome = "returned" | "failed"
 
 const work: Work = JSON.parse(process.argv[2] ?? "")
-const code: Code = work.release === undefined ? { ...Package, Redis } : await import(work.release)
-const [source, storeOf, socket] = [sourceIn(work.source), storesOf(code), createSocket("udp4")]
+const [source, socket] = [sourceIn(work.source), createSocket("udp4")]
 const random = Random.make(work.seed, `writer ${work.me}`)
 const own = keys.filter((key) => key % writers === work.me)
 
-const write = (key: number, version: number): Effect.Effect<unknown, unknown, Package.GhostDB> => {
+const write = (key: number, version: number): Effect.Effect<unknown, unknown, GhostDB> => {
   const way = wayOf(key)
-  if (way === "expireTags") return code.GhostDB.expireTags([tagOf(key)])
+  if (way === "expireTags") return GhostDB.expireTags([tagOf(key)])
   return way === "put" ? storeOf(key).put(`${key}`, version) : storeOf(key).delete(`${key}`)
 }
 
@@ -61,7 +57,7 @@ const change = Effect.gen(function* () {
 process.on("disconnect", () => process.exit(0))
 await new Promise<void>((resolve) => socket.bind(0, "127.0.0.1", resolve))
 await Effect.forever(change).pipe(
-  Effect.provide(clientOf(code, work.cache)),
+  Effect.provide(clientOf(work.cache)),
   Effect.provideService(References.MinimumLogLevel, "Error"),
   Effect.runPromise
 )

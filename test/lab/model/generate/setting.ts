@@ -77,7 +77,7 @@ const clientOf = (random: Draw, tenants: Program["tenants"], mayListen: boolean)
 /** Which programs are drawn, and which servers and which code they may use. */
 export interface Choices {
   readonly servers: ReadonlyArray<ServerPlan["kind"]>
-  /** Whether no clients have the code of the last release, one in some programs, or all. */
+  /** Whether no clients have the code of the previous release, one in some programs, or all. */
   readonly released: "none" | "some" | "all"
   /** Without this, there are programs of both kinds. */
   readonly kind?: "mixed" | "races" | undefined

@@ -6,7 +6,7 @@ import { type GhostDB, GhostDBOff } from "effect-ghostdb"
 import { perProcess } from "../../../../src/core/model/perProcess.ts"
 import type { Process } from "../../simulation/Process.ts"
 import { phase } from "../../simulation/VirtualTime.ts"
-import { forgetFibers, Loop } from "../Loop.ts"
+import { Loop } from "../Loop.ts"
 import { nodes } from "../nodes.ts"
 import { redis } from "../redis.ts"
 import type { Servers } from "../Servers.ts"
@@ -215,7 +215,6 @@ const migrationsOf = (program: Program, released: Service.Code | undefined) =>
 export const run = async (program: Program, equipment: Equipment, isTraced = false): Promise<History> => {
   const { postgres, redisPort, released } = equipment
   const { processes, seed, server, steps } = program
-  forgetFibers()
   // The layers of earlier programs were never closed, and all processes of all programs share this list.
   perProcess("Transaction/1/outboxes", () => new Set()).clear()
   const troubles = program.troubles.map((trouble) => ({ ...trouble, process: trouble.process % processes.length }))

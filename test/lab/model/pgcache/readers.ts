@@ -117,8 +117,7 @@ export const make = (
       () => [items.all],
       (org) => direct(org, allRows)
     ),
-    // Effect 3 does not split a batch by transaction.
-    batched: queryOf("batched", none, (org, { isInTransaction }) => (isInTransaction ? direct(org) : batched(org))),
+    batched: queryOf("batched", none, batched),
     page: queryOf("page", none, (org, place) => nested(place, org, ["plain", "late"])),
     book: queryOf("book", none, (org, place) => nested(place, org, ["batched", "page"]))
   }
