@@ -6,7 +6,6 @@
 import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
 import { accessSync, constants, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs"
-import { createRequire } from "node:module"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 
@@ -48,7 +47,7 @@ const run = async (bins: string, found: ReadonlyArray<string>): Promise<number> 
     ip("-n", namespace, "link", "add", "nodes", "type", "bridge")
     ip("-n", namespace, "addr", "add", "192.0.2.254/24", "dev", "nodes")
     ip("-n", namespace, "link", "set", "nodes", "up")
-    const vitest = createRequire(import.meta.url).resolve("vitest/vitest.mjs")
+    const vitest = join(root, "node_modules", "vitest", "vitest.mjs")
     const config = fileURLToPath(new URL("vitest.config.ts", import.meta.url))
     const child = spawn(
       "ip",
