@@ -129,69 +129,71 @@ const stopListening = (current: SynchronizedRef.SynchronizedRef<Option.Option<Li
 export const make = (options: NodeServerOptions = {}): Effect.Effect<NodeServer, ServeError, Scope.Scope> =>
   Effect.tap(serve(options), ({ address }) => warnOfExposure(options.host, [address]))
 
-const serve = (options: NodeServerOptions): Effect.Effect<NodeServer, ServeError, Scope.Scope> =>
-  Effect.gen(function* () {
-    const { host = defaultHost, port: wantedPort = 0, tls } = options
-    let address = format(host, wantedPort)
-    const drops = yield* DroppedEntries.make(() => address)
-    const node = yield* Effect.acquireRelease(
-      CacheNode.make({ ...options, raftHost: options.raftHost ?? host, onDrop: drops.report }),
-      ({ leave }) => leave
-    )
-    // The clock is looked up once, because running an effect for each request would cost more than the whole command.
-    const clock = yield* Clock.Clock
-    const answer = (command: string, body: JsonText) =>
-      node.unsafeAnswer(command, body, clock.currentTimeMillisUnsafe())
-    // `node:http` takes long to load, so it is imported only when a server starts.
-    const { listen } = yield* Effect.promise(() => import("./production/Listener.ts"))
-    const figures = (listener: Listener, startedAt: number): Figures => {
-      const { memory, size } = node.unsafeUsage(clock.currentTimeMillisUnsafe())
-      return {
-        ...node.unsafeCounts(),
-        ...listener.counts(),
-        version: options.version,
-        dialect: node.dialect,
-        startedAt,
-        entries: size,
-        evictions: memory?.evictions,
-        drops: drops.counts(),
-        entryBytes: memory?.bytes,
-        maxEntryBytes: memory?.maxBytes,
-        processBytes: memoryUsage()?.rss,
-        certificateEnd: undefined,
-        snapshot: undefined
-      }
-    }
-    const listenOn = (port: number) =>
-      Effect.gen(function* () {
-        const startedAt = clock.currentTimeMillisUnsafe()
-        const served = pages(() => figures(listener, startedAt))
-        const listener: Listener = yield* listen({ host, port, tls, answer, writes: node.writes, pages: served })
-        return listener
-      }).pipe(Effect.mapError((cause) => new ServeError({ host, port, cause })))
-
-    const listening = listenOn(wantedPort)
-    const current = yield* Effect.acquireRelease(
-      Effect.flatMap(listening, (listener) => SynchronizedRef.make(Option.some(listener))),
-      stopListening
-    )
-    const port = Option.match(yield* SynchronizedRef.get(current), { onNone: () => wantedPort, onSome: (_) => _.port })
-    address = format(host, port)
-
+const serve = Effect.fnUntraced(function* (
+  options: NodeServerOptions
+): Effect.fn.Return<NodeServer, ServeError, Scope.Scope> {
+  const { host = defaultHost, port: wantedPort = 0, tls } = options
+  let address = format(host, wantedPort)
+  const drops = yield* DroppedEntries.make(() => address)
+  const node = yield* Effect.acquireRelease(
+    CacheNode.make({ ...options, raftHost: options.raftHost ?? host, onDrop: drops.report }),
+    ({ leave }) => leave
+  )
+  // The clock is looked up once, because running an effect for each request would cost more than the whole command.
+  const clock = yield* Clock.Clock
+  const answer = (command: string, body: JsonText) => node.unsafeAnswer(command, body, clock.currentTimeMillisUnsafe())
+  // `node:http` takes long to load, so it is imported only when a server starts.
+  const { listen } = yield* Effect.promise(() => import("./production/Listener.ts"))
+  const figures = (listener: Listener, startedAt: number): Figures => {
+    const { memory, size } = node.unsafeUsage(clock.currentTimeMillisUnsafe())
     return {
-      address,
-      port,
-      node,
-      // Stop the node first: waiting for the connections would delay its raft cluster's election.
-      stop: Effect.andThen(node.stop, stopListening(current)).pipe(Effect.uninterruptible),
-      start: (options) =>
-        SynchronizedRef.updateEffect(current, (listener) =>
-          Option.isSome(listener)
-            ? Effect.succeed(listener)
-            : Effect.andThen(node.start(options), Effect.asSome(listenOn(port))).pipe(Effect.tapError(() => node.stop))
-        ).pipe(Effect.uninterruptible)
+      ...node.unsafeCounts(),
+      ...listener.counts(),
+      version: options.version,
+      dialect: node.dialect,
+      startedAt,
+      entries: size,
+      evictions: memory?.evictions,
+      drops: drops.counts(),
+      entryBytes: memory?.bytes,
+      maxEntryBytes: memory?.maxBytes,
+      processBytes: memoryUsage()?.rss,
+      certificateEnd: undefined,
+      snapshot: undefined
     }
-  })
+  }
+  const listenOn = Effect.fnUntraced(
+    function* (port: number) {
+      const startedAt = clock.currentTimeMillisUnsafe()
+      const served = pages(() => figures(listener, startedAt))
+      const listener: Listener = yield* listen({ host, port, tls, answer, writes: node.writes, pages: served })
+      return listener
+    },
+    (self, port) => Effect.mapError(self, (cause) => new ServeError({ host, port, cause }))
+  )
+
+  const listening = listenOn(wantedPort)
+  const current = yield* Effect.acquireRelease(
+    Effect.flatMap(listening, (listener) => SynchronizedRef.make(Option.some(listener))),
+    stopListening
+  )
+  const port = Option.match(yield* SynchronizedRef.get(current), { onNone: () => wantedPort, onSome: (_) => _.port })
+  address = format(host, port)
+
+  return {
+    address,
+    port,
+    node,
+    // Stop the node first: waiting for the connections would delay its raft cluster's election.
+    stop: Effect.andThen(node.stop, stopListening(current)).pipe(Effect.uninterruptible),
+    start: (options) =>
+      SynchronizedRef.updateEffect(current, (listener) =>
+        Option.isSome(listener)
+          ? Effect.succeed(listener)
+          : Effect.andThen(node.start(options), Effect.asSome(listenOn(port))).pipe(Effect.tapError(() => node.stop))
+      ).pipe(Effect.uninterruptible)
+  }
+})
 
 const defaultHost = "127.0.0.1"
 
@@ -223,19 +225,18 @@ export interface NodeServerClusterOptions extends NodeServerOptions, RaftGroup.R
  * @category constructors
  * @since 0.1.0
  */
-export const cluster = (
+export const cluster = Effect.fnUntraced(function* (
   options: NodeServerClusterOptions = {}
-): Effect.Effect<ReadonlyArray<NodeServer>, ServeError, Scope.Scope> =>
-  Effect.gen(function* () {
-    const { electionTime, leaseTime, nodes = 3, port = 0, replicationDelay, ...rest } = options
-    const raftGroup = rest.raftGroup ?? (yield* RaftGroup.make({ electionTime, leaseTime, replicationDelay }))
-    const servers = yield* Effect.forEach(
-      Array.from({ length: nodes }, (_, index) => (port === 0 ? 0 : port + index)),
-      (port) => serve({ ...rest, raftGroup, port })
-    )
-    yield* warnOfExposure(
-      rest.host,
-      servers.map(({ address }) => address)
-    )
-    return servers
-  })
+): Effect.fn.Return<ReadonlyArray<NodeServer>, ServeError, Scope.Scope> {
+  const { electionTime, leaseTime, nodes = 3, port = 0, replicationDelay, ...rest } = options
+  const raftGroup = rest.raftGroup ?? (yield* RaftGroup.make({ electionTime, leaseTime, replicationDelay }))
+  const servers = yield* Effect.forEach(
+    Array.from({ length: nodes }, (_, index) => (port === 0 ? 0 : port + index)),
+    (port) => serve({ ...rest, raftGroup, port })
+  )
+  yield* warnOfExposure(
+    rest.host,
+    servers.map(({ address }) => address)
+  )
+  return servers
+})

@@ -64,7 +64,7 @@ const { value } = fc.letrec((tie) => ({
 }))
 
 /** A JSON text with another spelling: blanks, escapes, and figures that say nothing. */
-const respelt = fc.tuple(value, fc.infiniteStream(fc.nat(11))).map(([value, choices]) =>
+const respelt = fc.tuple(value, fc.iterator(fc.nat(11), { minLength: Infinity })).map(([value, choices]) =>
   JSON.stringify(value).replace(/"(?:\\.|[^"\\])*"|-?[\d.]+(?:e[+-]?\d+)?|[[\]{},:]/g, (token) => {
     const { value: choice = 0 } = choices.next()
     if (/^-?\d+$/.test(token)) return [`${token}.0`, `${token}e0`, `${token}E+00`, `${token}.00`][choice] ?? token

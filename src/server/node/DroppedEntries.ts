@@ -30,14 +30,14 @@ export interface Drops {
 
 /** Counts and logs the drops of one node. `node` names it in the log, which several nodes may share. */
 export const make = (node: () => string): Effect.Effect<Drops> =>
-  Effect.map(Effect.context<never>(), (runtime) => {
+  Effect.map(Effect.context<never>(), (context) => {
     const counts = new Map(Object.keys(explanations).map((reason) => [reason, 0]))
     return {
       report: (reason, entries) => {
         if (entries === 0) return
         counts.set(reason, (counts.get(reason) ?? 0) + entries)
         const message = `dropped ${entries} ${entries === 1 ? "entry" : "entries"}: ${explanations[reason]}`
-        Effect.runForkWith(runtime)(Effect.annotateLogs(Effect.logWarning(message), { node: node(), reason, entries }))
+        Effect.runForkWith(context)(Effect.annotateLogs(Effect.logWarning(message), { node: node(), reason, entries }))
       },
       counts: () => [...counts]
     }

@@ -107,13 +107,12 @@ export const ended = (certificates: Certificates | undefined, now: number): stri
   )[0]
 
 /** Warns of each certificate that is not valid, or not for much longer. */
-export const warn = (certificates: Certificates | undefined): Effect.Effect<void> =>
-  Effect.gen(function* () {
-    if (certificates === undefined) return
-    const now = yield* Clock.currentTimeMillis
-    const warnings = decisive(certificates).flatMap(([name, certificate]) => warningOf(name, certificate, now))
-    yield* Effect.forEach(warnings, (warning) => Effect.logWarning(warning), { discard: true })
-  })
+export const warn = Effect.fnUntraced(function* (certificates: Certificates | undefined): Effect.fn.Return<void> {
+  if (certificates === undefined) return
+  const now = yield* Clock.currentTimeMillis
+  const warnings = decisive(certificates).flatMap(([name, certificate]) => warningOf(name, certificate, now))
+  yield* Effect.forEach(warnings, (warning) => Effect.logWarning(warning), { discard: true })
+})
 
 /** Runs {@link warn} at once, and then every day. */
 export const warnDaily = (current: () => Certificates | undefined): Effect.Effect<void> =>

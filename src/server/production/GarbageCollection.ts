@@ -36,8 +36,8 @@ const exposeGc = (): Collect => {
 let gc: Collect | undefined
 
 /**
- * Runs V8's garbage collector. It passes on no more arguments than it gets, because from Node.js 22 on, `gc(undefined)`
- * collects only young objects.
+ * Runs V8's garbage collector. It passes on no more arguments than it gets, because `gc(undefined)` collects only
+ * young objects.
  */
 const collect: Collect = (...options) => {
   gc ??= exposeGc()

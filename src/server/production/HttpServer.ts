@@ -39,35 +39,34 @@ export const listen = (server: http.Server, host: string, port: number): Effect.
   )
 
 /** Answers commands until the scope ends. Fails if it cannot listen, or if a certificate cannot be used. */
-export const serve = ({
+export const serve = Effect.fnUntraced(function* ({
   answer,
   isHealthy,
   tokens,
   ...options
-}: HttpServerOptions): Effect.Effect<Omit<StandaloneNode, "address">, unknown, Scope.Scope> =>
-  Effect.gen(function* () {
-    let certificates = options.tls
-    let access = TokenAuth.bearer(tokens)
-    const listener = yield* Effect.acquireRelease(
-      Listener.listen({
-        ...options,
-        answer: { later: answer },
-        access: (authorization) => access(authorization),
-        pages: health(isHealthy),
-        limits: { connections: possibleConnections(), unfinishedBytes: 64 * 1024 * 1024, requestSeconds: 30 }
-      }),
-      ({ close }) => close
-    )
-    yield* Fibers.forkScoped(Effect.repeat(Effect.sync(listener.checkTimes), Schedule.spaced("1 second")))
-    yield* Fibers.forkScoped(Certificates.warnDaily(() => certificates))
-    const renew: StandaloneNode["renew"] = ({ tls, tokens }) =>
-      Effect.try({
-        try: () => {
-          listener.renew(tls)
-          certificates = tls
-          access = TokenAuth.bearer(tokens)
-        },
-        catch: (cause) => cause
-      })
-    return { port: listener.port, renew }
-  })
+}: HttpServerOptions): Effect.fn.Return<Omit<StandaloneNode, "address">, unknown, Scope.Scope> {
+  let certificates = options.tls
+  let access = TokenAuth.bearer(tokens)
+  const listener = yield* Effect.acquireRelease(
+    Listener.listen({
+      ...options,
+      answer: { later: answer },
+      access: (authorization) => access(authorization),
+      pages: health(isHealthy),
+      limits: { connections: possibleConnections(), unfinishedBytes: 64 * 1024 * 1024, requestSeconds: 30 }
+    }),
+    ({ close }) => close
+  )
+  yield* Fibers.forkScoped(Effect.repeat(Effect.sync(listener.checkTimes), Schedule.spaced("1 second")))
+  yield* Fibers.forkScoped(Certificates.warnDaily(() => certificates))
+  const renew: StandaloneNode["renew"] = ({ tls, tokens }) =>
+    Effect.try({
+      try: () => {
+        listener.renew(tls)
+        certificates = tls
+        access = TokenAuth.bearer(tokens)
+      },
+      catch: (cause) => cause
+    })
+  return { port: listener.port, renew }
+})
