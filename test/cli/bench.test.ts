@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Fiber } from "effect"
+import { Effect, Fiber, Random } from "effect"
 import { keyPicker, operationPicker } from "../../src/cli/commands/bench/workload.ts"
 import { cluster, folder, live } from "./scene.ts"
 import { type Ended, plain, startHere } from "./support.ts"
@@ -15,6 +15,11 @@ interface Report {
 const reportOf = (ended: Effect.Effect<Ended>) => Effect.map(ended, ({ stdout }): Report => JSON.parse(stdout))
 
 describe("the workload", () => {
+  const seeded = () => {
+    const random = Effect.runSync(Random.withSeed(Random.Random, 7))
+    return () => random.nextDoubleUnsafe()
+  }
+
   const draw = (pick: () => number, size: number) => {
     const counts = new Array<number>(size).fill(0)
     for (let i = 0; i < 100_000; i++) counts[pick()]! += 1
@@ -22,8 +27,7 @@ describe("the workload", () => {
   }
 
   it("keys follow the distribution, and are all valid", () => {
-    const random = new Utils.PCGRandom(7)
-    const uniform = () => random.number()
+    const uniform = seeded()
     const size = 100
     const even = draw(keyPicker("uniform", size, uniform), size)
     assert.strictEqual(even.length, size)
@@ -40,8 +44,7 @@ describe("the workload", () => {
   })
 
   it("commands are picked in proportion to their weights", () => {
-    const random = new Utils.PCGRandom(7)
-    const pick = operationPicker({ get: 3, put: 1, add: 0, delete: 0 }, () => random.number())
+    const pick = operationPicker({ get: 3, put: 1, add: 0, delete: 0 }, seeded())
     const all = Array.from({ length: 20_000 }, pick)
     assert.deepStrictEqual(new Set(all), new Set(["get", "put"]))
     assert.closeTo(all.filter((name) => name === "get").length / all.length, 0.75, 0.03)

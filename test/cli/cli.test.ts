@@ -406,15 +406,37 @@ describe.concurrent("help", () => {
     })
   )
 
-  it.live.skipIf(!hasBash)("completions are valid shell code", () =>
+  it.live.skipIf(!hasBash)("completions in bash offer the commands, their options, and the options' words", () =>
     Effect.gen(function* () {
       const script = fileOf((yield* cliFor("unused").ghostdb(["--completions", "bash"])).stdout)
-      const bash = yield* start("bash", [
-        "-c",
-        'source "$0"; COMP_WORDS=(ghostdb put --s); COMP_CWORD=2; _ghostdb_bash_completions ghostdb; echo "$COMPREPLY"',
-        script
-      ])
-      assert.deepStrictEqual(yield* bash.ended, { code: 0, stdout: "--string\n", stderr: "" })
+      const offers = {
+        exp: "expire",
+        "put --str": "--string",
+        "get --no": "--nodes",
+        "get --log-level w": "warning",
+        "serve --dialect v": "v1 v2"
+      }
+      for (const [typed, offered] of Object.entries(offers)) {
+        const line = `ghostdb ${typed}`
+        const complete = [
+          `source "$0"; COMP_LINE="${line}"; COMP_WORDS=(${line})`,
+          `COMP_POINT=${line.length}; COMP_CWORD=${typed.split(" ").length}`,
+          `$(complete -p ghostdb | sed -E "s/.*-F ([^ ]+).*/\\1/") ghostdb ${typed.split(" ").at(-1)}`,
+          `echo "\${COMPREPLY[@]}"`
+        ]
+        const bash = yield* start("bash", ["-c", complete.join("\n"), script])
+        assert.deepStrictEqual(yield* bash.ended, { code: 0, stdout: `${offered}\n`, stderr: "" })
+      }
+    })
+  )
+
+  live("each shell has its completions, and sh has those of bash", () =>
+    Effect.gen(function* () {
+      const scripts = ["sh", "bash", "fish", "zsh"].map((shell) => cliFor("unused").ghostdb(["--completions", shell]))
+      const [sh, bash, fish, zsh] = yield* Effect.all(scripts)
+      assert.deepStrictEqual(sh, bash)
+      assert.include(fish?.stdout, "complete -c ghostdb")
+      assert.match(zsh?.stdout ?? "", /^#compdef ghostdb/)
     })
   )
 })
@@ -543,16 +565,18 @@ describe.skipIf(!hasTerminal).concurrent("on a terminal", () => {
     })
   )
 
-  live("the wizard asks for a command's arguments and options, and runs it", () =>
+  it.live.each(["", "1"])("the wizard asks for a command's options, and runs it, with NO_COLOR=%s", (NO_COLOR) =>
     Effect.gen(function* () {
-      const env = { GHOSTDB_NODES: `127.0.0.1:${yield* freePort}` }
+      const env = { GHOSTDB_NODES: `127.0.0.1:${yield* freePort}`, NO_COLOR }
       const wizard = yield* onTerminal(process.execPath, [main, "leader", "--wizard"], { env })
       yield* until("the first question", () => wizard.stdout().includes("--json"))
+      wizard.child.stdin?.write("t")
       const enter = Effect.sync(() => wizard.child.stdin?.write("\r"))
       yield* Effect.forkScoped(Effect.repeat(enter, Schedule.spaced("20 millis")))
-      const text = plain((yield* wizard.ended).stdout)
-      assert.include(text, "ghostdb leader --json true")
-      assert.match(text, /ghostdb: none of 1 nodes answers\n[\s\S]*exit 3\n/)
+      const { stdout } = yield* wizard.ended
+      assert.include(plain(stdout), "ghostdb leader --json true")
+      assert.match(plain(stdout), /ghostdb: none of 1 nodes answers\n[\s\S]*exit 3\n/)
+      assert.strictEqual(/\u001b\[[\d;]+m/.test(stdout), NO_COLOR === "")
     })
   )
 

@@ -62,13 +62,13 @@ describe.concurrent("ping", () => {
   live("takes the authority and the replicas from the environment", () =>
     Effect.gen(function* () {
       const server = yield* NodeServer.make({ tls: serverTls })
-      const variables = { GHOSTDB_CA: tlsFile("ca.crt"), GHOSTDB_REPLICAS: "40" }
+      const env = { GHOSTDB_CA: tlsFile("ca.crt"), GHOSTDB_REPLICAS: "40" }
       const run = (...words: ReadonlyArray<string>) =>
-        runHere([...words, "--nodes", server.address, "--timeout", "30s"], { variables })
+        runHere([...words, "--nodes", server.address, "--timeout", "30s"], { env })
       assert.match((yield* run("ping")).stdout, / answers$/m)
       assert.strictEqual((yield* run("ping", "--ca", "/none")).code, 2)
       assert.include((yield* run("ring", "--json")).stdout, '"replicas":40')
-      const wrong = yield* runHere(["ring", "--nodes", "a"], { variables: { GHOSTDB_REPLICAS: "many" } })
+      const wrong = yield* runHere(["ring", "--nodes", "a"], { env: { GHOSTDB_REPLICAS: "many" } })
       assert.strictEqual(wrong.code, 2)
       assert.include(wrong.stderr, "--replicas or $GHOSTDB_REPLICAS is")
     })
@@ -221,7 +221,7 @@ describe.concurrent("connecting", () => {
       const { ghostdb } = cliFor("unused")
       const nodes = ["--nodes", "127.0.0.1:1"]
       const cases: ReadonlyArray<readonly [ReadonlyArray<string>, RegExp]> = [
-        [["ping", ...nodes, "--ca", "/none/ca.pem"], /^ghostdb: --ca: .*\/none\/ca\.pem/],
+        [["ping", ...nodes, "--ca", "/none/ca.pem"], /^ghostdb: --ca: .*\/none\/ca\.pem.*: ENOENT: no such file/],
         [["ping", ...nodes, "--cert", tlsFile("client.crt")], /^ghostdb: --cert and --key go together\n$/],
         [["ping", ...nodes, "--header", "nonsense"], /^ghostdb: --header is a name, a colon and a value/],
         [["ping", ...nodes, "--header", "Host: x"], /^ghostdb: headers: Host is set by the transport\n$/],

@@ -33,7 +33,7 @@ describe("loading", () => {
       []
     )
     assert.deepStrictEqual(
-      imported.filter((name) => /^@effect\/(cli|printer)/.test(name)),
+      imported.filter((name) => /^(effect\/cli|@effect\/platform-node)/.test(name)),
       []
     )
   })

@@ -12,8 +12,8 @@ import { poll } from "../support/until.ts"
 import { fileOf, live } from "./scene.ts"
 import { runHere } from "./support.ts"
 
-const run = (line: string, variables: Readonly<Record<string, string>> = {}) =>
-  runHere([...line.split(" "), ...(line.includes("--timeout") ? [] : ["--timeout", "1m"])], { variables })
+const run = (line: string, env: Readonly<Record<string, string>> = {}) =>
+  runHere([...line.split(" "), ...(line.includes("--timeout") ? [] : ["--timeout", "1m"])], { env })
 
 const saying = (code: number, pattern: RegExp) => ({ code, stdout: "", stderr: expect.stringMatching(pattern) })
 
@@ -33,8 +33,8 @@ describe.skipIf(!isInstalled)("on Redis", () => {
             /^key .*\nserver +redis:\/\/127.*\n\nversion .*\nvalue +3107.3\nstate +fresh\n.*\n.*\ntags +"t"\n$/
           )
           expect(yield* run(`get quote:AMZN --nodes ${url}`)).toEqual(saying(1, /prefix "ghostdb:" \(--prefix/))
-          const variables = { GHOSTDB_NODES: url, GHOSTDB_PREFIX: prefix }
-          expect((yield* run("delete quote:AMZN", variables)).stdout).toBe("REMOVED\n")
+          const env = { GHOSTDB_NODES: url, GHOSTDB_PREFIX: prefix }
+          expect((yield* run("delete quote:AMZN", env)).stdout).toBe("REMOVED\n")
           expect(yield* quotes.getOrElse("AMZN", Effect.succeed(1))).toBe(1)
           expect([yield* output("put k 1 --ttl 1h"), yield* output("add k 2")]).toEqual(["STORED\n", "NOT_STORED\n"])
           expect(yield* output("get k --explain")).toMatch(/^time left +(59m|1h)/m)

@@ -21,7 +21,7 @@ const serving = Effect.fnUntraced(function* (options: ReadonlyArray<string>, fou
   yield* until("serve has started or failed", () => stderr() !== "")
   expect(stderr()).toContain("Ctrl-C ends them")
   const text = readFileSync(file, "utf8")
-  const { nodes } = yield* NodesFile.parse(file, text)
+  const { nodes } = yield* Effect.fromResult(NodesFile.parse(file, text))
   const ownerOf = (key: string, replicas: number) => Ring.owner(Ring.make(nodes, { replicas }), key)
   const key = Array.from({ length: 1000 }, (_, id) => `user:${id}`).find((key) => ownerOf(key, 1) !== ownerOf(key, 40))!
   const run = (line: string) => runHere(line.split(" "), { nodes: file, input: text })

@@ -30,9 +30,8 @@ const patiently = (args: ReadonlyArray<string>): ReadonlyArray<string> => {
 }
 
 /** Runs commands with a nodes file, and with these variables of the environment. */
-export const cliFor = (nodes: string, variables: Readonly<Record<string, string>> = {}) => {
-  const ghostdb = (args: ReadonlyArray<string>, input: Input = "") =>
-    runHere(patiently(args), { input, nodes, variables })
+export const cliFor = (nodes: string, env: Readonly<Record<string, string>> = {}) => {
+  const ghostdb = (args: ReadonlyArray<string>, input: Input = "") => runHere(patiently(args), { input, nodes, env })
   /** Runs a command with `--json`, which must print one line of JSON and nothing else. */
   const json = (args: ReadonlyArray<string>, input: Input = "") =>
     Effect.map(ghostdb(["--json", ...args], input), ({ code, stderr, stdout }) => {

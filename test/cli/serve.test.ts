@@ -56,6 +56,15 @@ describe("ghostdb serve", () => {
     })
   )
 
+  it.live("gives the system's reason if it cannot write its nodes file", () =>
+    Effect.gen(function* () {
+      const file = join(yield* temporaryFolder, "none", "gdb.conf")
+      const { code, stderr } = yield* runHere(["serve", "--port", "0", "--file", file])
+      assert.strictEqual(code, 2)
+      assert.match(stderr, /^ghostdb: .*gdb\.conf.*: ENOENT: no such file or directory/)
+    })
+  )
+
   it.live("writes through no link that lies where its temporary file would be", () =>
     Effect.gen(function* () {
       const folder = yield* temporaryFolder

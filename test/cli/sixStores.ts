@@ -1,6 +1,6 @@
 /**
  * Runs six stores that miss for six reasons, and reports them until Ctrl-C, for a look at `ghostdb stores` and `ui`:
- * `npx tsx test/cli/sixStores.ts [REDIS_URL | HOST:PORT,…]`. Without an argument, it starts three nodes. It prints
+ * `node --conditions=ghostdb-source test/cli/sixStores.ts [REDIS_URL | HOST:PORT,…]`. Without an argument, it starts three nodes. It prints
  * both commands with their options.
  */
 import process from "node:process"

@@ -224,8 +224,11 @@ describe("get --explain", () => {
       yield* says("user:old", /^ended by +the store "user:"/m)
       yield* says("user:in:1", /^state +fresh/m)
       yield* says("user:old", /give --clearable/)
-      yield* says("user:in:1 --prefix user:in:", /^state +fresh/m)
-      expectEnd(2, "", "ghostdb: --prefix goes with --explain\n")(yield* scene.ghostdb(["get", "k", "--prefix", "k"]))
+      yield* says("user:in:1 --clearable user:in:", /^state +fresh/m)
+      const refuses = (line: string, message: string) =>
+        Effect.map(scene.ghostdb(line.split(" ")), expectEnd(2, "", `ghostdb: ${message}\n`))
+      yield* refuses("get k --clearable k", "--clearable goes with --explain")
+      yield* refuses("get k --explain --prefix k", "--prefix is for Redis, and needs --store URL")
     })
   )
 })

@@ -9,7 +9,7 @@ import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as NodePath from "@effect/platform-node/NodePath"
 import * as NodeTerminal from "@effect/platform-node/NodeTerminal"
 import { assert } from "@effect/vitest"
-import { ConfigProvider, Deferred, Effect, Fiber, Layer } from "effect"
+import { Deferred, Effect, Fiber, Layer } from "effect"
 import { run } from "../../src/cli/Cli.ts"
 import { type Sink, Standard } from "../../src/cli/terminal/Standard.ts"
 import * as Later from "../../src/core/runtime/Later.ts"
@@ -131,9 +131,7 @@ export interface RunHereOptions {
   readonly nodes?: string | undefined
   /** The value of `GHOSTDB_HEADERS`. */
   readonly headers?: string
-  /** Other variables that options fall back to. */
-  readonly variables?: Readonly<Record<string, string>>
-  /** Variables that affect the output, such as `LC_ALL`. Default: none. */
+  /** The other environment variables. Default: none. */
   readonly env?: Readonly<Record<string, string>>
   /** If given, the outputs are terminals with lines of this length. */
   readonly columns?: number
@@ -142,10 +140,9 @@ export interface RunHereOptions {
 /** Starts the command in this process. Returns a fiber that ends with the exit code, and the output so far. */
 export const startHere = (
   args: ReadonlyArray<string>,
-  { columns, env = {}, headers, input = "", nodes, variables: others }: RunHereOptions = {}
+  { columns, env = {}, headers, input = "", nodes }: RunHereOptions = {}
 ) =>
   Effect.gen(function* () {
-    const variables = Object.entries({ GHOSTDB_NODES: nodes, GHOSTDB_HEADERS: headers, ...others })
     const sink = () => {
       let text = ""
       const sink: Sink = {
@@ -165,16 +162,8 @@ export const startHere = (
         input: Readable.from([Buffer.from(input)]),
         output: output.sink,
         error: error.sink,
-        env
+        env: { GHOSTDB_NODES: nodes, GHOSTDB_HEADERS: headers, ...env }
       }),
-      Effect.provideService(
-        ConfigProvider.ConfigProvider,
-        ConfigProvider.fromUnknown(
-          Object.fromEntries(
-            new Map(variables.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])))
-          )
-        )
-      ),
       Effect.forkChild
     )
     return { fiber, stdout: output.text, stderr: error.text }

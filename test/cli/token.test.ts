@@ -7,7 +7,7 @@ import { standalone } from "../support/standalone.ts"
 import { fileOf, live } from "./scene.ts"
 import { runHere } from "./support.ts"
 
-const variables = { GHOSTDB_TOKEN: "s3cret" }
+const env = { GHOSTDB_TOKEN: "s3cret" }
 
 /** The different `Authorization` headers that a node gets from a ping. */
 const sent = (token: string, args: ReadonlyArray<string> = [], headers = "") =>
@@ -15,7 +15,7 @@ const sent = (token: string, args: ReadonlyArray<string> = [], headers = "") =>
     const gate = yield* RawServer.listen((_, socket) => {
       socket.write("HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n")
     })
-    const options = { nodes: gate.address, headers, variables: { GHOSTDB_TOKEN: token } }
+    const options = { nodes: gate.address, headers, env: { GHOSTDB_TOKEN: token } }
     const { stderr, stdout } = yield* runHere(["ping", "--timeout", "1m", "--log-level", "all", ...args], options)
     expect(stdout).toContain("$GHOSTDB_TOKEN")
     expect(stdout + stderr).not.toContain("s3cret")
@@ -33,7 +33,7 @@ describe("GHOSTDB_TOKEN", () => {
       })
       const lines = ["ping", "put k 1", "get k", "size", "metrics", "top --once", "bench --requests 1 --keys 1"]
       for (const line of [...lines, "delete k", "flush --yes"]) {
-        const ended = yield* runHere([...line.split(" "), "--timeout", "1m"], { nodes: `http://${source}/`, variables })
+        const ended = yield* runHere([...line.split(" "), "--timeout", "1m"], { nodes: `http://${source}/`, env })
         expect(ended.code, `${line}: ${ended.stderr}`).toBe(0)
       }
       expect(fetched.join()).not.toMatch(/authorization|s3cret/i)
@@ -71,7 +71,7 @@ describe("GHOSTDB_TOKEN", () => {
             socket.write("-NOAUTH Authentication required.\r\n".repeat(`${bytes}`.match(/^\*\d/gm)?.length ?? 0))
           })
       })
-      yield* runHere(["get", "k", "--store", `redis://${redis.address}`, "--timeout", "1m"], { variables })
+      yield* runHere(["get", "k", "--store", `redis://${redis.address}`, "--timeout", "1m"], { env })
       expect(received).not.toBe("")
       expect(received).not.toContain("s3cret")
     })
@@ -82,7 +82,7 @@ describe("GHOSTDB_TOKEN", () => {
     (line) =>
       Effect.gen(function* () {
         const words = ["serve", "--port", "0", ...line.split(" ")]
-        const { code, stderr } = yield* runHere(words, { variables })
+        const { code, stderr } = yield* runHere(words, { env })
         expect([code, stderr]).toEqual([2, expect.stringContaining("$GHOSTDB_TOKEN is set")])
         expect((yield* runHere([...words, "--token", "other"])).stderr).not.toContain("GHOSTDB_TOKEN")
       })

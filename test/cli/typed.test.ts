@@ -208,7 +208,8 @@ describe("the words of a command line", () => {
       const { file } = yield* cluster({ nodes: 1 })
       const command = FastCheck.constantFrom("get", "put", "add", "delete", "size", "ring", "metrics", "leader", "ping")
       const line = FastCheck.tuple(command, FastCheck.array(word, { maxLength: 5 }))
-      for (const [command, more] of FastCheck.sample(line, { numRuns: 100, seed: 1 })) {
+      const lines = yield* Effect.promise(() => FastCheck.sample(line, { numRuns: 100, seed: 1 }))
+      for (const [command, more] of lines) {
         const words = [command, ...more]
         const { code, stderr } = yield* runHere(words, { nodes: file, input: "1" })
         assert.include([0, 1, 2, 3], code, JSON.stringify(words))

@@ -4,7 +4,7 @@ import { KeyError, NodesFile, NodesFileError, NoMoreServers, type Topology, Watc
 import * as FastCheck from "fast-check"
 import { commands } from "../../src/cli/commands/definitions.ts"
 import { totalEntries } from "../../src/cli/connect/nodeClient.ts"
-import { read } from "../../src/cli/line/arguments.ts"
+import { logLevelOf, read } from "../../src/cli/line/arguments.ts"
 import * as values from "../../src/cli/line/values.ts"
 import { type CliError, NegativeAnswer, outcome, Stopped, UsageError } from "../../src/cli/terminal/exit.ts"
 import * as output from "../../src/cli/terminal/output.ts"
@@ -15,7 +15,7 @@ describe("the command line", () => {
   const args = (...words: ReadonlyArray<string>): unknown => {
     const line = Result.getOrThrow(read(words, commands))
     if (line._tag === "Run") return [line.command.name, Object.fromEntries(line.given)]
-    if (line._tag === "Assist") return line.words
+    if (line._tag === "Wizard") return [line._tag, line.command?.name]
     return line._tag === "Help" ? { ...line, command: line.command?.name } : line
   }
   const error = (...words: ReadonlyArray<string>) => Result.getOrThrow(Result.flip(read(words, commands))).message
@@ -49,9 +49,21 @@ describe("the command line", () => {
   })
 
   it("knows the options of every command", () => {
-    assert.deepStrictEqual(args("--completions", "bash"), ["--completions", "bash"])
-    assert.deepStrictEqual(args("--wizard", "get"), ["get", "--wizard"])
+    assert.deepStrictEqual(args("--completions", "bash"), { _tag: "Completions", shell: "bash" })
+    assert.deepStrictEqual(args("--wizard", "get"), ["Wizard", "get"])
     assert.deepStrictEqual(args("get", "k", "--log-level", "WARN"), ["get", { "log-level": "warning", KEY: "k" }])
+  })
+
+  it("has a word for each level of the log", () => {
+    const levelOf = (...words: ReadonlyArray<string>) => {
+      const line = Result.getOrThrow(read(["get", "k", ...words], commands))
+      return line._tag === "Run" ? logLevelOf(line.given) : line
+    }
+    assert.deepStrictEqual(
+      "all trace debug info warning WARN error fatal none".split(" ").map((word) => levelOf("--log-level", word)),
+      ["All", "Trace", "Debug", "Info", "Warn", "Warn", "Error", "Fatal", "None"]
+    )
+    assert.strictEqual(levelOf(), "Error")
   })
 
   it("recognises help and version", () => {

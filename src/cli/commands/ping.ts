@@ -73,15 +73,14 @@ const complete = (answers: ReadonlyArray<PingAnswer>) => {
 }
 
 /** `ghostdb ping` */
-export const ping = (options: {
+export const ping = Effect.fnUntraced(function* (options: {
   readonly connection: ConnectionOptions
   readonly interval: Duration.Duration
   readonly json: boolean
   readonly watch: boolean
-}) =>
-  Effect.gen(function* () {
-    yield* options.watch ? watch(options) : once(options)
-  })
+}) {
+  yield* options.watch ? watch(options) : once(options)
+})
 
 const once = ({ connection, json }: { readonly connection: ConnectionOptions; readonly json: boolean }) =>
   withProbe(connection, (probe, { nodes }) =>

@@ -180,135 +180,132 @@ const changed = Effect.fnUntraced(function* (ring: Ring.Ring, options: RingOptio
 })
 
 /** `ghostdb ring` and `ghostdb ring KEY` */
-export const ring = (options: RingOptions) =>
-  Effect.gen(function* () {
-    const tenant = yield* ownerOf(options.namespace)
-    const stored = Option.map(options.key, (key) => keyOf(tenant, key))
-    const { nodes, note, raft } = yield* options.live
-      ? liveNodes(options, stored)
-      : Option.match(stored, { onNone: () => allNodes(options), onSome: (key) => nodesWithKey(options, key) })
-    const ring = ringOf(options.connection, nodes)
-    const after = yield* changed(ring, options)
-    if (Option.isSome(options.key) && raft !== undefined)
-      yield* showReplicatedKey(raft, options.key.value, options.json)
-    else if (Option.isSome(options.key) && Option.isSome(stored))
-      yield* showKey(options.key.value, Ring.owners(after ?? ring, stored.value), options.json)
-    else if (after !== undefined) yield* showChange(ring, after, options.json)
-    else yield* showShares(ring, options.json)
-    if (Option.isNone(options.key) && raft === undefined && !options.json) yield* showStarved(after ?? ring)
-    if (note !== undefined && !options.json) yield* printNote(`ghostdb: ${note}`)
-    yield* noteOverride(nodes, options.connection.replicas)
-    yield* noteSameServer(nodes, options.connection.port)
-  })
+export const ring = Effect.fnUntraced(function* (options: RingOptions) {
+  const tenant = yield* ownerOf(options.namespace)
+  const stored = Option.map(options.key, (key) => keyOf(tenant, key))
+  const { nodes, note, raft } = yield* options.live
+    ? liveNodes(options, stored)
+    : Option.match(stored, { onNone: () => allNodes(options), onSome: (key) => nodesWithKey(options, key) })
+  const ring = ringOf(options.connection, nodes)
+  const after = yield* changed(ring, options)
+  if (Option.isSome(options.key) && raft !== undefined) yield* showReplicatedKey(raft, options.key.value, options.json)
+  else if (Option.isSome(options.key) && Option.isSome(stored))
+    yield* showKey(options.key.value, Ring.owners(after ?? ring, stored.value), options.json)
+  else if (after !== undefined) yield* showChange(ring, after, options.json)
+  else yield* showShares(ring, options.json)
+  if (Option.isNone(options.key) && raft === undefined && !options.json) yield* showStarved(after ?? ring)
+  if (note !== undefined && !options.json) yield* printNote(`ghostdb: ${note}`)
+  yield* noteOverride(nodes, options.connection.replicas)
+  yield* noteSameServer(nodes, options.connection.port)
+})
 
-const showReplicatedKey = ({ leader, members }: AnsweringGroup, key: string, json: boolean) =>
-  Effect.gen(function* () {
-    const paint = yield* outputPaint
-    const leads = leader === undefined ? "no node leads" : `${paint("green", leader)} leads`
-    yield* print(
-      json
-        ? toJson({ key, nodes: members, leader: leader ?? null })
-        : `${toJson(key)} is on every node, since these are raft members; ${leads}`
-    )
-  })
+const showReplicatedKey = Effect.fnUntraced(function* (
+  { leader, members }: AnsweringGroup,
+  key: string,
+  json: boolean
+) {
+  const paint = yield* outputPaint
+  const leads = leader === undefined ? "no node leads" : `${paint("green", leader)} leads`
+  yield* print(
+    json
+      ? toJson({ key, nodes: members, leader: leader ?? null })
+      : `${toJson(key)} is on every node, since these are raft members; ${leads}`
+  )
+})
 
-const showKey = (key: string, [owner, next]: ReadonlyArray<string>, json: boolean) =>
-  Effect.gen(function* () {
-    const paint = yield* outputPaint
-    yield* print(
-      json
-        ? toJson({ key, owner: owner ?? null, next: next ?? null })
-        : `${toJson(key)} is on ${paint("green", owner ?? "")}; ${
-            next === undefined ? "no other node takes over" : `if it dies, ${paint("yellow", next)} takes over`
-          }`
-    )
-  })
+const showKey = Effect.fnUntraced(function* (key: string, [owner, next]: ReadonlyArray<string>, json: boolean) {
+  const paint = yield* outputPaint
+  yield* print(
+    json
+      ? toJson({ key, owner: owner ?? null, next: next ?? null })
+      : `${toJson(key)} is on ${paint("green", owner ?? "")}; ${
+          next === undefined ? "no other node takes over" : `if it dies, ${paint("yellow", next)} takes over`
+        }`
+  )
+})
 
-const showStarved = (ring: Ring.Ring) =>
-  Effect.gen(function* () {
-    const paint = yield* outputPaint
-    const advice = starved(ring, percent)?.advice
-    if (advice !== undefined) yield* print(`\n${paint("yellow", advice)}`)
-  })
+const showStarved = Effect.fnUntraced(function* (ring: Ring.Ring) {
+  const paint = yield* outputPaint
+  const advice = starved(ring, percent)?.advice
+  if (advice !== undefined) yield* print(`\n${paint("yellow", advice)}`)
+})
 
 const times = (ratio: number): string => `${ratio.toFixed(2)}x`
 
-const showShares = (ring: Ring.Ring, json: boolean) =>
-  Effect.gen(function* () {
-    const nodes = Ring.nodes(ring)
-    const shares = [...Ring.shares(ring)]
-    const deaths = RingPlan.deaths(ring)
-    const tried = replicasTried.filter((replicas) => replicas * nodes.length <= pointsTried)
-    const evenness = RingPlan.evenness(
-      nodes,
-      [...new Set([...tried, ring.replicas])].sort((a, b) => a - b)
-    )
-    if (json) {
-      return yield* print(
-        toJson({
-          replicas: ring.replicas,
-          maxOverMean: RingPlan.imbalance(ring),
-          nodes: shares.map(([node, share], i) => ({ node, share, onDeath: deaths[i] })),
-          starved: starved(ring, percent)?.nodes ?? [],
-          evenness
-        })
-      )
-    }
-    const largest = RingPlan.imbalance(ring) / nodes.length
-    const rows = shares.map(([node, share], i): ReadonlyArray<Cell> => {
-      const busiest = deaths[i]?.busiest
-      const load = busiest === undefined ? "" : `${percent(busiest.share)} on ${busiest.node}`
-      return [node, percent(share), load, { text: bar(share / largest, barWidth).trimEnd(), style: "cyan" }]
-    })
-    const columns: ReadonlyArray<Column> = [
-      { title: "NODE" },
-      { title: "SHARE", align: "right" },
-      { title: "IF IT DIES, AT MOST" },
-      { title: "" }
-    ]
-    yield* printTable(columns, rows)
-    if (nodes.length === 1) return
-    yield* print(`\nThe largest share is ${times(RingPlan.imbalance(ring))} the mean. With other --replicas:`)
-    yield* printTable(
-      ["REPLICAS", "SMALLEST", "LARGEST", "MAX/MEAN"].map((title) => ({ title, align: "right" as const })),
-      evenness.map((one): ReadonlyArray<Cell> => {
-        const style = one.replicas === ring.replicas ? "bold" : "dim"
-        const texts = [String(one.replicas), percent(one.smallest), percent(one.largest), times(one.imbalance)]
-        return texts.map((text) => ({ text, style }))
+const showShares = Effect.fnUntraced(function* (ring: Ring.Ring, json: boolean) {
+  const nodes = Ring.nodes(ring)
+  const shares = [...Ring.shares(ring)]
+  const deaths = RingPlan.deaths(ring)
+  const tried = replicasTried.filter((replicas) => replicas * nodes.length <= pointsTried)
+  const evenness = RingPlan.evenness(
+    nodes,
+    [...new Set([...tried, ring.replicas])].sort((a, b) => a - b)
+  )
+  if (json) {
+    return yield* print(
+      toJson({
+        replicas: ring.replicas,
+        maxOverMean: RingPlan.imbalance(ring),
+        nodes: shares.map(([node, share], i) => ({ node, share, onDeath: deaths[i] })),
+        starved: starved(ring, percent)?.nodes ?? [],
+        evenness
       })
     )
-    yield* print("All clients of a cluster must use the same number: changing it moves most keys.")
+  }
+  const largest = RingPlan.imbalance(ring) / nodes.length
+  const rows = shares.map(([node, share], i): ReadonlyArray<Cell> => {
+    const busiest = deaths[i]?.busiest
+    const load = busiest === undefined ? "" : `${percent(busiest.share)} on ${busiest.node}`
+    return [node, percent(share), load, { text: bar(share / largest, barWidth).trimEnd(), style: "cyan" }]
   })
+  const columns: ReadonlyArray<Column> = [
+    { title: "NODE" },
+    { title: "SHARE", align: "right" },
+    { title: "IF IT DIES, AT MOST" },
+    { title: "" }
+  ]
+  yield* printTable(columns, rows)
+  if (nodes.length === 1) return
+  yield* print(`\nThe largest share is ${times(RingPlan.imbalance(ring))} the mean. With other --replicas:`)
+  yield* printTable(
+    ["REPLICAS", "SMALLEST", "LARGEST", "MAX/MEAN"].map((title) => ({ title, align: "right" as const })),
+    evenness.map((one): ReadonlyArray<Cell> => {
+      const style = one.replicas === ring.replicas ? "bold" : "dim"
+      const texts = [String(one.replicas), percent(one.smallest), percent(one.largest), times(one.imbalance)]
+      return texts.map((text) => ({ text, style }))
+    })
+  )
+  yield* print("All clients of a cluster must use the same number: changing it moves most keys.")
+})
 
-const showChange = (before: Ring.Ring, after: Ring.Ring, json: boolean) =>
-  Effect.gen(function* () {
-    const change = RingPlan.compare(before, after)
-    if (json) {
-      return yield* print(
-        toJson({
-          replicas: before.replicas,
-          ...change,
-          maxOverMean: { before: RingPlan.imbalance(before), after: RingPlan.imbalance(after) }
-        })
-      )
-    }
-    const right = (title: string): Column => ({ title, align: "right" })
-    yield* printTable(
-      [{ title: "NODE" }, right("BEFORE"), right("AFTER")],
-      change.shares.map(
-        ({ after, before, node }): ReadonlyArray<Cell> => [
-          node,
-          before === 0 ? "-" : percent(before),
-          after === 0 ? "-" : { text: percent(after), style: after > before ? "yellow" : "dim" }
-        ]
-      )
+const showChange = Effect.fnUntraced(function* (before: Ring.Ring, after: Ring.Ring, json: boolean) {
+  const change = RingPlan.compare(before, after)
+  if (json) {
+    return yield* print(
+      toJson({
+        replicas: before.replicas,
+        ...change,
+        maxOverMean: { before: RingPlan.imbalance(before), after: RingPlan.imbalance(after) }
+      })
     )
-    yield* print(
-      `\n${percent(change.moved)} of the keys move, and are misses until they are stored again. The largest share goes from ` +
-        `${times(RingPlan.imbalance(before))} to ${times(RingPlan.imbalance(after))} the mean.`
+  }
+  const right = (title: string): Column => ({ title, align: "right" })
+  yield* printTable(
+    [{ title: "NODE" }, right("BEFORE"), right("AFTER")],
+    change.shares.map(
+      ({ after, before, node }): ReadonlyArray<Cell> => [
+        node,
+        before === 0 ? "-" : percent(before),
+        after === 0 ? "-" : { text: percent(after), style: after > before ? "yellow" : "dim" }
+      ]
     )
-    yield* printTable(
-      [{ title: "FROM" }, { title: "TO" }, right("SHARE")],
-      change.moves.map(({ from, share, to }) => [from, to, percent(share)])
-    )
-  })
+  )
+  yield* print(
+    `\n${percent(change.moved)} of the keys move, and are misses until they are stored again. The largest share goes from ` +
+      `${times(RingPlan.imbalance(before))} to ${times(RingPlan.imbalance(after))} the mean.`
+  )
+  yield* printTable(
+    [{ title: "FROM" }, { title: "TO" }, right("SHARE")],
+    change.moves.map(({ from, share, to }) => [from, to, percent(share)])
+  )
+})

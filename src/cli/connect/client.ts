@@ -49,38 +49,40 @@ const tlsOf = Effect.fnUntraced(function* (options: CacheOptions, urls: Readonly
 })
 
 /** Runs an effect with a client of Redis. */
-export const withRedis = <A, E, R>(options: CacheOptions, store: string, self: Effect.Effect<A, E, R | GhostDB>) =>
-  Effect.gen(function* () {
-    const { header, port, replicas, timeout } = options
-    const urls = yield* Redis.urlsIn(store)
-    const prepared = yield* Redis.prepare(options, urls, yield* tlsOf(options, urls))
-    const unused = namesOf({
-      port: Option.isSome(port),
-      replicas: Option.isSome(replicas),
-      header: Option.isSome(header)
-    })
-    for (const note of [...unused.map((name) => `${name} has no effect on Redis`), ...warnings(prepared.options)]) {
-      yield* printNote(`ghostdb: ${forCommandLine(note)}`)
-    }
-    return yield* Effect.provideService(self, GhostDB, yield* Redis.connect(prepared, timeout))
-  }).pipe(Effect.scoped)
+export const withRedis = Effect.fnUntraced(function* <A, E, R>(
+  options: CacheOptions,
+  store: string,
+  self: Effect.Effect<A, E, R | GhostDB>
+) {
+  const { header, port, replicas, timeout } = options
+  const urls = yield* Redis.urlsIn(store)
+  const prepared = yield* Redis.prepare(options, urls, yield* tlsOf(options, urls))
+  const unused = namesOf({
+    port: Option.isSome(port),
+    replicas: Option.isSome(replicas),
+    header: Option.isSome(header)
+  })
+  for (const note of [...unused.map((name) => `${name} has no effect on Redis`), ...warnings(prepared.options)]) {
+    yield* printNote(`ghostdb: ${forCommandLine(note)}`)
+  }
+  return yield* Effect.provideService(self, GhostDB, yield* Redis.connect(prepared, timeout))
+}, Effect.scoped)
 
 /**
  * Runs an effect with a client of Redis or of nodes, as the options say. `keyless` is for commands that name no key.
  * They may be given only some of the nodes, so their hash ring is not compared with that of running programs. For other
  * commands, `role` gets the differences that this comparison finds.
  */
-export const withClient = <A, E, R>(
+export const withClient = Effect.fnUntraced(function* <A, E, R>(
   options: CacheOptions,
   self: Effect.Effect<A, E, R | GhostDB>,
   { keyless = false, role }: { readonly keyless?: boolean; readonly role?: Noting } = {}
-) =>
-  Effect.gen(function* () {
-    const store = redisUrlsOf(options)
-    if (store !== undefined) return yield* withRedis(options, store, self)
-    yield* refuseRedisOptions(options)
-    return yield* keyless ? withKeylessClient(options, self) : withPlacingClient(options, self, { role })
-  })
+) {
+  const store = redisUrlsOf(options)
+  if (store !== undefined) return yield* withRedis(options, store, self)
+  yield* refuseRedisOptions(options)
+  return yield* keyless ? withKeylessClient(options, self) : withPlacingClient(options, self, { role })
+})
 
 /**
  * Words that name the prefix, to append to a message that nothing was found on Redis, where a wrong prefix is the usual

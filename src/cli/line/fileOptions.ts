@@ -4,13 +4,14 @@ import * as Effect from "effect/Effect"
 import * as FileSystem from "effect/FileSystem"
 import { decodeText } from "../../client/discovery/PathOrUrl.ts"
 import { UsageError } from "../terminal/exit.ts"
+import { fileErrorText } from "../terminal/faults.ts"
 import { tokenVariable } from "./values.ts"
 
 /** The text of the file that an option names. It may be in UTF-16, as Windows saves it. */
 export const readText = (option: string, file: string): Effect.Effect<string, UsageError, FileSystem.FileSystem> =>
   Effect.flatMap(FileSystem.FileSystem, (fs) => fs.readFile(file)).pipe(
     Effect.map(decodeText),
-    Effect.mapError((error) => new UsageError({ message: `${option}: ${error.message}` }))
+    Effect.mapError((error) => new UsageError({ message: `${option}: ${fileErrorText(error)}` }))
   )
 
 /**

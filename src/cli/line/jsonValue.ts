@@ -13,26 +13,28 @@ export interface StoreAdvice {
 }
 
 /** Fails if the text is not JSON, or if the value would not come back as it was typed. */
-export const parseValue = (text: string, advice: StoreAdvice): Effect.Effect<Json, UsageError> =>
-  Effect.gen(function* () {
-    const value = yield* Effect.try({
-      try: (): Json => JSON.parse(text),
-      catch: (error) =>
-        new UsageError({
-          message: `the value is not JSON: ${error instanceof Error ? error.message : String(error)}; ${advice.notJson}`
-        })
-    })
-    const inexact = firstInexact(text)
-    if (inexact !== undefined) {
-      const { stored, written } = inexact
-      return yield* new UsageError({
-        message: `the number ${shorten(written)} would be stored as ${stored}: ${advice.inexact}`
+export const parseValue = Effect.fnUntraced(function* (
+  text: string,
+  advice: StoreAdvice
+): Effect.fn.Return<Json, UsageError> {
+  const value = yield* Effect.try({
+    try: (): Json => JSON.parse(text),
+    catch: (error) =>
+      new UsageError({
+        message: `the value is not JSON: ${error instanceof Error ? error.message : String(error)}; ${advice.notJson}`
       })
-    }
-    if (isTooDeep(value)) {
-      return yield* new UsageError({
-        message: `the value is nested too deeply, in thousands of arrays or objects; ${advice.notJson}`
-      })
-    }
-    return value
   })
+  const inexact = firstInexact(text)
+  if (inexact !== undefined) {
+    const { stored, written } = inexact
+    return yield* new UsageError({
+      message: `the number ${shorten(written)} would be stored as ${stored}: ${advice.inexact}`
+    })
+  }
+  if (isTooDeep(value)) {
+    return yield* new UsageError({
+      message: `the value is nested too deeply, in thousands of arrays or objects; ${advice.notJson}`
+    })
+  }
+  return value
+})

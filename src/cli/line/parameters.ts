@@ -17,6 +17,8 @@ export interface Parameter<A = unknown> {
   readonly name: string
   /** What stands for a setting's value in the help. */
   readonly placeholder?: string | undefined
+  /** All texts that a setting accepts, if they are few. */
+  readonly choices?: ReadonlyArray<string> | undefined
   readonly description: string
   /** The environment variable that is read if the option is not given. */
   readonly variable?: string
@@ -40,7 +42,7 @@ export type Given = ReadonlyMap<string, string>
 /** An option with a value and a default. `usage` is its name and its placeholder: `ttl TIME`. */
 export const setting = <A>(usage: string, description: string, parse: Parser<A>, absent: NoInfer<A>): Parameter<A> => {
   const [name = "", placeholder = parse.choices?.join(" | ")] = usage.split(" ")
-  return { kind: "setting", name, placeholder, description, parse, absent }
+  return { kind: "setting", name, placeholder, choices: parse.choices, description, parse, absent }
 }
 
 /** A {@link setting} without a default. */
@@ -65,6 +67,9 @@ export const words = (name: string, description: string): Parameter<ReadonlyArra
   ),
   repeats: true
 })
+
+/** An argument's name as a plain word: `value` for `[VALUE]`. */
+export const wordOf = ({ name }: Parameter): string => name.replace(/\W/g, "").toLowerCase()
 
 const isParameter = (row: Parameter | Table): row is Parameter => typeof row.kind === "string"
 

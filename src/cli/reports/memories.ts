@@ -6,17 +6,19 @@ import type * as Probe from "../../client/operator/Probe.ts"
 import type { Memories } from "./MonitorSnapshot.ts"
 
 /** Asks each node that is not dead. One that fails or does not tell, such as a Go server, is left out. */
-export const readMemories = (monitor: Monitor.Monitor, probe: Probe.Probe): Effect.Effect<Memories> =>
-  Effect.gen(function* () {
-    const live = [...(yield* monitor.state).nodes.values()].filter(({ status }) => status !== "dead")
-    const told = yield* Effect.forEach(
-      live,
-      ({ node }) =>
-        Effect.match(probe.memory(node), {
-          onFailure: (): Memories => [],
-          onSuccess: (memory): Memories => (Option.isSome(memory) ? [[node, memory.value]] : [])
-        }),
-      { concurrency: "unbounded" }
-    )
-    return told.flat()
-  })
+export const readMemories = Effect.fnUntraced(function* (
+  monitor: Monitor.Monitor,
+  probe: Probe.Probe
+): Effect.fn.Return<Memories> {
+  const live = [...(yield* monitor.state).nodes.values()].filter(({ status }) => status !== "dead")
+  const told = yield* Effect.forEach(
+    live,
+    ({ node }) =>
+      Effect.match(probe.memory(node), {
+        onFailure: (): Memories => [],
+        onSuccess: (memory): Memories => (Option.isSome(memory) ? [[node, memory.value]] : [])
+      }),
+    { concurrency: "unbounded" }
+  )
+  return told.flat()
+})

@@ -1,4 +1,5 @@
-/** Why a node did not answer, in a few words. Pure. */
+/** Why a node did not answer, or a file cannot be used, in a few words. Pure. */
+import type { PlatformError } from "effect/PlatformError"
 import { type Fault, isAboutTls, isHangUp } from "../../core/model/GhostDBError.ts"
 import { passwordVariable } from "../line/values.ts"
 import { escapeControls } from "./escape.ts"
@@ -55,3 +56,7 @@ export const faultText = ({ detail, reason, status }: Fault): string => {
   }
   return plain.has(reason) || detail === "" ? words[reason] : `${words[reason]} (${escapeControls(detail)})`
 }
+
+/** Describes a failed operation on a file with the system's reason, since Effect calls a full disk only `Unknown`. */
+export const fileErrorText = ({ cause, message }: PlatformError): string =>
+  cause instanceof Error ? `${message}: ${cause.message}` : message

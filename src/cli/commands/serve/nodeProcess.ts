@@ -1,5 +1,6 @@
 /** Nodes in processes of their own, which are started again if they end or hang. */
 import { type ChildProcess, fork } from "node:child_process"
+import { extname } from "node:path"
 import { fileURLToPath } from "node:url"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -13,7 +14,7 @@ import type { NodeMessage, ParentMessage } from "./nodeProgram.ts"
 import type { NodeSettings } from "./settings.ts"
 
 /** The path of the program that a node's process runs. It is beside this file, in the source and in the bundle. */
-const program = fileURLToPath(new URL("nodeProgram.js", import.meta.url))
+const program = fileURLToPath(new URL(`nodeProgram${extname(import.meta.url)}`, import.meta.url))
 
 /**
  * How long a node may take to end before it is killed. It needs the time to answer its clients and write its last
@@ -51,22 +52,21 @@ const ended = (child: ChildProcess): Effect.Effect<string> =>
   })
 
 /** Waits until the process hangs. */
-const hangs = (child: ChildProcess): Effect.Effect<void> =>
-  Effect.gen(function* () {
-    let unanswered = 0
-    const onMessage = (message: NodeMessage) => {
-      if (message._tag === "Here") unanswered = 0
-    }
-    yield* Effect.acquireRelease(
-      Effect.sync(() => child.on("message", onMessage)),
-      () => Effect.sync(() => child.off("message", onMessage))
-    )
-    while (unanswered < maxUnanswered) {
-      unanswered++
-      send(child, { _tag: "Ask" })
-      yield* Effect.sleep(askInterval)
-    }
-  }).pipe(Effect.scoped)
+const hangs = Effect.fnUntraced(function* (child: ChildProcess) {
+  let unanswered = 0
+  const onMessage = (message: NodeMessage) => {
+    if (message._tag === "Here") unanswered = 0
+  }
+  yield* Effect.acquireRelease(
+    Effect.sync(() => child.on("message", onMessage)),
+    () => Effect.sync(() => child.off("message", onMessage))
+  )
+  while (unanswered < maxUnanswered) {
+    unanswered++
+    send(child, { _tag: "Ask" })
+    yield* Effect.sleep(askInterval)
+  }
+}, Effect.scoped)
 
 /** Waits for the end of the process, and says why it ended. A process that hangs is killed. */
 const lifeOf = (child: ChildProcess): Effect.Effect<string> =>
@@ -83,7 +83,6 @@ const stop = (child: ChildProcess): Effect.Effect<void> =>
   Effect.suspend(() => {
     if (child.connected) child.disconnect()
     return ended(child).pipe(
-      Effect.interruptible,
       Effect.timeoutOption(endTime),
       Effect.tap((reason) =>
         Option.isSome(reason) ? Effect.void : Effect.logError("a node's process takes too long to end: killing it")
@@ -116,54 +115,53 @@ const launch = (settings: NodeSettings, isLogJson: boolean): Effect.Effect<Launc
  * Starts a node in a child process, which is stopped when the scope closes. If the process exits or hangs before that,
  * the node is started again on the same port.
  */
-export const make = (
+export const make = Effect.fnUntraced(function* (
   given: NodeSettings,
   isLogJson: boolean
-): Effect.Effect<Omit<StandaloneNode, "address">, ServeError, Scope.Scope> =>
-  Effect.gen(function* () {
-    let settings = given
-    let current: Launched | undefined
-    const named = ({ port }: Launched) => Effect.annotateLogs("node", `${settings.host}:${port}`)
-    const start = Effect.uninterruptibleMask((restore) =>
-      Effect.tap(restore(Effect.suspend(() => launch(settings, isLogJson))), (launched) =>
-        Effect.sync(() => {
-          current = launched
-        })
-      )
+): Effect.fn.Return<Omit<StandaloneNode, "address">, ServeError, Scope.Scope> {
+  let settings = given
+  let current: Launched | undefined
+  const named = ({ port }: Launched) => Effect.annotateLogs("node", `${settings.host}:${port}`)
+  const start = Effect.uninterruptibleMask((restore) =>
+    Effect.tap(restore(Effect.suspend(() => launch(settings, isLogJson))), (launched) =>
+      Effect.sync(() => {
+        current = launched
+      })
     )
-    yield* Effect.addFinalizer(() => (current === undefined ? Effect.void : named(current)(stop(current.child))))
-    const first = yield* start
-    settings = { ...settings, port: first.port }
-    const watch = Effect.gen(function* () {
-      let { child } = first
-      let delay = firstDelay
-      for (;;) {
-        const [life, reason] = yield* Effect.timed(lifeOf(child))
-        yield* Effect.logError("a node's process ended: starting it again").pipe(
-          Effect.annotateLogs({ reason }),
-          named(first)
-        )
-        delay = Duration.toMillis(life) > stableTime ? firstDelay : Math.min(2 * delay, longestDelay)
-        yield* Effect.sleep(delay)
-        const next = yield* Effect.retry(
-          Effect.tapError(start, (error) => Effect.logError(error.message)),
-          Schedule.spaced("1 second")
-        )
-        child = next.child
-      }
-    })
-    yield* Effect.forkScoped(watch)
-    return {
-      port: first.port,
-      renew: (credentials) =>
-        Effect.try({
-          try: () => {
-            // The certificates are checked here, because unusable ones would crash the node's process.
-            if (credentials.tls !== undefined) tlsOptions(credentials.tls)
-            settings = { ...settings, ...credentials }
-            if (current !== undefined) send(current.child, { _tag: "Renew", credentials })
-          },
-          catch: (cause) => cause
-        })
+  )
+  yield* Effect.addFinalizer(() => (current === undefined ? Effect.void : named(current)(stop(current.child))))
+  const first = yield* start
+  settings = { ...settings, port: first.port }
+  const watch = Effect.gen(function* () {
+    let { child } = first
+    let delay = firstDelay
+    for (;;) {
+      const [life, reason] = yield* Effect.timed(lifeOf(child))
+      yield* Effect.logError("a node's process ended: starting it again").pipe(
+        Effect.annotateLogs({ reason }),
+        named(first)
+      )
+      delay = Duration.toMillis(life) > stableTime ? firstDelay : Math.min(2 * delay, longestDelay)
+      yield* Effect.sleep(delay)
+      const next = yield* Effect.retry(
+        Effect.tapError(start, (error) => Effect.logError(error.message)),
+        Schedule.spaced("1 second")
+      )
+      child = next.child
     }
   })
+  yield* Effect.forkScoped(watch)
+  return {
+    port: first.port,
+    renew: (credentials) =>
+      Effect.try({
+        try: () => {
+          // The certificates are checked here, because unusable ones would crash the node's process.
+          if (credentials.tls !== undefined) tlsOptions(credentials.tls)
+          settings = { ...settings, ...credentials }
+          if (current !== undefined) send(current.child, { _tag: "Renew", credentials })
+        },
+        catch: (cause) => cause
+      })
+  }
+})

@@ -43,30 +43,29 @@ const isLeftOver = (found: string, addresses: ReadonlyArray<string>): boolean =>
 }
 
 /** Writes the nodes file, and removes it when the scope closes. Does not touch a file that someone else wrote. */
-export const nodesFile = (file: string, addresses: NodeList, force: boolean) =>
-  Effect.gen(function* () {
-    const fs = yield* FileSystem.FileSystem
-    // Anything that this command cannot have written is not read, and counts as empty: a named pipe would block, and a
-    // huge file would fill the heap.
-    const found = Effect.flatMap(fs.stat(file), ({ size, type }) =>
-      type === "File" && size <= maxFileBytes ? fs.readFileString(file) : Effect.succeed("")
-    )
-    if (!force && (yield* fs.exists(file)) && !isLeftOver(yield* found, addresses)) {
-      return yield* new UsageError({ message: `${file} exists already: --force overwrites it, --file chooses another` })
-    }
-    const content = contentOf(process.pid, addresses, addresses.replicas)
-    const whole = `${file}.${randomUUID()}.tmp`
-    yield* Effect.acquireRelease(
-      // The content is written to a temporary file and renamed into place, so that clients that watch the nodes file
-      // never read half of it. The flag `wx` requires a new file, so nothing that is already there, such as a link to
-      // another file, is written to.
-      Effect.andThen(fs.writeFileString(whole, content, { flag: "wx" }), fs.rename(whole, file)).pipe(
-        Effect.tapError(() => Effect.ignore(fs.remove(whole)))
-      ),
-      () =>
-        found.pipe(
-          Effect.flatMap((now) => (now === content ? fs.remove(file) : Effect.void)),
-          Effect.ignore
-        )
-    )
-  })
+export const nodesFile = Effect.fnUntraced(function* (file: string, addresses: NodeList, force: boolean) {
+  const fs = yield* FileSystem.FileSystem
+  // Anything that this command cannot have written is not read, and counts as empty: a named pipe would block, and a
+  // huge file would fill the heap.
+  const found = Effect.flatMap(fs.stat(file), ({ size, type }) =>
+    type === "File" && size <= maxFileBytes ? fs.readFileString(file) : Effect.succeed("")
+  )
+  if (!force && (yield* fs.exists(file)) && !isLeftOver(yield* found, addresses)) {
+    return yield* new UsageError({ message: `${file} exists already: --force overwrites it, --file chooses another` })
+  }
+  const content = contentOf(process.pid, addresses, addresses.replicas)
+  const whole = `${file}.${randomUUID()}.tmp`
+  yield* Effect.acquireRelease(
+    // The content is written to a temporary file and renamed into place, so that clients that watch the nodes file
+    // never read half of it. The flag `wx` requires a new file, so nothing that is already there, such as a link to
+    // another file, is written to.
+    Effect.andThen(fs.writeFileString(whole, content, { flag: "wx" }), fs.rename(whole, file)).pipe(
+      Effect.tapError(() => Effect.ignore(fs.remove(whole)))
+    ),
+    () =>
+      found.pipe(
+        Effect.flatMap((now) => (now === content ? fs.remove(file) : Effect.void)),
+        Effect.ignore
+      )
+  )
+})

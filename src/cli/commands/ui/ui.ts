@@ -99,8 +99,8 @@ const redisSource = Effect.fnUntraced(function* (connection: CacheOptions) {
 })
 
 /** `ghostdb ui` */
-export const ui = (options: UiOptions) =>
-  Effect.gen(function* () {
+export const ui = Effect.fnUntraced(
+  function* (options: UiOptions) {
     const { connection, interval } = options
     const store = redisUrlsOf(connection)
     const serving = Effect.flatMap((source: Source) => serve(options, source))
@@ -109,7 +109,7 @@ export const ui = (options: UiOptions) =>
     yield* withCluster(connection, { interval }, (monitor, probe, listed, role) =>
       serving(Nodes.make(options, monitor, probe, listed, role))
     )
-  }).pipe(
-    Effect.raceFirst(signal),
-    Effect.flatMap(() => printNote("ended"))
-  )
+  },
+  Effect.raceFirst(signal),
+  Effect.flatMap(() => printNote("ended"))
+)
