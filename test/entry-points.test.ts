@@ -103,16 +103,18 @@ const bundledBy = async (program: string) => {
   )
 }
 
-describe("the module PgCache", () => {
+describe.each(["Outbox", "PgCache"])("the module %s", (entry) => {
   it("needs no package but Effect, and no module of Node.js", async () => {
-    const { packages } = await loadedBy([sourceOf("PgCache")])
+    const { packages } = await loadedBy([sourceOf(entry)])
     assert.include(packages, "effect/Effect")
     assert.deepStrictEqual(
       packages.filter((name) => !name.startsWith("effect/")),
       []
     )
   })
+})
 
+describe("the module PgCache", () => {
   it("adds neither the outbox nor a client to a bundle", async () => {
     const bundled = await bundledBy(`import * as PgCache from "./entry/PgCache.js"
       const todos = PgCache.table("todos")
