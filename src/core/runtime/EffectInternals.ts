@@ -5,6 +5,7 @@
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as References from "effect/References"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
@@ -76,6 +77,35 @@ export const mayBeResolver = (context: Context.Context<never>): boolean => !mark
 /** The running children of a fiber, which only a private member tells at once. Without that, it gives undefined. */
 export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
   "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
+
+// The running fiber
+
+type Running = Fiber.Fiber<unknown, unknown> | undefined
+
+const runningKey = "~effect/Fiber/currentFiber"
+
+/** Whether {@link watchRunningFiber} works. This must be called in a fiber. */
+export const showsRunningFiber = (): boolean => {
+  const fiber = Fiber.getCurrent()
+  return fiber !== undefined && Reflect.get(globalThis, runningKey) === fiber
+}
+
+/**
+ * Calls `onSwitch` whenever any fiber starts, resumes or pauses, until the returned function is called. Effect has no
+ * hook for that, but it writes the running fiber into a global, which gets a setter. A later call replaces the listener.
+ */
+export const watchRunningFiber = (onSwitch: (fiber: Running, previous: Running) => void): (() => void) => {
+  const define = (member: PropertyDescriptor) =>
+    void Object.defineProperty(globalThis, runningKey, { ...member, configurable: true, enumerable: true })
+  let running: Running = Fiber.getCurrent()
+  const set = (fiber: Running) => {
+    const previous = running
+    running = fiber
+    onSwitch(fiber, previous)
+  }
+  define({ get: () => running, set })
+  return () => define({ value: running, writable: true })
+}
 
 // Deferreds
 

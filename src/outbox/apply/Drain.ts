@@ -59,7 +59,7 @@ export interface Drain {
   readonly requestRetry: Effect.Effect<unknown>
 }
 
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+export const make = Effect.fnUntraced(function* ({
   batches,
   health,
   lanes,

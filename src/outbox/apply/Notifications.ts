@@ -35,9 +35,7 @@ export interface Settings {
 }
 
 /** Listens in the background until the scope closes. */
-export const start = /* @__PURE__ */ Effect.fnUntraced(function* (
-  settings: Settings
-): Effect.fn.Return<void, never, Scope.Scope> {
+export const start = Effect.fnUntraced(function* (settings: Settings): Effect.fn.Return<void, never, Scope.Scope> {
   const { listen, pollInterval, rules, withoutNotify, sql } = settings
   const isSlow = pollInterval > defaultPollInterval
   if (listen === false || (listen !== true && !isSlow)) return
@@ -83,7 +81,7 @@ export const start = /* @__PURE__ */ Effect.fnUntraced(function* (
  * `LISTEN` are not announced, and not every client tells when it has taken effect. So the layer sends itself a
  * `NOTIFY`, at growing intervals, until it hears one or the interval reaches `pollInterval`.
  */
-const listenOnce = /* @__PURE__ */ Effect.fnUntraced(function* (
+const listenOnce = Effect.fnUntraced(function* (
   sql: SqlClient.SqlClient,
   { pollInterval, wake }: Settings
 ): Effect.fn.Return<void, unknown, Scope.Scope> {
@@ -102,6 +100,6 @@ const listenOnce = /* @__PURE__ */ Effect.fnUntraced(function* (
   yield* Listen.untilIdle(sql, Names.channel, maxPollsWithoutNotify * pollInterval, onNotification)
 }, Effect.scoped)
 
-const until = /* @__PURE__ */ Effect.fnUntraced(function* (holds: () => boolean): Effect.fn.Return<void> {
+const until = Effect.fnUntraced(function* (holds: () => boolean): Effect.fn.Return<void> {
   while (!holds()) yield* Effect.sleep("1 second")
 })

@@ -62,7 +62,7 @@ const release = ({ writers }: SharedRun, reason: string | undefined, before = In
 }
 
 /** The runs are fibers of the scope, so that no writer's interruption ends one. */
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+export const make = Effect.fnUntraced(function* ({
   concurrency,
   execute,
   mayOvertake

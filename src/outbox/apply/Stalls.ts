@@ -22,7 +22,7 @@ export interface Stalls {
   readonly isStalled: () => boolean
 }
 
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+export const make = Effect.fnUntraced(function* (
   session: Pick<Session, "unanswered">
 ): Effect.fn.Return<Stalls, never, Scope.Scope> {
   const isWatched = yield* Latch.make(false)

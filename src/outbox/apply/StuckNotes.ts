@@ -58,7 +58,7 @@ const hull = (one: XidRange, other = one): XidRange => ({
 })
 
 /** Makes the list of stuck notes, which hides their tables until the scope closes at the latest. */
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+export const make = Effect.fnUntraced(function* ({
   cache,
   health,
   rules,

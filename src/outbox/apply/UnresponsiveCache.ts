@@ -39,7 +39,7 @@ const reasons = {
 }
 
 /** `backends` are the strict back ends that the outbox invalidates. The probes end with the scope. */
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+export const make = Effect.fnUntraced(function* (
   backends: ReadonlyArray<Backend>,
   health: Health,
   stalls: Stalls

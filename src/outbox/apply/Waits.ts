@@ -26,9 +26,7 @@ export interface Waits extends Pick<Outboxes.Outbox, "all" | "fromNow" | "forWri
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
 }
 
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
-  settings: Settings
-): Effect.fn.Return<Waits, never, Scope.Scope> {
+export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.Return<Waits, never, Scope.Scope> {
   const { health, lanes, query, requestRetry, stuck, watch } = settings
 
   const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.andThen(log, requestRetry), reason)

@@ -71,7 +71,7 @@ export const derived = <A>(
   }
 }
 
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+export const make = Effect.fnUntraced(function* ({
   claims,
   health,
   installation,

@@ -72,7 +72,7 @@ const withoutLineage =
   "GhostDB outbox: the server refuses pg_control_system() or pg_current_wal_lsn(), so with trustRestarts a failover, a restore or another cluster can pass for a restart. Grant them to the layer's role, or flush the cache after each of those"
 
 /** Logs what the user should change. */
-const advise = /* @__PURE__ */ Effect.fnUntraced(function* (rules: ReadonlyArray<Rule>, { declared }: Installation) {
+const advise = Effect.fnUntraced(function* (rules: ReadonlyArray<Rule>, { declared }: Installation) {
   for (const warning of exposedSecretWarnings(rules)) yield* Effect.logWarning(warning)
   const own = new Set(rules.map(({ name }) => name))
   for (const rule of rules) {
@@ -113,7 +113,7 @@ const warnOfChanges = (rules: ReadonlyArray<Rule>, { declared, shared }: Install
 }
 
 /** Follows the layer's checks until the scope closes. */
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+export const make = Effect.fnUntraced(function* ({
   backend,
   health,
   installation,

@@ -36,10 +36,10 @@ interface Finding {
 const backendsOfDatabase = "select pid::text as pid from pg_stat_activity where datname = current_database()"
 
 /** The findings of each running layer. */
-const layers = /* @__PURE__ */ new Set<WeakMap<Writer, Finding>>()
+const layers = new Set<WeakMap<Writer, Finding>>()
 
 /** The pools that have shown an impossible process id, as nearly all of PgBouncer's ids are. */
-const behindPooler = /* @__PURE__ */ new WeakSet<object>()
+const behindPooler = new WeakSet<object>()
 
 const isBehindPooler = (backendPids: Writer["backendPids"]): boolean => {
   if (backendPids?.()?.some((pid) => pid <= 0 || pid > 2 ** 22)) behindPooler.add(backendPids)
@@ -47,7 +47,7 @@ const isBehindPooler = (backendPids: Writer["backendPids"]): boolean => {
 }
 
 /** Gives the function that a wrapped driver calls at each write. Searches begin only after a write. */
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+export const make = Effect.fnUntraced(function* (
   settings: Settings
 ): Effect.fn.Return<(writer: Writer) => void, never, Scope.Scope> {
   const { health, identity, own, query } = settings

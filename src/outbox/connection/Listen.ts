@@ -21,7 +21,7 @@ export const isPossible = (sql: SqlClient.SqlClient): Effect.Effect<boolean> =>
  * Runs `wake` for each notification, and ends when there has been none for `idleTimeout` milliseconds: a connection can
  * be lost without an error. Never ends if the client cannot listen.
  */
-export const untilIdle = /* @__PURE__ */ Effect.fnUntraced(function* (
+export const untilIdle = Effect.fnUntraced(function* (
   sql: SqlClient.SqlClient,
   channel: string,
   idleTimeout: number,

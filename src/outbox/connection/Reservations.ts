@@ -38,9 +38,7 @@ export interface Reservations {
 }
 
 /** Wraps a shared pool. No reservation is made ahead once the scope has closed. */
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
-  shared: Pool
-): Effect.fn.Return<Reservations, never, Scope.Scope> {
+export const make = Effect.fnUntraced(function* (shared: Pool): Effect.fn.Return<Reservations, never, Scope.Scope> {
   const isRequested = yield* Latch.make(false)
   const pending = new InFlight()
   const waiters = new Set<Waiter>()

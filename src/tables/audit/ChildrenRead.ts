@@ -47,7 +47,7 @@ select json_build_object('id', id, 'shown', root::regclass::text,
 from tables as t order by id`
 
 /** The keys of some tables, or none if the database does not answer. */
-const keysOf = /* @__PURE__ */ Effect.fnUntraced(function* (
+const keysOf = Effect.fnUntraced(function* (
   pool: Pool,
   ids: ReadonlyArray<string>
 ): Effect.fn.Return<ReadonlyArray<Keys>> {

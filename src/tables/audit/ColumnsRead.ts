@@ -34,7 +34,7 @@ const refusalOf = (plan: Result.Result<unknown, Failure>) => {
  * differently without them. A query that groups by the primary key is refused either way, for the first other column
  * that it selects. These columns are then put first, so that `select *` is refused for one of them.
  */
-const reads = /* @__PURE__ */ Effect.fnUntraced(function* (
+const reads = Effect.fnUntraced(function* (
   { parameters, run, text, undo }: Replay.Query,
   table: Shadows.Table,
   columns: ReadonlyArray<string>
@@ -52,7 +52,7 @@ const reads = /* @__PURE__ */ Effect.fnUntraced(function* (
   return !refusals.includes(undefined) && refusals[0] !== refusals[1]
 })
 
-const examine = /* @__PURE__ */ Effect.fnUntraced(function* (query: Replay.Query) {
+const examine = Effect.fnUntraced(function* (query: Replay.Query) {
   for (const table of query.named) {
     const ignored = table.ignored.filter((column) => table.columns.includes(column))
     if (ignored.length === 0 || !(yield* reads(query, table, ignored))) continue

@@ -108,7 +108,7 @@ export const valuesOf = (
     ([row]) => JSON.parse(row?.list ?? "[]")
   )
 
-const inTransaction = /* @__PURE__ */ Effect.fnUntraced(function* <A>(
+const inTransaction = Effect.fnUntraced(function* <A>(
   { run }: Connection,
   statements: ReadonlyArray<Statement>,
   declared: ReadonlyArray<Declared>,

@@ -68,7 +68,7 @@ const reasonOf = (failure: Failure): string => {
  */
 const mayRead = (text: string) => /^$|\bselect\b|^\s*(?:copy|execute)\b/i.test(text)
 
-const inTransaction = /* @__PURE__ */ Effect.fnUntraced(function* (
+const inTransaction = Effect.fnUntraced(function* (
   { run }: Connection,
   statements: Statements,
   names: { readonly declared: ReadonlyArray<string>; readonly listed: ReadonlyArray<string> }

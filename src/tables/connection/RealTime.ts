@@ -11,7 +11,7 @@ import * as Option from "effect/Option"
 import * as Clocks from "../../core/runtime/Clocks.ts"
 import * as Fibers from "../../core/runtime/Fibers.ts"
 
-const clock = /* @__PURE__ */ Clocks.real()
+const clock = Clocks.real()
 
 /** Milliseconds of the monotonic clock. */
 export const now = (): number => Fibers.now(clock)

@@ -71,7 +71,7 @@ export const reservations = (options: Options): (() => Reservation) => {
 }
 
 /** The line on which each template is written, as a stack of one frame, by the template's strings. */
-const stacks = /* @__PURE__ */ new WeakMap<object, { stack?: string }>()
+const stacks = new WeakMap<object, { stack?: string }>()
 
 /**
  * Records the frame that has called `trap`. postgres.js 3 appends a query's `origin` to the stack of its error, and

@@ -26,7 +26,7 @@ type RawRows = ReadonlyArray<ReadonlyArray<Uint8Array | null>> & {
   readonly columns?: ReadonlyArray<{ readonly name: string }>
 }
 
-const decoder = /* @__PURE__ */ new TextDecoder()
+const decoder = new TextDecoder()
 
 /**
  * Runs a query and returns its rows as text, without the client's transforms, which only postgres.js 4 can turn off.

@@ -29,7 +29,7 @@ interface State {
   isStream: boolean
 }
 
-const key = /* @__PURE__ */ Symbol("hook")
+const key = Symbol("hook")
 
 type Query = Promise<unknown> & { [key]: State }
 
@@ -146,7 +146,7 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
 }
 
 /** The hook's prototype for each class of queries. A program may have several copies of the driver. */
-const prototypes = /* @__PURE__ */ new WeakMap<object, object>()
+const prototypes = new WeakMap<object, object>()
 
 const prototypeOver = (base: object): object => {
   const known = prototypes.get(base)

@@ -9,7 +9,7 @@ export interface Source {
 }
 
 /** The key of the `Source` of each query, and of helpers such as `sql(name)`, which may be put into another query. */
-const key = /* @__PURE__ */ Symbol("source")
+const key = Symbol("source")
 
 type Made = { [key]?: Source }
 

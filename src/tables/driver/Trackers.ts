@@ -1,10 +1,11 @@
 /**
- * Two ways to follow promises back to the loads that have made them. An `AsyncLocalStorage` around each load would not
- * do: one callback of Effect's scheduler runs the fibers of many loads, and fibers outside any load.
+ * Two ways to follow promises back to the loads that have made them. A promise belongs to the loads that its fiber is
+ * in. These change as the fiber runs, and a batch joins those of several callers.
  */
 
 import * as Fiber from "effect/Fiber"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
+import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import * as NodeInternals from "../../core/runtime/NodeInternals.ts"
 
 export interface Tracker {
@@ -53,46 +54,38 @@ export const byHook = (): Tracker | undefined => {
   return isCalled ? tracker : undefined
 }
 
-type Running = Fiber.Fiber<unknown, unknown> | undefined
-
 /** The fiber that has made a promise, and how many audited loads had begun by then. */
 interface Origin {
-  readonly fiber: NonNullable<Running>
+  readonly fiber: Fiber.Fiber<unknown, unknown>
   readonly begun: number
 }
 
 /**
- * Follows promises by an `AsyncLocalStorage` that is set whenever any fiber starts or resumes. Effect has no hook for
- * that, but it writes the running fiber into a global, which has a setter while audited loads run. This must be called
- * in a fiber, and gives undefined if there is no such global.
+ * Follows promises by an `AsyncLocalStorage` that is set whenever any fiber starts or resumes, while audited loads run.
+ * This must be called in a fiber, and gives undefined if fibers cannot be watched.
  */
 export const byStorage = (): Tracker | undefined => {
-  const [hooks, first] = [NodeInternals.asyncHooks(), Fiber.getCurrent()]
-  const key = Object.keys(globalThis).find((key) => Object.getOwnPropertyDescriptor(globalThis, key)?.value === first)
-  if (hooks === undefined || first === undefined || key === undefined) return undefined
+  const hooks = NodeInternals.asyncHooks()
+  if (hooks === undefined || !EffectInternals.showsRunningFiber()) return undefined
   const storage = new hooks.AsyncLocalStorage<Origin>()
   const numbers = new WeakMap<object, number>()
   let begun = 0
-  let running: Running
   /** The origin of the code that has called the running fiber, which goes on when the fiber pauses. */
   let outer: Origin | undefined
-  const set = (fiber: Running) => {
-    if (!running) outer = storage.getStore()
-    running = fiber
-    storage.enterWith(fiber ? { fiber, begun } : outer)
-  }
-  const define = (member: PropertyDescriptor) =>
-    Object.defineProperty(globalThis, key, { ...member, configurable: true, enumerable: true })
+  let stopWatching = () => {}
+  const enter = (fiber: Origin["fiber"] | undefined) => storage.enterWith(fiber ? { fiber, begun } : outer)
   return {
     begin: (loads) => {
       begun++
       for (const load of loads) numbers.set(load, begun)
-      running = Fiber.getCurrent()
-      define({ get: () => running, set })
-      set(running)
+      stopWatching = EffectInternals.watchRunningFiber((fiber, previous) => {
+        if (previous === undefined) outer = storage.getStore()
+        enter(fiber)
+      })
+      enter(Fiber.getCurrent())
     },
     stop: () => {
-      define({ value: running, writable: true })
+      stopWatching()
       outer = undefined
       storage.enterWith(undefined)
     },

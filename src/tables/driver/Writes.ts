@@ -7,7 +7,7 @@ import * as Outboxes from "../../cache/transactions/Outboxes.ts"
 import type { HookedTransaction } from "../../cache/transactions/WrappedClients.ts"
 import * as WriteDetection from "../connection/WriteDetection.ts"
 
-const noFunctions: ReadonlySet<string> = /* @__PURE__ */ new Set()
+const noFunctions: ReadonlySet<string> = new Set()
 
 /**
  * Whether a statement may write. Only an outbox knows the functions that write. Plain writes count even if no outbox

@@ -2,6 +2,7 @@
 import { Effect, Option, Schema } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import { describe, expect, it } from "vitest"
+import * as EffectInternals from "../../../src/core/runtime/EffectInternals.ts"
 import * as InternalsCheck from "../../../src/core/runtime/InternalsCheck.ts"
 import { sqlClient } from "../../support/privateMembers.ts"
 import { runChanged } from "../../support/renamed.ts"
@@ -40,3 +41,16 @@ it("a callback after a commit stores nothing while it is in the transaction of a
     yield* outer.withTransaction(inner.withTransaction(inner.afterCommit(load)))
     expect([loaded, yield* rows.get("ada")]).toEqual([["uncommitted"], Option.none()])
   }).pipe(Effect.provide(GhostDBTest), Effect.runPromise))
+
+it("tells when a fiber starts and ends, until the watch is stopped", () => {
+  expect(Effect.runSync(Effect.sync(EffectInternals.showsRunningFiber))).toBe(true)
+  const switches: Array<ReadonlyArray<number | undefined>> = []
+  const stop = EffectInternals.watchRunningFiber((fiber, previous) => switches.push([previous?.id, fiber?.id]))
+  const { id } = Effect.runFork(Effect.sync(() => {}))
+  stop()
+  Effect.runFork(Effect.sync(() => {}))
+  expect(switches).toEqual([
+    [undefined, id],
+    [id, undefined]
+  ])
+})

@@ -37,7 +37,7 @@ export interface Answer {
 }
 
 /** COMPAT(0.9.0, data): The migration of that release makes no claims. */
-export const withoutClaims: Standing = { epoch: undefined, guests: [], unrecorded: [], held: /* @__PURE__ */ new Map() }
+export const withoutClaims: Standing = { epoch: undefined, guests: [], unrecorded: [], held: new Map() }
 
 const unclaimed: Election.Found = { claim: undefined, heir: null, running: [] }
 

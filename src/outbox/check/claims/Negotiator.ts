@@ -69,9 +69,7 @@ const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
     ? ""
     : `. To hand the claim to this one, which stops the other cache from caching, run: update ${Names.claims(schema)} set heir = ${literal(id)} where queue in (${queues.map(literal).join(", ")})`)
 
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
-  settings: Settings
-): Effect.fn.Return<Negotiator, never, Scope.Scope> {
+export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.Return<Negotiator, never, Scope.Scope> {
   const { backend, health, pollInterval, query, rules } = settings
   const tables = rules.filter(({ kinds }) => kinds !== undefined)
   const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]

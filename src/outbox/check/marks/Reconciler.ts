@@ -119,7 +119,7 @@ const withExactChanges = (earlier: TableState, later: TableState): TableState =>
 })
 
 /** Makes the service that compares, stores and renews the marks. It works until the scope closes. */
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* ({
+export const make = Effect.fnUntraced(function* ({
   backend,
   tableStates,
   health
