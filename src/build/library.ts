@@ -1,17 +1,7 @@
 /** The two forms of the library: separate modules for bundlers, and a few large files for Node.js. */
-import { join } from "node:path"
-import { build, type InlineConfig } from "tsdown"
+import { build } from "tsdown"
+import { common } from "./options.ts"
 import { pureCalls } from "./pure.ts"
-
-const common = {
-  config: false,
-  cwd: join(import.meta.dirname, "../.."),
-  tsconfig: "tsconfig.build.json",
-  fixedExtension: false,
-  logLevel: "warn",
-  report: false,
-  checks: { pluginTimings: false }
-} satisfies InlineConfig
 
 /**
  * Writes a file for each module that an entry point reaches, of which a bundler keeps what a program uses. Only the
@@ -37,7 +27,6 @@ export const bundleModules = (modules: string, outDir: string) =>
     ...common,
     entry: [`${modules}/index.js`, `${modules}/entry/*.js`],
     outDir,
-    dts: false,
     sourcemap: true,
     outputOptions: {
       sourcemapExcludeSources: true,

@@ -3,8 +3,13 @@
  * for everybody who installs from the git URL.
  */
 import { rmSync } from "node:fs"
+import { join } from "node:path"
+import { buildCommand } from "./command.ts"
 import { buildModules, bundleModules } from "./library.ts"
+import { root } from "./options.ts"
 
-rmSync(new URL("../../dist", import.meta.url), { recursive: true, force: true })
-await Promise.all([buildModules("dist/lib", { declarations: true }), import("./command.mjs")])
+const dist = join(root, "dist")
+
+rmSync(dist, { recursive: true, force: true })
+await Promise.all([buildModules("dist/lib", { declarations: true }), buildCommand(join(dist, "cli"))])
 await bundleModules("dist/lib", "dist/node")

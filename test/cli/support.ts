@@ -20,7 +20,7 @@ const root = fileURLToPath(new URL("../../", import.meta.url))
 export const build = async (): Promise<{ readonly main: string; readonly remove: () => void }> => {
   mkdirSync(join(root, "build"), { recursive: true })
   const folder = mkdtempSync(join(root, "build", "cli-"))
-  await promisify(execFile)(process.execPath, [join(root, "src", "build", "command.mjs"), folder])
+  await promisify(execFile)(process.execPath, [join(root, "src", "build", "command.ts"), folder])
   return { main: join(folder, "main.js"), remove: () => rmSync(folder, { recursive: true }) }
 }
 

@@ -7,4 +7,4 @@ import { root } from "../docs/snippets.ts"
 export const commandIn = (folder: string): string => join(folder, "cli", "main.js")
 
 export const buildCommand = (folder: string): Promise<unknown> =>
-  promisify(execFile)(process.execPath, [join(root, "src/build/command.mjs"), dirname(commandIn(folder))])
+  promisify(execFile)(process.execPath, [join(root, "src/build/command.ts"), dirname(commandIn(folder))])

@@ -365,7 +365,7 @@ const build: Effect.Effect<string, never, Scope.Scope> = Effect.gen(function* ()
     Effect.sync(() => mkdtempSync(join(root, "build", "command-"))),
     (folder) => Effect.sync(() => rmSync(folder, { recursive: true }))
   )
-  execFileSync(process.execPath, [join(root, "src/build/command.mjs"), folder])
+  execFileSync(process.execPath, [join(root, "src/build/command.ts"), folder])
   return join(folder, "main.js")
 })
 

@@ -72,8 +72,8 @@ export const markerComment = "\n/* ghostdb outbox */"
 
 /** The public members by which a client of `@effect/sql-pg` tells its size. PGlite's client has no pool. */
 interface Sized {
-  readonly config?: { readonly maxConnections?: number | undefined }
-  readonly poolStats?: Effect.Effect<{ readonly max: number }>
+  readonly config?: { readonly maxConnections?: number | undefined } | undefined
+  readonly poolStats?: Effect.Effect<{ readonly max: number }> | undefined
 }
 
 /** Whether an SQL client is known to have only one connection. */

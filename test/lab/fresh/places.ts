@@ -86,7 +86,7 @@ const mixed =
 
 /** Three nodes, started as users do, and their nodes file. */
 const startNodes = Effect.fnUntraced(function* (folder: string, options: ReadonlyArray<string>, hasData: boolean) {
-  execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), join(folder, "cli")])
+  execFileSync(process.execPath, [join(root, "src", "build", "command.ts"), join(folder, "cli")])
   const data = join(folder, "data")
   mkdirSync(data)
   const kept = hasData ? ["--data", data, "--snapshot-interval", "5s"] : []

@@ -44,7 +44,7 @@ const shop = Effect.all(
 )
 
 const main = Effect.gen(function* () {
-  execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), built])
+  execFileSync(process.execPath, [join(root, "src", "build", "command.ts"), built])
   const browser = yield* Effect.acquireRelease(
     Effect.promise(() =>
       chromium.launch({

@@ -39,7 +39,7 @@ const run = async (bins: string, found: ReadonlyArray<string>): Promise<number> 
   const root = fileURLToPath(new URL("../../..", import.meta.url))
   mkdirSync(join(root, "build"), { recursive: true })
   const command = mkdtempSync(join(root, "build", "cli-"))
-  execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), command])
+  execFileSync(process.execPath, [join(root, "src", "build", "command.ts"), command])
   const ip = (...args: ReadonlyArray<string>) => execFileSync("ip", args)
   ip("netns", "add", namespace)
   try {

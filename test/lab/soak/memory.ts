@@ -45,7 +45,7 @@ const serve = Effect.gen(function* () {
     }),
     (folder) => Effect.sync(() => rmSync(folder, { recursive: true }))
   )
-  execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), join(folder, "cli")])
+  execFileSync(process.execPath, [join(root, "src", "build", "command.ts"), join(folder, "cli")])
   const options = `--nodes 1 --port 0 --json --dialect ${args.dialect} --memory ${args.memory} --snapshot-interval 10s --data ${join(folder, "data")}`
   const system = args.enforce ? yield* memoryLimit(limit) : undefined
   const [command = "", ...rest] = [...(system?.prefix ?? []), process.execPath, join(folder, "cli", "main.js"), "serve"]
