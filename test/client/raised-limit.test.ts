@@ -45,7 +45,7 @@ const lenient = (onLarge: (response: Http.ServerResponse, server: Http.Server) =
     (server) => Effect.sync(() => server.close().closeAllConnections())
   ).pipe(Effect.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`))
 
-/** Breaks a connection. A pipelined response has no socket yet, and on Node.js 26 its own `destroy` then breaks nothing. */
+/** Breaks a connection. A pipelined response has no socket yet, so its own `destroy` breaks nothing. */
 const cutOff = (response: Http.ServerResponse) => response.req.socket.destroy()
 
 describe.each([

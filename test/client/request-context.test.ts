@@ -100,8 +100,10 @@ class NumberOf extends Request.TaggedClass("NumberOf")<{ readonly id: string }, 
 
 /** Starts a program as a request of this user. */
 const as = <A, E>(name: string, program: Effect.Effect<A, E, GhostDB>) =>
-  Effect.flatMap(Effect.context<GhostDB>(), (runtime) =>
-    Effect.callback<A, E>((resume) => users.run(name, () => Effect.runForkWith(runtime)(program).addObserver(resume)))
+  Effect.flatMap(Effect.context<GhostDB>(), (services) =>
+    Effect.callback<A, E>((resume) => {
+      users.run(name, () => Effect.runForkWith(services)(program).addObserver(resume))
+    })
   )
 
 describe("work that requests share", () => {

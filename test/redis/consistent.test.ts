@@ -73,7 +73,7 @@ const oneTurn = Effect.fnUntraced(function* (server: Server) {
     const far = Net.connect(server.port, "127.0.0.1")
     channel = near
     for (const socket of [near, far]) sockets.push(socket.on("error", () => {}))
-    far.on("data", (bytes) => (phase === "open" ? near.write(bytes) : held.push(bytes)))
+    far.on("data", (bytes: Buffer) => (phase === "open" ? near.write(bytes) : held.push(bytes)))
     near.on("data", (bytes) => {
       if (phase === "in the turn") pings += String(bytes).split("PING").length - 1
       else far.write(bytes, report)

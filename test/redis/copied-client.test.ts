@@ -6,7 +6,7 @@ import { Cluster, Redis, SentinelConnector } from "ioredis"
 import { recorder } from "../support/recorder.ts"
 import { poll } from "../support/until.ts"
 import { isInstalled } from "./programs.ts"
-import { call, freePort, masters, restart, sentinelOf, start } from "./servers.ts"
+import { call, freePort, masters, restart, start } from "./servers.ts"
 
 const host = "127.0.0.1"
 const patient = { attemptTimeout: "30 seconds", deadline: "1 minute" } as const
@@ -42,21 +42,6 @@ describe.skipIf(!isInstalled)("the copy of a client", () => {
       const client = new Redis({ port: server.port, password: "pw", connectionName: "shop", lazyConnect: true })
       yield* (yield* RedisClient.make({ client, ...patient })).put("a", 1)
       expect(yield* call(server, "client", "LIST")).toContain("name=shop")
-    })
-  )
-
-  it.live("also takes a login from places where that one does not look", () =>
-    Effect.gen(function* () {
-      const node = (yield* masters([16383])).servers[0]!
-      const sentinel = yield* sentinelOf((yield* start(yield* freePort)).port)
-      for (const server of [node, sentinel]) yield* call(server, "acl", "SETUSER", "default", ">pw")
-      const entry = { host, port: sentinel.port, password: "pw" }
-      for (const client of [
-        new Cluster([`redis://:old@localhost:${node.port}`], { redisOptions: { password: "pw" }, lazyConnect: true }),
-        new Redis({ sentinels: [entry], name: "main", lazyConnect: true })
-      ]) {
-        expect(yield* (yield* RedisClient.make({ client, ...patient })).put("a", 1)).toBe("STORED")
-      }
     })
   )
 

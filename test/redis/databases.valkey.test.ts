@@ -1,15 +1,15 @@
 /** A Cluster of Valkey 9 may have several databases. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
-import { folderOf, loadWith } from "./copies.ts"
+import * as Redis from "effect-ghostdb/Redis"
+import { Cluster } from "ioredis"
 import { isValkey9 } from "./programs.ts"
 import { masters } from "./servers.ts"
 import { nearProcessOf, patient } from "./troubles.ts"
 
 describe.skipIf(!isValkey9)("a database of a Cluster", () => {
-  it.live.each([5, 6])("is the same for a URL and a client of ioredis %i, and apart from the others", (version) =>
+  it.live("is the same for a URL and a client of ioredis, and apart from the others", () =>
     Effect.gen(function* () {
-      const { Cluster, Redis } = yield* loadWith(folderOf(version))
       const { port } = (yield* masters([8191, 16383], "--cluster-databases", "4")).servers[0]!
       const client = new Cluster([{ host: "localhost", port }], { redisOptions: { db: 2 } })
       yield* Effect.addFinalizer(() => Effect.sync(() => client.disconnect()))

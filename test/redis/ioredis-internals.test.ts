@@ -1,10 +1,9 @@
 /** The package on an `ioredis` whose private members have other names, and on the installed one. */
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option, Stream } from "effect"
-import { ioredis } from "../prebuilt.ts"
 import { recorder } from "../support/recorder.ts"
 import { poll } from "../support/until.ts"
-import { type Copy, installed, loadWith } from "./copies.ts"
+import { type Copy, installed, loadCopy } from "./copies.ts"
 import { ownPrefix } from "./observed.ts"
 import { isInstalled } from "./programs.ts"
 import { freePort, sentinelOf, start, urlOf } from "./servers.ts"
@@ -51,7 +50,7 @@ describe.skipIf(!isInstalled)("the private members of ioredis", () => {
     Effect.gen(function* () {
       const members =
         /(?<=\.)(stream|slots)\b|\b(commandQueue|offlineQueue|condition|connector|connectToSentinel|sendCommand|startupNodes|isCluster|isPipeline|getSlot)\b/g
-      const changed = yield* loadWith(ioredis, (code) => code.replace(members, "$&Renamed"))
+      const changed = yield* loadCopy((code) => code.replace(members, "$&Renamed"))
       expect(Object.keys(new changed.Client({ lazyConnect: true }))).toContain("commandQueueRenamed")
       expect(yield* useAll(changed)).toEqual(["ioredis has no condition.select", "ioredis has no startupNodes"])
 
@@ -69,7 +68,7 @@ describe.skipIf(!isInstalled)("the private members of ioredis", () => {
 
   it.live("may read sockets in another way: commands go on, and near caches hold nothing and say why", () =>
     Effect.gen(function* () {
-      const { Redis } = yield* loadWith(ioredis, (code) =>
+      const { Redis } = yield* loadCopy((code) =>
         code.replace(
           /redis\.stream\.prependListener\("data",/,
           '((f) => redis.stream.on("readable", () => { for (let data; (data = redis.stream.read()); ) f(data) }))('

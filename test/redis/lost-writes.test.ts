@@ -51,7 +51,7 @@ for (const [rights, user] of [
         yield* db.add("session 0", "refused")
         yield* db.delete("session 1")
         const before = yield* Effect.promise(() => numberOf(client, "total_connections_received"))
-        yield* Effect.promise(() => client.client("KILL", "TYPE", "normal", "SKIPME", "yes"))
+        yield* Effect.promise(() => client.call("client", "KILL", "TYPE", "normal", "SKIPME", "yes"))
         yield* Effect.repeat(
           Effect.promise(() => numberOf(client, "total_connections_received")),
           { until: (connections) => connections > before }

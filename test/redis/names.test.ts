@@ -1,15 +1,15 @@
-/** Servers that are reached by their names, on both versions of `ioredis`. */
+/** Servers that are reached by their names. */
 import type { Socket } from "node:net"
 import * as Net from "node:net"
 import * as Tls from "node:tls"
-import { beforeAll, describe, expect, it } from "@effect/vitest"
+import { describe, expect, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
+import { Redis as Client, Cluster } from "ioredis"
 import { listening } from "../support/listening.ts"
 import * as NameServer from "../support/NameServer.ts"
 import { pem, serverTls } from "../support/tls.ts"
 import { isLinux } from "../support/tools.ts"
 import { poll } from "../support/until.ts"
-import { type Copy, folderOf, loadWith } from "./copies.ts"
 import { isInstalled } from "./programs.ts"
 import { call, freePort, masters, type Server, sentinelOf, start } from "./servers.ts"
 import { eventually, processOf } from "./troubles.ts"
@@ -31,18 +31,13 @@ const ingress = Effect.fnUntraced(function* (server: Server) {
   return { named, port: yield* listening(front, "127.0.0.1", () => sockets.forEach((socket) => void socket.destroy())) }
 })
 
-describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
-  let copy: Copy
-  beforeAll(async () => {
-    copy = await Effect.runPromise(Effect.scoped(loadWith(folderOf(major))))
-  })
-
+describe.skipIf(!isInstalled)("servers with names", () => {
   it.live("silent names of all kinds of servers take one thread together, and hold up no other name", () =>
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const { port } = (yield* masters([16_383])).servers[0]!
       const [a, b, c, d, e] = ["a", "b", "c", "d", "e"].map((label) => names.set(label, "silent"))
-      const client = new copy.Cluster([{ host: e, port }], { lazyConnect: true })
+      const client = new Cluster([{ host: e, port }], { lazyConnect: true })
       const gone = yield* Effect.forEach(
         [
           { url: `redis://${a}:${port}` },
@@ -50,13 +45,13 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
           { url: [`redis://${c}:${port}`, `redis://${d}:${port}`], cluster: true },
           { client }
         ],
-        (options) => processOf({ ...options, ...hasty }, copy.Redis)
+        (options) => processOf({ ...options, ...hasty })
       )
       yield* Effect.forEach(gone, ({ db }) => Effect.flip(db.get("k")), { concurrency: "unbounded" })
       yield* poll(Effect.flip(gone[0]!.db.get("k")), ({ message }) => message.includes("name servers"))
       expect(names.pending()).toBe(1)
       const url = [a, names.set("live", ["127.0.0.1"])].map((host) => `redis://${host}:${port}`)
-      const { db } = yield* processOf({ url, cluster: true }, copy.Redis)
+      const { db } = yield* processOf({ url, cluster: true })
       expect([yield* db.put("k", 1), names.stuck()]).toEqual(["STORED", 1])
     })
   )
@@ -79,7 +74,7 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
       )
       yield* call(next, "set", "ghostdb:k", 2)
       const url = `redis://${names.set("moving", ["127.0.0.1"])}:${old.port}`
-      const { db } = yield* processOf({ url, attemptTimeout: "1 second" }, copy.Redis)
+      const { db } = yield* processOf({ url, attemptTimeout: "1 second" })
       yield* eventually(db.get("k"))
       names.set("moving", "silent")
       yield* call(old, "set", "ghostdb:k", 1)
@@ -95,7 +90,7 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
     Effect.gen(function* () {
       const names = yield* NameServer.make
       const { options } = yield* masters([8191, 16_383], "--cluster-preferred-endpoint-type", "hostname")
-      const { db } = yield* processOf(options, copy.Redis)
+      const { db } = yield* processOf(options)
       yield* Effect.forEach(["a", "b", "c", "d"], (key) => db.put(key, 1))
       expect(names.timesAsked("?")).toBe(0)
     })
@@ -110,7 +105,7 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
         Effect.scoped(
           Effect.gen(function* () {
             seen.clear()
-            yield* eventually((yield* processOf(options, copy.Redis)).db.put("k", 1))
+            yield* eventually((yield* processOf(options)).db.put("k", 1))
             return [...seen]
           })
         )
@@ -118,7 +113,7 @@ describe.skipIf(!isInstalled).each([5, 6])("with ioredis %i", (major) => {
       expect(yield* nameWith({ url, tls })).toEqual(["localhost"])
       expect(yield* nameWith({ url: `rediss://127.0.0.1:${port}`, tls })).toEqual([false])
       expect(yield* nameWith({ url, tls: { ...tls, servername: "ghostdb.test" } })).toEqual(["ghostdb.test"])
-      expect(yield* nameWith({ client: new copy.Client(url, { tls, lazyConnect: true }) })).toEqual(["localhost"])
+      expect(yield* nameWith({ client: new Client(url, { tls, lazyConnect: true }) })).toEqual(["localhost"])
       const group = { url: `redis://localhost:${sentinel.port}`, sentinel: "main", sentinelTls: true, tls }
       expect(yield* nameWith(group, sentinel.named)).toEqual(["localhost"])
       // Nobody listens at the first address.

@@ -49,7 +49,7 @@ for (const [name, group] of groups) {
         const db = yield* Effect.provide(Redis.make({ ...options, ...patient }), layer)
         for (let i = 0; i < 3; i++) {
           yield* Effect.forEach(keys, (key) => db.put(key, 1))
-          for (const { client } of servers) yield* Effect.promise(() => client.client("KILL", "TYPE", "normal"))
+          for (const { client } of servers) yield* Effect.promise(() => client.call("client", "KILL", "TYPE", "normal"))
         }
         yield* Effect.forEach(keys, (key) => db.put(key, 1))
         expect(lines).toEqual([])

@@ -62,7 +62,8 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
         .replace("'PX', millis", "'PX', 3600000")
       const onNode = new Map<string, string>()
       let [now, serial] = [1_800_000_000_000, 0]
-      for (const [at, step] of FastCheck.sample(steps, { seed: 1, numRuns: 1200 }).entries()) {
+      const sampled = yield* Effect.promise(() => FastCheck.sample(steps, { seed: 1, numRuns: 1200 }))
+      for (const [at, step] of sampled.entries()) {
         const { algorithm, foreign, inherited, sender } = step
         now += step.pause
         const version = (number: number, tokens: number) => ({

@@ -54,22 +54,23 @@ const skippable = () => {
 }
 
 /** A client with a log and a clock of its own, which stands for a process. */
-export const processOf = Effect.fnUntraced(function* (options: Redis.RedisOptions, copy: typeof Redis = Redis) {
+export const processOf = Effect.fnUntraced(function* (options: Redis.RedisOptions) {
   const { layer, lines } = recorder()
   const { clock, skip } = skippable()
-  const db = yield* copy
-    .make({ ...patient, ...options })
-    .pipe(Effect.provide(layer), Effect.provideService(Clock.Clock, clock))
+  const db = yield* Redis.make({ ...patient, ...options }).pipe(
+    Effect.provide(layer),
+    Effect.provideService(Clock.Clock, clock)
+  )
   const logged = (words: string) => lines.filter(({ text }) => text.includes(words))
   return { db, logged, skip }
 })
 
 /** A process with a near cache. `holds` waits until that serves this value of a key from memory. */
-export const nearProcessOf = Effect.fnUntraced(function* (options: Redis.RedisOptions, copy: typeof Redis = Redis) {
+export const nearProcessOf = Effect.fnUntraced(function* (options: Redis.RedisOptions) {
   const { layer, lines } = recorder()
   const { clock, skip } = skippable()
-  const near = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: copy.invalidations(options) })
-  const both = Layer.provide(near, copy.layer({ ...options, attemptTimeout: "100 millis" }))
+  const near = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: Redis.invalidations(options) })
+  const both = Layer.provide(near, Redis.layer({ ...options, attemptTimeout: "100 millis" }))
   const context = yield* Layer.build(both).pipe(Effect.provide(layer), Effect.provideService(Clock.Clock, clock))
   const hits = Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits))
   const holds = (key: string, value: unknown) =>

@@ -1,8 +1,3 @@
-/**
- * Failures that `ioredis` leaves unhandled, which would end a user's process. Besides what each test expects, Vitest
- * fails the run at an unhandled rejection or an uncaught exception, and names the test.
- */
-import { createRequire } from "node:module"
 import * as Net from "node:net"
 import * as Tls from "node:tls"
 import { describe, expect, it } from "@effect/vitest"
@@ -12,6 +7,7 @@ import { Redis as Client, Cluster } from "ioredis"
 import { vi } from "vitest"
 import { recorder } from "../support/recorder.ts"
 import { pem } from "../support/tls.ts"
+import { loadCopy } from "./copies.ts"
 import { isInstalled } from "./programs.ts"
 import { freePort, kill, listen, masters, type Server, sentinelOf, start, untilReply } from "./servers.ts"
 
@@ -159,9 +155,9 @@ describe.skipIf(!isInstalled)("with the program's own client", () => {
 
   it.live("a command is served if that client comes from another copy of ioredis", () =>
     Effect.gen(function* () {
-      const other: typeof import("ioredis") = createRequire(import.meta.url)("ioredis6")
+      const other = yield* loadCopy()
       const clients = [
-        new other.Redis({ host, port: (yield* server).port, lazyConnect: true }),
+        new other.Client({ host, port: (yield* server).port, lazyConnect: true }),
         new other.Cluster((yield* masters([16383])).options.url, { lazyConnect: true })
       ]
       for (const client of clients) {

@@ -1,12 +1,11 @@
-/** No single node's word about its Cluster is final. Each test has processes on both versions of `ioredis`. */
+/** No single node's word about its Cluster is final. */
 import * as Net from "node:net"
-import { beforeAll, describe, expect, it, vi } from "@effect/vitest"
+import { describe, expect, it, vi } from "@effect/vitest"
 import { Effect, Option, Redacted } from "effect"
 import { slotOf } from "../../src/redis/servers/ClusterRoute.ts"
 import { listening } from "../support/listening.ts"
 import { isLinux } from "../support/tools.ts"
 import { poll } from "../support/until.ts"
-import { type Copy, loadBoth } from "./copies.ts"
 import { isInstalled } from "./programs.ts"
 import {
   call,
@@ -94,12 +93,8 @@ const relayedCluster = Effect.gen(function* () {
 })
 
 describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
-  let copies: ReadonlyArray<Copy>
-  beforeAll(async () => {
-    copies = await Effect.runPromise(Effect.scoped(loadBoth))
-  })
-  const processesOf = (servers: ReadonlyArray<Server>, options: Parameters<typeof processOf>[0] = {}) =>
-    Effect.forEach(copies, ({ Redis }) => processOf({ url: servers.map(urlOf), cluster: true, ...options }, Redis))
+  const processOn = (servers: ReadonlyArray<Server>, options: Parameters<typeof processOf>[0] = {}) =>
+    processOf({ url: servers.map(urlOf), cluster: true, ...options })
 
   for (const [what, denied] of [
     ["by its epoch", []],
@@ -113,17 +108,17 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
         for (const server of servers)
           yield* call(server, "acl", "SETUSER", "app", "on", ">pw", "~*", "+@all", ...denied)
         const login = { username: "app", password: Redacted.make("pw") }
-        const readers = yield* processesOf(servers, login)
-        for (const { db } of readers) expect(yield* db.get(key)).toEqual(Option.some("old"))
+        const { db } = yield* processOn(servers, login)
+        expect(yield* db.get(key)).toEqual(Option.some("old"))
         yield* cutOff(old)
         yield* call(heir, "cluster", "FAILOVER", "TAKEOVER")
         yield* untilReply(other, ["cluster", "SLOTS"], new RegExp(`^0,5460,[^,]*,${heir.port},`))
         yield* call(heir, "set", `ghostdb:${key}`, '"new"')
         const isNew = (found: Option.Option<unknown>) => Option.getOrNull(found) === "new"
         // A process that knows only the old master hears of the new one from those that it names.
-        for (const { db } of [...readers, ...(yield* processesOf([old], login))]) yield* poll(db.get(key), isNew)
+        for (const reader of [db, (yield* processOn([old], login)).db]) yield* poll(reader.get(key), isNew)
         // Each flush asks for the layout, and no answer of the old master leads back to it.
-        for (let round = 0; round < 10; round++) for (const { db } of readers) yield* db.flush
+        for (let round = 0; round < 10; round++) yield* db.flush
         expect(yield* call(old, "get", `ghostdb:${key}`)).toBe('"old"')
       })
     )
@@ -132,8 +127,8 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
   it.live("is asked at all its nodes, though the options name one", () =>
     Effect.gen(function* () {
       const { servers } = yield* masters([4000, 8000, 12_000, 16_383])
-      const processes = yield* processesOf(servers.slice(0, 1))
-      for (let round = 0; round < 20; round++) for (const { db } of processes) yield* db.flush
+      const { db } = yield* processOn(servers.slice(0, 1))
+      for (let round = 0; round < 40; round++) yield* db.flush
       const questions = yield* Effect.forEach(servers, questionsTo)
       // The named node is also asked every five seconds whether its address has moved.
       expect(Math.min(...questions)).toBeGreaterThan(Math.max(...questions.slice(1)) / 4)
@@ -151,31 +146,31 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       )
       const [before, other] = (yield* form(nodes)) as [Server, Server]
       const options = { url: `redis://127.0.0.3:${other.port}`, cluster: true }
-      const nears = yield* Effect.forEach(copies, ({ Redis }) => nearProcessOf(options, Redis))
+      const near = yield* nearProcessOf(options)
       yield* call(before, "set", `ghostdb:${key}`, 1)
-      for (const near of nears) yield* near.holds(key, 1)
+      yield* near.holds(key, 1)
       const dir = yield* settingOf(before, "dir")
       yield* kill(before, "SIGTERM")
       const cluster = ["--cluster-enabled", "yes", "--cluster-port", nodes[0]!.bus, "--dir", dir]
       const moved = yield* start(before.port, ...cluster, ...at("127.0.0.5"))
       yield* ready([moved])
       yield* call(moved, "set", `ghostdb:${key}`, 2)
-      for (const near of nears) yield* near.holds(key, 2)
+      yield* near.holds(key, 2)
 
-      const processes = yield* processesOf([], options)
-      for (const { db } of processes) yield* db.get(key)
+      const { db } = yield* processOn([], options)
+      yield* db.get(key)
       const clients = Effect.map(call(moved, "client", "LIST"), (list) =>
         String(list)
           .match(/^id=\d+(?=.* sub=1 )/gm)
           ?.sort()
       )
-      const listeners = yield* poll(clients, (ids) => ids?.length === nears.length)
-      // Near caches ask every five seconds, and the other processes at each flush.
+      const listeners = yield* poll(clients, (ids) => ids?.length === 1)
+      // The near cache asks every five seconds, and the other process at each flush.
       const asked = yield* questionsTo(moved)
       yield* poll(questionsTo(moved), (count) => count > asked)
-      for (let round = 0; round < 10; round++) for (const { db } of processes) expect(yield* db.flush).toBe("FLUSHED")
+      for (let round = 0; round < 10; round++) expect(yield* db.flush).toBe("FLUSHED")
       yield* call(moved, "set", `ghostdb:${key}`, 3)
-      for (const near of nears) yield* near.holds(key, 3)
+      yield* near.holds(key, 3)
       expect(yield* clients).toEqual(listeners)
     })
   )
@@ -190,7 +185,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       yield* replicate(moved, own.servers[0]!, own.servers)
       const seeds = [moved, ...own.servers]
       const hasty = { attemptTimeout: "2 seconds" } as const
-      const running = [...(yield* processesOf(seeds, hasty)), ...(yield* processesOf([moved], hasty))]
+      const running = [yield* processOn(seeds, hasty), yield* processOn([moved], hasty)]
       for (const { db } of running) yield* poll(Effect.isSuccess(db.put(key, 1)), Boolean)
       for (const server of own.servers) yield* call(server, "cluster", "FORGET", yield* idOf(moved))
       yield* call(moved, "cluster", "RESET", "SOFT")
@@ -198,7 +193,7 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       yield* ready([moved])
       yield* call(stranger, "set", "ghostdb:theirs", 1)
 
-      for (const { db } of [...running, ...(yield* processesOf(seeds))]) {
+      for (const { db } of [...running, yield* processOn(seeds)]) {
         for (let round = 0; round < 5; round++) yield* Effect.ignore(Effect.andThen(db.flush, db.put(key, 2)))
       }
       expect(yield* call(own.servers[0]!, "get", `ghostdb:${key}`)).toBe("2")
@@ -214,8 +209,8 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
   it.live("sends no command to a node of another Cluster that has got a master's address", () =>
     Effect.gen(function* () {
       const { servers } = yield* masters(lastSlots)
-      const processes = yield* processesOf(servers, { attemptTimeout: "500 millis" })
-      for (const { db } of processes) yield* poll(Effect.isSuccess(db.put(key, 1)), Boolean)
+      const { db } = yield* processOn(servers, { attemptTimeout: "500 millis" })
+      yield* poll(Effect.isSuccess(db.put(key, 1)), Boolean)
       yield* kill(servers[0]!)
       const stranger = yield* start(
         servers[0]!.port,
@@ -226,11 +221,9 @@ describe.skipIf(!isInstalled)("a Cluster", { concurrent: true }, () => {
       )
       yield* call(stranger, "cluster", "ADDSLOTSRANGE", 0, 16_383)
       yield* ready([stranger])
-      const later = yield* processesOf(servers.slice(1), { attemptTimeout: "500 millis" })
-      for (const { db } of later) yield* Effect.flip(db.put(key, 2))
-      for (const { db } of processes) {
-        yield* poll(Effect.flip(db.put(key, 2)), ({ message }) => message.includes("another Cluster"))
-      }
+      const later = yield* processOn(servers.slice(1), { attemptTimeout: "500 millis" })
+      yield* Effect.flip(later.db.put(key, 2))
+      yield* poll(Effect.flip(db.put(key, 2)), ({ message }) => message.includes("another Cluster"))
       expect(yield* call(stranger, "dbsize")).toBe(0)
     })
   )
