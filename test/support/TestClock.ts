@@ -14,11 +14,19 @@ const patience = 1000
 /** Effect's scheduler runs fibers in immediates. */
 const hasReadyFibers = () => process.getActiveResourcesInfo().includes("Immediate")
 
+let turn: Promise<void> | undefined
+
+/** Concurrent tests share one immediate. Otherwise each would take those of the others for ready fibers. */
+const nextTurn = () =>
+  (turn ??= timers.setImmediate().then(() => {
+    turn = undefined
+  }))
+
 /** Takes three rounds of the event loop's timers. In each, fibers run until they wait. */
 const settle = Effect.promise(async () => {
   for (let round = 0; round < 3; round++) {
     await timers.setTimeout(0)
-    for (let turn = 0; turn < patience && hasReadyFibers(); turn++) await timers.setImmediate()
+    for (let turns = 0; turns < patience && hasReadyFibers(); turns++) await nextTurn()
   }
 })
 

@@ -95,8 +95,13 @@ export const valid: Readonly<Record<string, Valid>> = {
   "an unusual status": { bytes: withLength("hello", "HTTP/1.1 299 Odd"), reply: [299, "hello"] },
   "a redirect": { bytes: lines("HTTP/1.1 302 Found", "Location: /x", "Content-Length: 0"), reply: [302, ""] },
   "capitals and blanks in headers": {
-    bytes: `${lines("HTTP/1.1 200 OK", "CONTENT-length: \t 5 ", "X-Empty:", "x:y:z")}hello`,
+    bytes: `${lines("HTTP/1.1 200 OK", "CONTENT-length: \t 5", "X-Empty:", "x:y:z")}hello`,
     reply: [200, "hello"]
+  },
+  "a blank behind the length": {
+    bytes: `${lines("HTTP/1.1 200 OK", "Content-Length: 5 ")}hello`,
+    reply: [200, "hello"],
+    looser: "RFC 9110, 5.5: blanks around a value are not part of it"
   },
   "a tab behind the length": {
     bytes: `${lines("HTTP/1.1 200 OK", "Content-Length: 5\t")}hello`,
@@ -143,8 +148,7 @@ export const valid: Readonly<Record<string, Valid>> = {
   "not modified": { bytes: lines("HTTP/1.1 304 Not Modified"), reply: [304, ""] },
   "not modified, with the length of what was not": {
     bytes: lines("HTTP/1.1 304 Not Modified", "Content-Length: 5"),
-    reply: [304, ""],
-    looser: "RFC 9110, 8.6: the length is that of the reply to the same request without a condition"
+    reply: [304, ""]
   },
   "an interim reply": { bytes: `${lines("HTTP/1.1 102 Processing")}${withLength("hello")}`, reply: [200, "hello"] },
   "an interim reply that continues": {
@@ -319,7 +323,8 @@ export const invalid: Readonly<Record<string, Invalid>> = {
   },
   "no content with a body": {
     bytes: `${lines("HTTP/1.1 204 No Content", "Content-Length: 5")}hello`,
-    violation: /body with status 204/
+    violation: /body with status 204/,
+    stricter: "RFC 9110, 8.6: it has no body, and must not give a length"
   },
   "no content in chunks": {
     bytes: `${lines("HTTP/1.1 204 No Content", "Transfer-Encoding: chunked")}0\r\n\r\n`,
