@@ -8,6 +8,7 @@ import * as Persistence from "effect/persistence/Persistence"
 import * as ReservedKeys from "../core/backend/ReservedKeys.ts"
 import { GhostDB } from "../GhostDB.ts"
 import * as ClearableEntries from "./ClearableEntries.ts"
+import * as PersistenceCompat from "./PersistenceCompat.ts"
 
 /** The options of a `Persistence` on GhostDB. */
 export interface PersistenceOptions {
@@ -85,9 +86,7 @@ export const layerBackingGhostDB = (
  * const layer = GhostDBPersistence.layerGhostDB().pipe(Layer.provide(GhostDBLive("gdb.conf")))
  */
 export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persistence.Persistence, never, GhostDB> =>
-  // Effect builds a constant layer once in a program. Without `Layer.fresh`, all persistences would get the first one's
-  // storage, also those of Effect's own layers.
-  Layer.provide(Layer.fresh(Persistence.layer), layerBackingGhostDB(options))
+  Layer.effect(Persistence.Persistence, Effect.map(make(options), PersistenceCompat.make))
 
 /**
  * A short name for {@link layerBackingGhostDB}.

@@ -1,12 +1,11 @@
 /**
- * Converts a schema into one whose encoded form is JSON. Replaced because a schema of Effect 4 leaves dates, options,
- * bigints and the like as they are, and `Schema.toCodecJson` derives their JSON.
+ * Converts a schema into one whose encoded form is JSON. A schema leaves dates, options, bigints and the like as they
+ * are, and `Schema.toCodecJson` derives their JSON.
  *
  * `Schema.toCodecJson` is applied only to the parts that JSON cannot hold. On a whole schema it would write `null` for
- * an optional member that is undefined, and a string for `NaN`. Entries and keys would then differ from those that the
- * edition for Effect 3 writes and reads.
+ * an optional member that is undefined, and a string for `NaN`.
  *
- * COMPAT(0.3.0, data): stored entries and keys have that form too.
+ * COMPAT(0.12.0, data): Stored entries and keys have neither.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
@@ -26,6 +25,10 @@ const isDefined = /* @__PURE__ */ Schema.makeFilter((value) => value !== undefin
  */
 const present = (ast: SchemaAST.AST): SchemaAST.AST =>
   ast._tag === "Unknown" || ast._tag === "Any" ? Schema.make<Schema.Top>(ast).check(isDefined).ast : ast
+
+/** Undoes {@link present}. */
+export const withUndefined = (ast: SchemaAST.AST): SchemaAST.AST =>
+  ast.checks?.[0] === isDefined ? changed<SchemaAST.AST>(ast, { checks: undefined }) : ast
 
 /**
  * Makes the function that converts schema nodes to their JSON form. With `keepsUndefined`, `undefined` stays unencoded

@@ -72,8 +72,8 @@ const fromInstance = (struct: Struct, value: object, ancestors: Ancestors): obje
   if (!Schema.isSchema(own) || typeof own !== "function") return value
   const fields = fromObject(struct, value, ancestors)
   try {
-    // Only the constructor sets private fields. Each version of Effect knows one of these options.
-    return Reflect.construct(own, [fields, { disableValidation: true, disableChecks: true }])
+    // Only the constructor sets private fields.
+    return Reflect.construct(own, [fields, { disableChecks: true }])
   } catch {
     return Object.setPrototypeOf(fields, Object.getPrototypeOf(value))
   }

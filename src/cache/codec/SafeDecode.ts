@@ -57,9 +57,10 @@ export const withoutValue = <A, R>(
  * If a decoder of the user's throws, the effect dies.
  */
 export const decoder = <A, I, R>(
-  schema: Schema.Codec<A, I, R, R>
+  schema: Schema.Codec<A, I, R, R>,
+  options?: SchemaAST.ParseOptions
 ): ((json: unknown) => Effect.Effect<A, Schema.SchemaError, R>) => {
-  const decode = Schema.decodeUnknownEffect(schema)
+  const decode = Schema.decodeUnknownEffect(schema, options)
   const tooDeep = (json: unknown) =>
     new Schema.SchemaError(
       new SchemaIssue.InvalidValue({ message: `JSON nested more than ${maxDepth} levels deep is not decoded` }, json)

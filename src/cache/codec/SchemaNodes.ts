@@ -1,7 +1,6 @@
 /** Helpers that inspect and copy a schema's nodes, for code that walks through a schema, or a value alongside it. */
 import type * as SchemaAST from "effect/SchemaAST"
-import type { List, Shape, Struct } from "./Shape.ts"
-import { guardOf, shapeOf } from "./shapeOf.ts"
+import { guardOf, type List, type Shape, type Struct, shapeOf } from "./Shape.ts"
 
 /** Keeps the answer of a function for each node. */
 export const memoized = <A>(make: (ast: SchemaAST.AST) => A): ((ast: SchemaAST.AST) => A) => {

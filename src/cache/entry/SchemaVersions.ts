@@ -9,15 +9,18 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import type * as SchemaAST from "effect/SchemaAST"
 import type { Backend, Entry, KeyResult } from "../../core/backend/Backend.ts"
 import * as Batch from "../../core/backend/Batch.ts"
 import type { Written } from "../../core/model/Answer.ts"
 import type { Json } from "../../core/model/Json.ts"
 import { ttlForServer } from "../../core/model/Ttl.ts"
+import * as SchemaKey from "../codec/SchemaKey.ts"
 import type { Fill } from "../flight/Fill.ts"
 import type { Name } from "../stats/StoreStats.ts"
 import * as Warnings from "../Warnings.ts"
 import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothing, versionsIn } from "./EntryFormat.ts"
+import * as VersionsCompat from "./VersionsCompat.ts"
 
 /**
  * At most this many other schema versions are kept beside a newly written one. Without a limit, a value that never
@@ -25,22 +28,40 @@ import { exact, expiryOf, type Format, type Found, isEnvelope, membersOf, nothin
  */
 const mostOthers = 2
 
-/** The entry format of a store with a schema version. Whatever else is stored under a key counts as a miss. */
-export const format = (version: () => string): Format => {
+/**
+ * The entry format of a store with a schema version. Whatever else is stored under a key counts as a miss, unless
+ * `otherwise` finds an entry in it. The members of `marks` are added to each entry.
+ */
+const formatOf = (
+  version: () => string,
+  marks?: Readonly<Record<string, Json>>,
+  otherwise?: (json: Json) => ReturnType<Format["read"]> | undefined
+): Format => {
   let name: string | undefined
-  const own = (json: Json): Json => {
-    name ??= version()
-    const versions = versionsIn(json)
-    return (Object.hasOwn(versions, name) ? versions[name] : undefined) ?? nothing
-  }
   const { expiresAt, failure } = nothing
   return {
     ...exact,
     version,
-    read: (json) => exact.read(own(json)),
-    write: (entry) => ({ failure, expiresAt, versions: { [version()]: exact.write(entry) } })
+    read: (json) => {
+      name ??= version()
+      const versions = versionsIn(json)
+      if (Object.hasOwn(versions, name)) return exact.read(versions[name] ?? nothing)
+      return otherwise?.(json) ?? exact.read(nothing)
+    },
+    write: (entry) => ({
+      failure,
+      expiresAt,
+      versions: { [version()]: Object.assign(membersOf(exact.write(entry)), marks) }
+    })
   }
 }
+
+/** The format of a store whose user has named its version. */
+export const fixed = (name: string): Format => formatOf(() => name)
+
+/** The format of a store with `version: "auto"`. If it `onlyLoads`, none of its values lives only in the cache. */
+export const automatic = (ast: SchemaAST.AST, onlyLoads: boolean): Format =>
+  formatOf(() => SchemaKey.version(ast), VersionsCompat.marks, onlyLoads ? undefined : VersionsCompat.writtenValueIn)
 
 /**
  * The other schema versions in a stored entry that expire later than `after`, the most recently written first. The

@@ -1,7 +1,4 @@
-/**
- * The optional elements of a key that is a tuple, as the arguments of a function are.
- * Replaced because Effect 4 describes tuples by other nodes.
- */
+/** The optional elements of a key that is a tuple, as the arguments of a function are. */
 
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"

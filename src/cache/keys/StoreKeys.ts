@@ -1,10 +1,9 @@
 /** The keys of a store, as texts in the cluster. Equal keys have one text, and different keys never do. */
 
 import * as Schema from "effect/Schema"
-import type * as SchemaAST from "effect/SchemaAST"
+import * as SchemaAST from "effect/SchemaAST"
 import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 import { illegal, kindOf } from "../../core/model/shown.ts"
-import { shapeOf } from "../codec/shapeOf.ts"
 import * as KeyContents from "./KeyContents.ts"
 import * as KeyCopy from "./KeyCopy.ts"
 import * as KeyEncoding from "./KeyEncoding.ts"
@@ -52,7 +51,7 @@ export const ofStrings = <K>(prefix: string): ((id: K) => Fixed<K>) => {
  */
 export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K) => Fixed<K>) => {
   const encode = KeyEncoding.make(schema)
-  const hasKinds = isUnion(schema.ast)
+  const hasKinds = SchemaAST.isUnion(schema.ast)
   const isPlainList = isListOfPlain(schema.ast)
   const start = prefix.toWellFormed()
   const inCluster = (text: string) => ReservedKeys.ofUser(`${start}${text}`)
@@ -101,20 +100,13 @@ export const make = <K, I>(prefix: string, schema: Schema.Codec<K, I>): ((id: K)
   }
 }
 
-const isUnion = (ast: { readonly _tag: string }): boolean =>
-  ast._tag === "Refinement" ? isUnion(Reflect.get(ast, "from")) : ast._tag === "Union"
-
-/** Whether a schema is a tuple of strings and numbers, and transforms none. Effect 4 has a transformation as `encoding`. */
-const isListOfPlain = (ast: SchemaAST.AST): boolean => {
-  const is = (node: SchemaAST.AST, tags: RegExp): boolean =>
-    String(node._tag) === "Refinement"
-      ? is(Reflect.get(node, "from"), tags)
-      : tags.test(node._tag) && Reflect.get(node, "encoding") === undefined
-  const shape = is(ast, /^(TupleType|Arrays)$/) ? shapeOf(ast) : undefined
-  return (
-    shape?._tag === "List" && [...shape.elements, ...shape.rest].every((one) => is(one, /^(String|Number)(Keyword)?$/))
+/** Whether a schema is a tuple of strings and numbers, and transforms none. */
+const isListOfPlain = (ast: SchemaAST.AST): boolean =>
+  SchemaAST.isArrays(ast) &&
+  ast.encoding === undefined &&
+  [...ast.elements, ...ast.rest].every(
+    ({ _tag, encoding }) => (_tag === "String" || _tag === "Number") && encoding === undefined
   )
-}
 
 const isTextOrFinite = (part: unknown) => typeof part === "string" || Number.isFinite(part)
 

@@ -48,7 +48,9 @@ export class EffectSource<A, E, R> implements Source<A, E, R> {
   #fromPrevious(one: Wanted | undefined): Effect.Effect<A, E, R> {
     const { effect, entries, id } = this
     if (one?.previous === undefined) return Effect.suspend(() => applied(effect, id, Option.none()))
-    return Effect.flatMap(ValueCodec.orNone(entries.decode(one.previous.json)), (previous) => {
+    const { isOfOtherVersion, json } = one.previous
+    const decoded = isOfOtherVersion === true ? entries.decodeStrictly(json, true) : entries.decode(json)
+    return Effect.flatMap(ValueCodec.orNone(decoded), (previous) => {
       let isRead = false
       const loaded = applied(effect, id, previous, () => {
         isRead = true

@@ -106,10 +106,20 @@ export const reasonOfEnded = (found: Found): MissReason => {
   return tagKeys.some(isUnapplied) ? "unapplied" : reasonOfOld(found)
 }
 
-const undecodable = <A, E, R>({ settings }: Call<A, E, R>, found: Found, error: Schema.SchemaError): Miss<never> => ({
-  ...unusable(found, "undecodable"),
-  error: settings.onDecodeError === "fail" ? error : undefined
-})
+/**
+ * Unless the user has chosen what becomes of an entry that does not decode, it stays: it may be the only copy of
+ * another program's value. A resolver replaces it in any case.
+ */
+const undecodable = <A, E, R>(
+  { asked, settings }: Call<A, E, R>,
+  found: Found,
+  error: Schema.SchemaError
+): Miss<never> => {
+  const miss = unusable(found, "undecodable")
+  if (settings.onDecodeError === "miss") return miss
+  const loads = asked.way === "one" || asked.way === "many"
+  return loads && settings.onDecodeError === undefined ? { ...miss, keepsEntry: true } : { ...miss, error }
+}
 
 /** A cached failure that does not decode is a miss, since the effect will give a new failure. */
 const ofFailure = <A, E, R>(call: Call<A, E, R>, found: Found, { json }: StoredEntry): Meaning<A, E, R> => {
@@ -128,13 +138,20 @@ const ofValue = <A, E, R>(
   needsReload: boolean
 ): Meaning<A, E, R> => {
   const reloaded = needsReload ? entry : undefined
+  if (entry.isOfOtherVersion === true) {
+    // A load can give what a new optional member lacks, and a `get` has nothing better.
+    const decoded = call.entries.decodeStrictly(entry.json, call.asked.way !== "get")
+    return Effect.mapEager(ValueCodec.orNone(decoded), (value) =>
+      Option.isSome(value) ? served(call, found, _tag, value.value, reloaded) : unusable(found, "version")
+    )
+  }
   const { decoded: slot } = found
   // A near cache may keep a decoded value in `slot`. If this store's decoder made it, it has the store's type.
   if (slot?.store === call.entries.decode) return served(call, found, _tag, slot.value as A, reloaded)
   const decoded = decode(call.entries, found, entry)
   if (Eager.isSuccess(decoded)) return served(call, found, _tag, decoded.value, reloaded)
   const onSuccess = (value: A) => served(call, found, _tag, value, reloaded)
-  return call.settings.onDecodeError === "fail"
+  return call.settings.onDecodeError !== "miss"
     ? Effect.match(decoded, { onSuccess, onFailure: (error) => undecodable(call, found, error) })
     : Effect.map(orNone(call, decoded), (value) =>
         Option.isSome(value) ? onSuccess(value.value) : unusable(found, "undecodable")

@@ -1,0 +1,153 @@
+/**
+ * Schemas that also decode what Effect 3 has encoded.
+ *
+ * COMPAT(0.12.0, data): That release also ran on Effect 3, whose schemas give a few types other JSON.
+ *
+ * Each node of such a type gets a step that rewrites its own JSON before the node parses it. So Effect's parser finds
+ * the parts, wherever they are nested. The steps cost time, and a reader tries them only after its schema has failed.
+ */
+import * as Base64 from "effect/encoding/Base64"
+import * as Predicate from "effect/Predicate"
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import * as SchemaTransformation from "effect/SchemaTransformation"
+import * as AsJson from "./AsJson.ts"
+import { accepts, changed, mapped, memoized } from "./SchemaNodes.ts"
+
+/** Turns Effect 3's JSON of a type into that of Effect 4, and leaves any other JSON as it is. */
+type Rewrite = (json: unknown) => unknown
+
+const memberOf = (json: unknown, name: string): unknown => (Predicate.isObject(json) ? json[name] : undefined)
+
+const tagged =
+  (rewrites: Readonly<Record<string, (json: Readonly<Record<string, unknown>>) => unknown>>): Rewrite =>
+  (json) => {
+    if (!Predicate.isObject(json)) return json
+    const { _tag } = json
+    return typeof _tag === "string" && Object.hasOwn(rewrites, _tag) ? rewrites[_tag]?.(json) : json
+  }
+
+const duration = /* @__PURE__ */ tagged({
+  Millis: ({ _tag, millis }) => ({ _tag, value: millis }),
+  Nanos: ({ _tag, nanos }) => ({ _tag, value: nanos })
+})
+
+const either = /* @__PURE__ */ tagged({
+  Right: ({ right }) => ({ _tag: "Success", success: right }),
+  Left: ({ left }) => ({ _tag: "Failure", failure: left })
+})
+
+/** Effect 3's cause is a tree, and that of Effect 4 is the list of its leaves. */
+const cause: Rewrite = /* @__PURE__ */ tagged({
+  Empty: () => [],
+  Fail: (reason) => [reason],
+  Die: (reason) => [reason],
+  Interrupt: ({ _tag, fiberId }) => [{ _tag, fiberId: memberOf(fiberId, "id") ?? null }],
+  Parallel: ({ left, right }) => [left, right].flatMap(cause),
+  Sequential: ({ left, right }) => [left, right].flatMap(cause)
+})
+
+const isByte = (item: unknown): item is number => typeof item === "number" && item === (item & 255)
+
+const bytes: Rewrite = (json) =>
+  Array.isArray(json) && json.every(isByte) ? Base64.encode(Uint8Array.from(json)) : json
+
+/** `Schema.Symbol` gave the description, and `Schema.PropertyKey` an object with it. */
+const symbol: Rewrite = (json) => {
+  const description = memberOf(json, "_tag") === "symbol" ? memberOf(json, "key") : json
+  return typeof description === "string" ? `Symbol(${description})` : json
+}
+
+const ofDeclared: ReadonlyMap<unknown, Rewrite> = /* @__PURE__ */ new Map([
+  ["effect/schema/Duration", duration],
+  ["effect/schema/Result", either],
+  ["effect/schema/Cause", cause]
+])
+
+/** The rewrite for a node whose values are decoded by this link. */
+const rewriteOf = (ast: SchemaAST.AST, { transformation }: SchemaAST.Link): Rewrite | undefined => {
+  if (ast._tag === "Symbol" || ast._tag === "UniqueSymbol") return symbol
+  if (ast._tag === "Undefined" || ast._tag === "Void") return (json) => json ?? null
+  if (transformation === SchemaTransformation.uint8ArrayFromBase64String) return bytes
+  return ofDeclared.get(memberOf(ast.annotations?.representation, "id"))
+}
+
+const mayBeUndefined = (ast: SchemaAST.AST): boolean => {
+  if (["Undefined", "Void", "Unknown", "Any"].includes(ast._tag)) return true
+  if (ast.encoding !== undefined) return ast.encoding.some(({ to }) => mayBeUndefined(to))
+  // A suspended schema may not be declared yet. If it takes no `undefined`, it refuses that as it would the absence.
+  return ast._tag === "Union" ? ast.types.some(mayBeUndefined) : ast._tag === "Suspend"
+}
+
+const isOptional = ({ type }: SchemaAST.PropertySignature) => SchemaAST.isOptional(SchemaAST.toEncoded(type))
+
+/** Effect 3 left out a member that was `undefined`, even if its struct required it. */
+const withUndefined = ({ propertySignatures }: SchemaAST.Objects): Rewrite | undefined => {
+  const members = propertySignatures.filter((member) => !isOptional(member) && mayBeUndefined(member.type))
+  const absent = Object.fromEntries(members.map(({ name }) => [name, undefined]))
+  return members.length === 0 ? undefined : (json) => (Predicate.isObject(json) ? { ...absent, ...json } : json)
+}
+
+/** Replaces an object that lacks one of the struct's members by `null`, which the struct refuses. */
+const onlyComplete =
+  ({ propertySignatures }: SchemaAST.Objects): Rewrite =>
+  (json) =>
+    Predicate.isObject(json) && propertySignatures.some(({ name }) => !Object.hasOwn(json, name)) ? null : json
+
+/** Adds a step to a node's encoding. Decoding takes the steps from the last to the first. */
+const withStep = (ast: SchemaAST.AST, at: number, rewrite: Rewrite | undefined): SchemaAST.AST => {
+  if (rewrite === undefined) return ast
+  // The outermost step says whether a member is optional.
+  const { context } = ast.encoding?.[at - 1]?.to ?? ast
+  const link = new SchemaAST.Link(
+    new SchemaAST.Unknown(undefined, undefined, undefined, context),
+    SchemaTransformation.transform({ decode: rewrite, encode: (json) => json })
+  )
+  const [first = link, ...others] = (ast.encoding ?? []).toSpliced(at, 0, link)
+  return changed<SchemaAST.AST>(ast, { encoding: [first, ...others] })
+}
+
+const converter = (rewriteOfStruct: (ast: SchemaAST.Objects) => Rewrite | undefined) => {
+  const withParts = (ast: SchemaAST.AST): SchemaAST.AST => {
+    switch (ast._tag) {
+      case "Objects":
+        return changed(ast, {
+          propertySignatures: mapped(ast.propertySignatures, (one) => changed(one, { type: convert(one.type) })),
+          indexSignatures: mapped(ast.indexSignatures, (all) => changed(all, { type: convert(all.type) }))
+        })
+      case "Arrays":
+        return changed(ast, { elements: mapped(ast.elements, convert), rest: mapped(ast.rest, convert) })
+      case "Union":
+        return changed(ast, { types: mapped(ast.types, convert) })
+      case "Suspend":
+        return changed(ast, { thunk: () => convert(ast.thunk()) })
+      default:
+        return AsJson.withUndefined(ast)
+    }
+  }
+
+  // A recursive schema must lead back to the same node, because Effect compiles a parser for each node that it meets.
+  const convert: (ast: SchemaAST.AST) => SchemaAST.AST = memoized((ast) => {
+    const encoding = ast.encoding && mapped(ast.encoding, (link) => changed(link, { to: convert(link.to) }))
+    const converted = changed<SchemaAST.AST>(withParts(ast), { encoding })
+    if (ast._tag === "Objects") return withStep(converted, 0, rewriteOfStruct(ast))
+    const link = ast.encoding?.[0]
+    const rewrite = link && rewriteOf(ast, link)
+    if (link === undefined || rewrite === undefined) return converted
+    // JSON that the link takes as it is has today's form, or one that the user has chosen.
+    const form = SchemaAST.toEncoded(link.to)
+    return withStep(converted, 1, (json) => (accepts(form, json) ? json : rewrite(json)))
+  })
+  return convert
+}
+
+const [toTolerant, toComplete] = [/* @__PURE__ */ converter(withUndefined), /* @__PURE__ */ converter(onlyComplete)]
+
+/** Lets a schema of JSON decode Effect 3's forms too. */
+export const tolerant = <S extends Schema.Top>(schema: S): S => Schema.make<S>(toTolerant(schema.ast))
+
+/** As {@link tolerant}, but each object must have all members of its struct, even the optional ones. */
+export const complete = <S extends Schema.Top>(schema: S): S => Schema.make<S>(toComplete(schema.ast))
+
+/** Whether Effect 3 may have given a part of a schema's values another form. */
+export const differs = ({ ast }: Schema.Top): boolean => toTolerant(ast) !== ast
