@@ -22,7 +22,7 @@ const unknown = (pattern: RegExp, names: ReadonlyArray<string>) =>
 
 it("every script that is named is in package.json", () => {
   const scripts = Object.keys(JSON.parse(text("package.json")).scripts)
-  expect(unknown(/npm run ([a-z]+(?::[a-z0-9]+)?)/g, scripts)).toEqual([])
+  expect(unknown(/npm run ([a-z]+(?::[a-z-]+)?)/g, scripts)).toEqual([])
 })
 
 it("every laboratory that is named is in the list", () => {
