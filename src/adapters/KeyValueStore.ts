@@ -13,7 +13,12 @@ import { type ShortText, Ttl } from "../core/model/Ttl.ts"
 import { GhostDB } from "../GhostDB.ts"
 import * as ClearableEntries from "./ClearableEntries.ts"
 
-/** The options of a `KeyValueStore` on GhostDB. */
+/**
+ * The options of a `KeyValueStore` on GhostDB.
+ *
+ * @category options
+ * @since 0.1.0
+ */
 export interface KeyValueStoreOptions {
   /** The name of the store. Stores with the same name share their values, across processes. */
   readonly prefix: string
@@ -45,6 +50,9 @@ export interface KeyValueStoreOptions {
  * })
  *
  * const layer = GhostDBKeyValueStore.layer({ prefix: "greetings" }).pipe(Layer.provide(GhostDBLive("gdb.conf")))
+ *
+ * @category constructors
+ * @since 0.1.0
  */
 export const make = ({
   prefix,
@@ -95,7 +103,12 @@ export const make = ({
     })
   })
 
-/** {@link make} as a layer. */
+/**
+ * {@link make} as a layer.
+ *
+ * @category layers
+ * @since 0.1.0
+ */
 export const layer = (options: KeyValueStoreOptions): Layer.Layer<KeyValueStore.KeyValueStore, never, GhostDB> =>
   Layer.effect(KeyValueStore.KeyValueStore, make(options))
 

@@ -10,7 +10,12 @@ import { GhostDB } from "../GhostDB.ts"
 import * as ClearableEntries from "./ClearableEntries.ts"
 import * as PersistenceCompat from "./PersistenceCompat.ts"
 
-/** The options of a `Persistence` on GhostDB. */
+/**
+ * The options of a `Persistence` on GhostDB.
+ *
+ * @category options
+ * @since 0.1.0
+ */
 export interface PersistenceOptions {
   /** Separates stores with the same `storeId`. Default: nothing. */
   readonly prefix?: string | undefined
@@ -25,6 +30,9 @@ export interface PersistenceOptions {
  *   `getMany` and `setMany` fail as a whole; values that a failed `setMany` has already stored remain.
  * - A value that a fiber sets after a miss may be a loaded value or a new one. If another process has written a
  *   different value since the miss, either of the two may be the older, so the key is left without a value.
+ *
+ * @category constructors
+ * @since 0.1.0
  */
 export const make = ({
   prefix = ""
@@ -57,7 +65,12 @@ export const make = ({
     })
   )
 
-/** {@link make} as a layer: only the `BackingPersistence`, like Effect's `layerBackingRedis`. */
+/**
+ * {@link make} as a layer: only the `BackingPersistence`, like Effect's `layerBackingRedis`.
+ *
+ * @category layers
+ * @since 0.1.0
+ */
 export const layerBackingGhostDB = (
   options?: PersistenceOptions
 ): Layer.Layer<Persistence.BackingPersistence, never, GhostDB> =>
@@ -84,6 +97,9 @@ export const layerBackingGhostDB = (
  * })
  *
  * const layer = GhostDBPersistence.layerGhostDB().pipe(Layer.provide(GhostDBLive("gdb.conf")))
+ *
+ * @category layers
+ * @since 0.1.0
  */
 export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persistence.Persistence, never, GhostDB> =>
   Layer.effect(Persistence.Persistence, Effect.map(make(options), PersistenceCompat.make))
@@ -100,10 +116,18 @@ export const layerGhostDB = (options?: PersistenceOptions): Layer.Layer<Persiste
  * const layer: Layer.Layer<Persistence.BackingPersistence, unknown> = GhostDBPersistence.layer().pipe(
  *   Layer.provide(GhostDBLive("gdb.conf"))
  * )
+ *
+ * @category layers
+ * @since 0.1.0
  */
 export const layer: typeof layerBackingGhostDB = layerBackingGhostDB
 
-/** Another name for {@link layerGhostDB}. */
+/**
+ * Another name for {@link layerGhostDB}.
+ *
+ * @category layers
+ * @since 0.1.0
+ */
 export const layerResult: typeof layerGhostDB = layerGhostDB
 
 const millis = (ttl: Duration.Duration | undefined) =>

@@ -131,7 +131,12 @@ export const inherited = <A>(
 
 // Callers
 
-/** Tracks whether a fiber still waits in `wait`. `isWaiting` becomes false when that wait is interrupted. */
+/**
+ * Tracks whether a fiber still waits in `wait`. `isWaiting` becomes false when that wait is interrupted.
+ *
+ * @category models
+ * @since 0.1.0
+ */
 export interface Caller {
   isWaiting: boolean
 }
