@@ -79,10 +79,7 @@ Effect.runFork(GhostDB.put("a", 1).pipe(Effect.andThen(GhostDB.get("a")), Effect
     const room = /effect-ghostdb\/dist\/lib\/([^/.]+)/.exec(path)?.[1] ?? "the program"
     rooms.set(room, (rooms.get(room) ?? 0) + bytesInOutput)
   }
-  const hasQueues = inputs.some(
-    ([path, { bytesInOutput }]) => path.endsWith("/effect/dist/Queue.js") && bytesInOutput > 0
-  )
-  return { kibibytes: gzipSync(outputFiles[0]?.contents ?? "").length / 1024, rooms, hasQueues }
+  return { kibibytes: gzipSync(outputFiles[0]?.contents ?? "").length / 1024, rooms }
 }
 
 /** The share of each folder of `src/` in a bundle, before compression. */
@@ -101,17 +98,17 @@ const bundles = async () => {
 import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from "effect-ghostdb/FetchTransport"`
   const live = 'GhostDBLive("gdb.conf")'
   const programs = [
-    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 52],
-    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 69],
+    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 52, 107],
+    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 69, 139],
     // Larger, because a bundler keeps all statics of a class, including the cache policies.
-    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 158]
+    ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 156, 224]
   ] as const
-  for (const [name, importing, layer, bound] of programs) {
+  for (const [name, importing, layer, bound, withEffect] of programs) {
     const [own, whole] = [await bundleOf(importing, layer, ["effect"]), await bundleOf(importing, layer, [])]
     const sizes = `${own.kibibytes.toFixed(2)} KiB compressed, ${whole.kibibytes.toFixed(1)} with Effect`
     console.log(`get and put ${name}: ${sizes} (${composition(own.rooms)})`)
     ok(own.kibibytes < bound, `a program ${name} has gained code`)
-    if (importing === overFetch) ok(!whole.hasQueues, "a program at the edge has gained Effect's queues")
+    ok(whole.kibibytes < withEffect, `a program ${name} has gained code of Effect`)
   }
 }
 
