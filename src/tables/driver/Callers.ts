@@ -63,11 +63,8 @@ export const reporter = (): ((steps: ReadonlyArray<Step>, parameters: ReadonlyAr
  */
 export const bound = (callback: Callback): Callback => {
   if (tracking === undefined) return callback
-  let call: Callback = callback
-  const called = new Promise<Array<unknown>>((resolve) => {
-    call = (...parts) => resolve(parts)
-  })
+  const called = Promise.withResolvers<Array<unknown>>()
   // The call is made outside the promise chain, so that an exception in it is uncaught, as without the hook.
-  void called.then((parts) => queueMicrotask(() => callback(...parts)))
-  return call
+  void called.promise.then((parts) => queueMicrotask(() => callback(...parts)))
+  return (...parts) => called.resolve(parts)
 }

@@ -16,15 +16,13 @@ export interface Hooked {
 /** Whether the application has asked for a driver's proxy, which shows that it uses the driver too. */
 export class Usage {
   isWrapped = false
-  #resolve = () => {}
+  readonly #wrapping = Promise.withResolvers<void>()
   /** Resolves when `isWrapped` becomes true, which may be after a layer has started. */
-  readonly wrapped = new Promise<void>((resolve) => {
-    this.#resolve = resolve
-  })
+  readonly wrapped = this.#wrapping.promise
 
   wrap(): void {
     this.isWrapped = true
-    this.#resolve()
+    this.#wrapping.resolve()
   }
 }
 
