@@ -53,22 +53,21 @@ const connectionsTo = (node: CacheNode.CacheNode): Connections & Line & { readon
 })
 
 /** @internal */
-export const make = (options: MemoryOptions): Effect.Effect<GhostDBService, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const { maxBytes = 64 * 1024 * 1024 } = options
-    if (!Number.isSafeInteger(maxBytes) || maxBytes < 1024) {
-      return yield* Effect.die(
-        illegal(`GhostDBMemory: maxBytes is a whole number, 1024 or more, not ${shown(maxBytes)}`)
-      )
-    }
-    yield* logWarnings(unknownOptions(options, (name) => name === "maxBytes", "maxBytes: 50_000_000"))
-    const node = yield* CacheNode.make({ keyspaceSize: maxEntries, maxMemory: maxBytes })
-    // A request may take half of the memory at most, since a larger value would evict most other entries.
-    const client = Client.make({ nodes: ["memory"], maxRequestBytes: Math.floor(maxBytes / 2) })
-    const requestLimit = { name: "half of maxBytes", annotations: { maxBytes } }
-    const connections = { ...connectionsTo(node), requestLimit }
-    return yield* Effect.orDie(Effect.provideService(client, Transport, { connect: () => Effect.succeed(connections) }))
-  })
+export const make = Effect.fnUntraced(function* (
+  options: MemoryOptions
+): Effect.fn.Return<GhostDBService, never, Scope.Scope> {
+  const { maxBytes = 64 * 1024 * 1024 } = options
+  if (!Number.isSafeInteger(maxBytes) || maxBytes < 1024) {
+    return yield* Effect.die(illegal(`GhostDBMemory: maxBytes is a whole number, 1024 or more, not ${shown(maxBytes)}`))
+  }
+  yield* logWarnings(unknownOptions(options, (name) => name === "maxBytes", "maxBytes: 50_000_000"))
+  const node = yield* CacheNode.make({ keyspaceSize: maxEntries, maxMemory: maxBytes })
+  // A request may take half of the memory at most, since a larger value would evict most other entries.
+  const client = Client.make({ nodes: ["memory"], maxRequestBytes: Math.floor(maxBytes / 2) })
+  const requestLimit = { name: "half of maxBytes", annotations: { maxBytes } }
+  const connections = { ...connectionsTo(node), requestLimit }
+  return yield* Effect.orDie(Effect.provideService(client, Transport, { connect: () => Effect.succeed(connections) }))
+})
 
 /**
  * A cache in this process, with no server and no socket: for development, and for installations with one process. Other

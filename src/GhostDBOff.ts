@@ -60,9 +60,7 @@ const switchedOff = (memory: Backend): Backend => {
  * @category layers
  * @since 0.4.0
  */
-export const GhostDBOff: Layer.Layer<GhostDB> = /* @__PURE__ */ Layer.effect(
+export const GhostDBOff: Layer.Layer<GhostDB> = Layer.effect(
   tag,
-  /* @__PURE__ */ Effect.map(/* @__PURE__ */ Memory.make({}), (memory) =>
-    Service.make(switchedOff(Service.backendOf(memory)))
-  )
+  Effect.map(Memory.make({}), (memory) => Service.make(switchedOff(Service.backendOf(memory))))
 )

@@ -17,23 +17,25 @@ export const of = (read: Read): string | undefined => {
 }
 
 /** The current generation, or a new one if there is none. Of several that are made at once, one wins. */
-export const readOrMake = (backend: Backend, key: string): Effect.Effect<string, CommandError> =>
-  Effect.gen(function* () {
-    const read = yield* backend.get(key)
-    const current = of(read)
-    if (current !== undefined) return current
-    const now = yield* Clock.currentTimeMillis
-    let version = TagState.expired(TagState.unknown, now, Infinity)
-    const entry = TagVersions.entryOf(key, version, now)
-    const valueForRetry = TagVersions.retryingWith((sent) => {
-      version = TagState.expired(sent, now, Infinity)
-      return version
-    })
-    if ((yield* Batch.only(backend.add([entry], { valueForRetry }))) === "STORED") return version.id
-    // The `add` has not reported success: another process has just made a generation, or the reply was lost. If there
-    // is still none, the key holds some other value, which is overwritten.
-    const other = of(yield* backend.get(key, { fresh: true }))
-    if (other !== undefined) return other
-    yield* Batch.only(backend.put([{ ...entry, value: valueForRetry(entry.value) }], { valueForRetry }))
-    return version.id
+export const readOrMake = Effect.fnUntraced(function* (
+  backend: Backend,
+  key: string
+): Effect.fn.Return<string, CommandError> {
+  const read = yield* backend.get(key)
+  const current = of(read)
+  if (current !== undefined) return current
+  const now = yield* Clock.currentTimeMillis
+  let version = TagState.expired(TagState.unknown, now, Infinity)
+  const entry = TagVersions.entryOf(key, version, now)
+  const valueForRetry = TagVersions.retryingWith((sent) => {
+    version = TagState.expired(sent, now, Infinity)
+    return version
   })
+  if ((yield* Batch.only(backend.add([entry], { valueForRetry }))) === "STORED") return version.id
+  // The `add` has not reported success: another process has just made a generation, or the reply was lost. If there
+  // is still none, the key holds some other value, which is overwritten.
+  const other = of(yield* backend.get(key, { fresh: true }))
+  if (other !== undefined) return other
+  yield* Batch.only(backend.put([{ ...entry, value: valueForRetry(entry.value) }], { valueForRetry }))
+  return version.id
+})

@@ -33,7 +33,7 @@ const ofFiber = (fiber: Fiber.Fiber<unknown, unknown>): Requester => {
   return { loads, namespace, transaction, frame: Frames.innermost.of(fiber), role: ResolverBatch.roleOf(caller) }
 }
 
-const known = /* @__PURE__ */ new WeakMap<object, Requester>()
+const known = new WeakMap<object, Requester>()
 
 /**
  * Describes the caller that made a request. The result of the first call is cached, so a resolver should call this

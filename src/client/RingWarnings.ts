@@ -9,7 +9,7 @@ import * as SharedHostName from "./cluster/SharedHostName.ts"
  * The ids of the warnings that were logged most recently. They are kept per `Clock`, because a process has one clock,
  * and each test with a test clock has its own.
  */
-const loggedBy = /* @__PURE__ */ perOwner("ringWarnings", (): Array<string> => [])
+const loggedBy = perOwner("ringWarnings", (): Array<string> => [])
 
 const remembered = 16
 

@@ -43,9 +43,8 @@ export type { Invalidation, Invalidations } from "../core/backend/Channel.ts"
  * @category constructors
  * @since 0.1.0
  */
-export const throughNodes: Effect.Effect<Invalidations, never, GhostDB | Scope.Scope> = /* @__PURE__ */ Effect.flatMap(
-  tag,
-  (db) => ThroughNodes.make(Service.backendOf(db))
+export const throughNodes: Effect.Effect<Invalidations, never, GhostDB | Scope.Scope> = Effect.flatMap(tag, (db) =>
+  ThroughNodes.make(Service.backendOf(db))
 )
 
 /**

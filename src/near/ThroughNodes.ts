@@ -89,7 +89,7 @@ const keysOf = (invalidation: Invalidation): ReadonlyArray<string> | null => {
 const routesOf = ({ live }: Topology): string =>
   live.map(({ node, since }) => `${node} ${DateTime.toEpochMillis(since)}`).join()
 
-export const make = /* @__PURE__ */ Effect.fnUntraced(function* (
+export const make = Effect.fnUntraced(function* (
   backend: Backend
 ): Effect.fn.Return<Invalidations, never, Scope.Scope> {
   const { admin, connect } = backend

@@ -46,17 +46,16 @@ const joined = (first: Error, findings: ReadonlyArray<Error>): Error => {
 }
 
 /** Audits a client until the scope closes. */
-export const audit = (context: ClientContext): Effect.Effect<void, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    Audited.of(yield* Auditing.local.get)?.clients.add(context)
-    if (Audited.auditedOf(context) !== undefined) return
-    const client = yield* Effect.acquireRelease(
-      Effect.sync(() => Audited.switchOn(context)),
-      () => Effect.sync(() => Audited.switchOff(context))
-    )
-    yield* Effect.addFinalizer(() => SharedValues.checkOutsideTests(client))
-    yield* checkAtClose(context)
-  })
+export const audit = Effect.fnUntraced(function* (context: ClientContext): Effect.fn.Return<void, never, Scope.Scope> {
+  Audited.of(yield* Auditing.local.get)?.clients.add(context)
+  if (Audited.auditedOf(context) !== undefined) return
+  const client = yield* Effect.acquireRelease(
+    Effect.sync(() => Audited.switchOn(context)),
+    () => Effect.sync(() => Audited.switchOff(context))
+  )
+  yield* Effect.addFinalizer(() => SharedValues.checkOutsideTests(client))
+  yield* checkAtClose(context)
+})
 
 /**
  * Checks a test's entries when this scope closes. A test that builds its own layers closes them before `auditAll` ends,

@@ -50,7 +50,7 @@ class Audits {
   readonly storesStoppedUntil = new WeakMap<StoreStats.Recorder, number>()
 }
 
-const auditsOf = /* @__PURE__ */ ClientContext.slot(() => new Audits())
+const auditsOf = ClientContext.slot(() => new Audits())
 
 /** Identifies a suspect's entry by its origin and key, since behind a wrapper one key may stand for several entries. */
 const placeOf = ({ found, key }: Suspect): string => `${found.origin?.name ?? ""}${key}`

@@ -89,20 +89,19 @@ const isLeftToTables = <A, E, R>(
 const within = <B, R>(millis: number, effect: Effect.Effect<B, never, R>): Effect.Effect<B | undefined, never, R> =>
   Effect.raceFirst(Later.endInBackground(effect), Effect.as(Clocks.real().sleep(Duration.millis(millis)), undefined))
 
-const outdated = <A, E, R>(
+const outdated = Effect.fnUntraced(function* <A, E, R>(
   subject: Round.Subject<A, E, R>,
   keys: ReadonlyArray<string>,
   entries: ReadonlyArray<Suspect>
-) =>
-  Effect.gen(function* () {
-    const findings: Array<Error> = []
-    if (entries.length === 0) return findings
-    const onFailure = (_: string, cause: Cause.Cause<unknown>) =>
-      isAboutData(cause) ? Effect.succeed(true) : Effect.as(Alarm.failed(subject, cause), false)
-    const check = InTests.check(subject, entries, { findings, visited: new Set(keys), onFailure, isServed: false })
-    if ((yield* within(limits.loads, Effect.as(check, true))) === undefined) yield* Alarm.failed(subject, undefined)
-    return findings
-  })
+) {
+  const findings: Array<Error> = []
+  if (entries.length === 0) return findings
+  const onFailure = (_: string, cause: Cause.Cause<unknown>) =>
+    isAboutData(cause) ? Effect.succeed(true) : Effect.as(Alarm.failed(subject, cause), false)
+  const check = InTests.check(subject, entries, { findings, visited: new Set(keys), onFailure, isServed: false })
+  if ((yield* within(limits.loads, Effect.as(check, true))) === undefined) yield* Alarm.failed(subject, undefined)
+  return findings
+})
 
 /**
  * Whether a load's failure is about the data, as "not found" is, rather than about a closed connection. The load runs
@@ -115,11 +114,13 @@ const isAboutData = (cause: Cause.Cause<unknown>): boolean =>
     return !(error instanceof Error) || Predicate.hasProperty(error, "_tag")
   })
 
-const confirmed = <A, E, R>(subject: Round.Subject<A, E, R>, entries: ReadonlyArray<Suspect>) =>
-  Effect.gen(function* () {
-    const differing = (yield* within(limits.lookup, InTests.differing(subject, entries))) ?? entries
-    return entries.filter((entry) => !differing.includes(entry)).map(({ key }) => key)
-  })
+const confirmed = Effect.fnUntraced(function* <A, E, R>(
+  subject: Round.Subject<A, E, R>,
+  entries: ReadonlyArray<Suspect>
+) {
+  const differing = (yield* within(limits.lookup, InTests.differing(subject, entries))) ?? entries
+  return entries.filter((entry) => !differing.includes(entry)).map(({ key }) => key)
+})
 
 /** Groups the keys by the call that read them, and runs `f` once for each group. */
 const byCall = <B>(
@@ -141,21 +142,25 @@ const isAlone = (test: Audited.Test, client: Audited.Audited) =>
  * Forgets the remembered entries that are not confirmed as right before a test starts, so that the test is not blamed
  * for them. The suite may have emptied its tables since the previous test, or closed what that test's loads used.
  */
-export const beforeTest = (test: Audited.Test, client: Audited.Audited): Effect.Effect<void> =>
-  Effect.gen(function* () {
-    if (!isAlone(test, client)) return
-    const all = [...client.reads]
-    const right = new Set(yield* byCall(all.slice(-inherited), ({ confirm }, keys) => confirm(keys)))
-    for (const [key, read] of all) if (!right.has(key) && client.reads.get(key) === read) client.reads.delete(key)
-  })
+export const beforeTest = Effect.fnUntraced(function* (
+  test: Audited.Test,
+  client: Audited.Audited
+): Effect.fn.Return<void> {
+  if (!isAlone(test, client)) return
+  const all = [...client.reads]
+  const right = new Set(yield* byCall(all.slice(-inherited), ({ confirm }, keys) => confirm(keys)))
+  for (const [key, read] of all) if (!right.has(key) && client.reads.get(key) === read) client.reads.delete(key)
+})
 
 /**
  * Checks the entries that a test has read, and adds the outdated ones to its findings. If several tests use a client at
  * the same time, the last to end also checks the entries that belong to no running test.
  */
-export const afterTest = (test: Audited.Test, client: Audited.Audited): Effect.Effect<void> =>
-  Effect.gen(function* () {
-    const isLast = isAlone(test, client)
-    const own = [...client.reads].filter(([, read]) => read.test === test || (isLast && !Audited.isRunning(read.test)))
-    test.findings.push(...(yield* byCall(own, ({ check }, keys) => check(keys))))
-  })
+export const afterTest = Effect.fnUntraced(function* (
+  test: Audited.Test,
+  client: Audited.Audited
+): Effect.fn.Return<void> {
+  const isLast = isAlone(test, client)
+  const own = [...client.reads].filter(([, read]) => read.test === test || (isLast && !Audited.isRunning(read.test)))
+  test.findings.push(...(yield* byCall(own, ({ check }, keys) => check(keys))))
+})

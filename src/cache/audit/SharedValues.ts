@@ -25,12 +25,12 @@ import * as Snapshot from "./Snapshot.ts"
 type Check = () => ReadonlyArray<Error>
 
 /** The checks of the last values that a test has got. A client has those that were read while no test ran. */
-const checksOf = /* @__PURE__ */ perOwner("Auditing/1/shared values", () => new Lru<object, Check>(10_000))
+const checksOf = perOwner("Auditing/1/shared values", () => new Lru<object, Check>(10_000))
 
 const findingsOf = (owner: Audited.Test | Audited.Audited) => [...checksOf(owner)].flatMap(([, check]) => check())
 
 /** For each call, and by key, the functions that wait for an audit to run its load again. */
-const awaitingReload = /* @__PURE__ */ new WeakMap<Asked, Map<string, (fresh: unknown) => void>>()
+const awaitingReload = new WeakMap<Asked, Map<string, (fresh: unknown) => void>>()
 
 /** What a call must tell of its values. It is undefined unless the client shares values and is audited. */
 export const watcherOf = (backend: Backend): OnValue | undefined =>

@@ -104,29 +104,27 @@ const pathsOf = <A, E, R>(
 }
 
 /** Like `pathsOf`, but compares the decoded values that callers get, which may be equal although their JSON is not. */
-const pathsOfDecoded = <A, E, R>(
+const pathsOfDecoded = Effect.fnUntraced(function* <A, E, R>(
   { entries, settings }: Store<A, E, R>,
   { entry, key, loads }: Compared
-): Effect.Effect<ReadonlyArray<Compare.Path>, unknown, R> =>
-  Effect.gen(function* () {
-    const { equivalence } = settings.audit
-    const cached = yield* entries.decode(entry.json)
-    const fresh = yield* Effect.forEach(loads, ({ json }) => entries.decode(json))
-    if (equivalence !== undefined && fresh.some((value) => equivalence(cached, value))) return []
-    // Encoding the values again drops the members that another program has stored, and that no caller gets.
-    const [own, ...others] = yield* Effect.forEach([cached, ...fresh], (value) =>
-      Effect.map(entries.encode(key, value), JsonValue.copy)
-    )
-    // The order within a Set or a Map is ignored. In JSON they are plain lists, so every list that has the size of one
-    // of the value's Sets or Maps is sorted.
-    const { sizes } = KeyContents.of(cached)
-    const sorted = (json: unknown) => KeyOrder.sorted(json, sizes, () => true)
-    const paths = Compare.differences(own, others)
-    if (paths.length > 0 && Compare.differences(sorted(own), others.map(sorted)).length > 0) return paths
-    // The JSON shows no difference, but it can hide one, as when encryption gives different JSON for every load. If the
-    // user's `equivalence` finds the fresh values equal to each other, and none equal to the cached value (checked
-    // above), the whole entry is reported.
-    const loadsAgree =
-      equivalence !== undefined && fresh.every((one) => fresh.every((other) => equivalence(one, other)))
-    return loadsAgree ? whole : []
-  })
+): Effect.fn.Return<ReadonlyArray<Compare.Path>, unknown, R> {
+  const { equivalence } = settings.audit
+  const cached = yield* entries.decode(entry.json)
+  const fresh = yield* Effect.forEach(loads, ({ json }) => entries.decode(json))
+  if (equivalence !== undefined && fresh.some((value) => equivalence(cached, value))) return []
+  // Encoding the values again drops the members that another program has stored, and that no caller gets.
+  const [own, ...others] = yield* Effect.forEach([cached, ...fresh], (value) =>
+    Effect.map(entries.encode(key, value), JsonValue.copy)
+  )
+  // The order within a Set or a Map is ignored. In JSON they are plain lists, so every list that has the size of one
+  // of the value's Sets or Maps is sorted.
+  const { sizes } = KeyContents.of(cached)
+  const sorted = (json: unknown) => KeyOrder.sorted(json, sizes, () => true)
+  const paths = Compare.differences(own, others)
+  if (paths.length > 0 && Compare.differences(sorted(own), others.map(sorted)).length > 0) return paths
+  // The JSON shows no difference, but it can hide one, as when encryption gives different JSON for every load. If the
+  // user's `equivalence` finds the fresh values equal to each other, and none equal to the cached value (checked
+  // above), the whole entry is reported.
+  const loadsAgree = equivalence !== undefined && fresh.every((one) => fresh.every((other) => equivalence(one, other)))
+  return loadsAgree ? whole : []
+})

@@ -17,7 +17,7 @@ const derived = (ast: SchemaAST.AST): SchemaAST.AST => Schema.toCodecJson(Schema
 const hasCodec = ({ annotations }: SchemaAST.AST): boolean =>
   (annotations?.toCodecJson ?? annotations?.toCodec) !== undefined
 
-const isDefined = /* @__PURE__ */ Schema.makeFilter((value) => value !== undefined, { expected: "a defined value" })
+const isDefined = Schema.makeFilter((value) => value !== undefined, { expected: "a defined value" })
 
 /**
  * Makes `Unknown` and `Any` refuse `undefined`. JSON leaves out a member that is undefined, and a schema that requires
@@ -103,10 +103,10 @@ const by =
   }
 
 /** The schema by which values are stored. */
-export const ofValue = /* @__PURE__ */ by(/* @__PURE__ */ converter(false))
+export const ofValue = by(converter(false))
 
 /** The schema by which keys become text. A key's text tells `undefined` from `null`. */
-export const ofKey = /* @__PURE__ */ by(/* @__PURE__ */ converter(true))
+export const ofKey = by(converter(true))
 
 /** The nodes that describe the encoded form of a node. */
 export const encodedParts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =>

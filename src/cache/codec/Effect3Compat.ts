@@ -27,18 +27,18 @@ const tagged =
     return typeof _tag === "string" && Object.hasOwn(rewrites, _tag) ? rewrites[_tag]?.(json) : json
   }
 
-const duration = /* @__PURE__ */ tagged({
+const duration = tagged({
   Millis: ({ _tag, millis }) => ({ _tag, value: millis }),
   Nanos: ({ _tag, nanos }) => ({ _tag, value: nanos })
 })
 
-const either = /* @__PURE__ */ tagged({
+const either = tagged({
   Right: ({ right }) => ({ _tag: "Success", success: right }),
   Left: ({ left }) => ({ _tag: "Failure", failure: left })
 })
 
 /** Effect 3's cause is a tree, and that of Effect 4 is the list of its leaves. */
-const cause: Rewrite = /* @__PURE__ */ tagged({
+const cause: Rewrite = tagged({
   Empty: () => [],
   Fail: (reason) => [reason],
   Die: (reason) => [reason],
@@ -58,7 +58,7 @@ const symbol: Rewrite = (json) => {
   return typeof description === "string" ? `Symbol(${description})` : json
 }
 
-const ofDeclared: ReadonlyMap<unknown, Rewrite> = /* @__PURE__ */ new Map([
+const ofDeclared: ReadonlyMap<unknown, Rewrite> = new Map([
   ["effect/schema/Duration", duration],
   ["effect/schema/Result", either],
   ["effect/schema/Cause", cause]
@@ -141,7 +141,7 @@ const converter = (rewriteOfStruct: (ast: SchemaAST.Objects) => Rewrite | undefi
   return convert
 }
 
-const [toTolerant, toComplete] = [/* @__PURE__ */ converter(withUndefined), /* @__PURE__ */ converter(onlyComplete)]
+const [toTolerant, toComplete] = [converter(withUndefined), converter(onlyComplete)]
 
 /** Lets a schema of JSON decode Effect 3's forms too. */
 export const tolerant = <S extends Schema.Top>(schema: S): S => Schema.make<S>(toTolerant(schema.ast))

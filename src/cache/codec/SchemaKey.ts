@@ -123,7 +123,7 @@ const hashOf = (ast: SchemaAST.AST, shapeOf: (part: unknown) => Shape, most: num
   return hash
 }
 
-const withFunctions = /* @__PURE__ */ shapes(() => true)
+const withFunctions = shapes(() => true)
 
 /**
  * A hash that compares schemas within a process. It follows only the nearest references, because it may run for each
@@ -138,7 +138,7 @@ export const of = (ast: SchemaAST.AST): number => hashOf(ast, withFunctions, 32)
  */
 const samples = /\b(examples|default)\b/i
 
-const withoutFunctions = /* @__PURE__ */ shapes((name, member) => typeof member !== "function" && !samples.test(name))
+const withoutFunctions = shapes((name, member) => typeof member !== "function" && !samples.test(name))
 
 const versions = new WeakMap<object, string>()
 

@@ -31,9 +31,9 @@ export const mapped = <List extends ReadonlyArray<unknown>>(
   return items.every((item, at) => item === list[at]) ? list : (items as ReadonlyArray<unknown> as List)
 }
 
-export const shape: (ast: SchemaAST.AST) => Shape = /* @__PURE__ */ memoized(shapeOf)
+export const shape: (ast: SchemaAST.AST) => Shape = memoized(shapeOf)
 
-const guard = /* @__PURE__ */ memoized(guardOf)
+const guard = memoized(guardOf)
 
 /** Whether a value has a node's type. A filter that throws refuses it. */
 export const accepts = (ast: SchemaAST.AST, value: unknown): boolean => {

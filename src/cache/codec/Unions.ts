@@ -16,7 +16,7 @@ const isText = (ast: SchemaAST.AST): boolean => {
 }
 
 /** Whether a node is a union whose members may be taken for each other. Discriminants rule out such a mistake. */
-const overlaps = /* @__PURE__ */ SchemaNodes.memoized((ast) => {
+const overlaps = SchemaNodes.memoized((ast) => {
   const members = SchemaNodes.members(ast).filter((member) => SchemaNodes.shape(member)._tag !== "Literal")
   // A member without parts (a `Leaf`) may also decode a string literal of the same union: a schema for numbers in
   // strings decodes "all" as NaN.
@@ -29,9 +29,7 @@ const overlaps = /* @__PURE__ */ SchemaNodes.memoized((ast) => {
   return ![...(all[0]?.keys() ?? [])].some(tellsApart)
 })
 
-const hasOverlap = /* @__PURE__ */ SchemaNodes.memoized((ast) =>
-  SchemaMessages.nodesOf(ast, SchemaNodes.parts).some(overlaps)
-)
+const hasOverlap = SchemaNodes.memoized((ast) => SchemaMessages.nodesOf(ast, SchemaNodes.parts).some(overlaps))
 
 /**
  * Whether a schema has a union whose members may be taken for each other. The values of other schemas need no

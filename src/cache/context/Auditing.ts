@@ -27,4 +27,4 @@ export interface AuditLoad {
   isInconclusive: boolean
 }
 
-export const local = /* @__PURE__ */ Fibers.inherited<Auditing | undefined>("effect-ghostdb/Auditing/1", undefined)
+export const local = Fibers.inherited<Auditing | undefined>("effect-ghostdb/Auditing/1", undefined)

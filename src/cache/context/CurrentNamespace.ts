@@ -29,8 +29,6 @@ export const ambiguousOutside: Namespace = { ...ambiguous, writesOutside: true }
  * The namespace of the current fiber. A fiber that is given a context from another namespace is in both
  * namespaces, and counts as `ambiguous` if their owners differ.
  */
-export const local = /* @__PURE__ */ Fibers.inherited<Namespace | undefined>(
-  "effect-ghostdb/Namespace/1",
-  undefined,
-  (all) => (all.every(({ owner }) => owner === all[0]?.owner) ? all[0] : ambiguous)
+export const local = Fibers.inherited<Namespace | undefined>("effect-ghostdb/Namespace/1", undefined, (all) =>
+  all.every(({ owner }) => owner === all[0]?.owner) ? all[0] : ambiguous
 )

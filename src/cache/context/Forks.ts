@@ -70,7 +70,7 @@ class Family implements Supervisor.Supervisor {
   onUnblock(): void {}
 }
 
-const innermost = /* @__PURE__ */ Fibers.inherited<Family | undefined>("effect-ghostdb/Family", undefined)
+const innermost = Fibers.inherited<Family | undefined>("effect-ghostdb/Family", undefined)
 
 /**
  * Runs an effect, and records the fibers that it forks, for `isInFamily`. With `isOfTenant`, the effect and its fibers

@@ -38,11 +38,7 @@ export const join = (joins: ReadonlyArray<Frame>): Frame => ({
   waiters: undefined
 })
 
-export const innermost = /* @__PURE__ */ Fibers.inherited<Frame | undefined>(
-  `effect-ghostdb/${version}/frame`,
-  undefined,
-  join
-)
+export const innermost = Fibers.inherited<Frame | undefined>(`effect-ghostdb/${version}/frame`, undefined, join)
 
 /** Runs an effect in a new frame that belongs to `loads`, and adds that frame to each of the `flights`. */
 export const enter = <A, E, R>(

@@ -31,7 +31,7 @@ export const asLoad = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A
  * True in a resolver that was called from a load, after {@link apart} has removed the scheduler service by which a
  * resolver's fiber is otherwise recognized.
  */
-const InResolver = /* @__PURE__ */ Context.Reference<boolean>("effect-ghostdb/InResolver", {
+const InResolver = Context.Reference<boolean>("effect-ghostdb/InResolver", {
   defaultValue: () => false
 })
 

@@ -52,7 +52,7 @@ class Learned {
   )
 }
 
-const learnedBy = /* @__PURE__ */ ClientContext.slot(() => new Learned())
+const learnedBy = ClientContext.slot(() => new Learned())
 
 /**
  * The name under which a key's patterns are kept. `GhostDB.cached` makes a store without a name for each call, so the

@@ -55,7 +55,7 @@ interface Reloads {
 }
 
 /** The reloads by their stores' names, since each tenant has its own view, and a store may be made for each call. */
-const storesOf = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, Reloads>(1000))
+const storesOf = ClientContext.slot(() => new Lru<string, Reloads>(1000))
 
 const unlimited: Permit = { release: () => {} }
 

@@ -76,7 +76,7 @@ const use = <B>(result: B): B => {
  * The stand-in for a value. Each of its members and each call of it gives the placeholder again, and it has no items.
  * As a number it is `NaN`.
  */
-const placeholder: unknown = /* @__PURE__ */ new Proxy(() => {}, {
+const placeholder: unknown = new Proxy(() => {}, {
   apply: () => use(placeholder),
   has: () => use(false),
   ownKeys: () => use([]),

@@ -46,7 +46,7 @@ class Repeats {
   }
 }
 
-const ofStores = /* @__PURE__ */ new WeakMap<StoreStats.Recorder, Repeats>()
+const ofStores = new WeakMap<StoreStats.Recorder, Repeats>()
 
 const isNearlyAll = ({ numbers, reads }: StoreStats.Recorder) => {
   const { getHits, getMisses, missReasons } = statsOf(reads)

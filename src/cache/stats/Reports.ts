@@ -108,25 +108,28 @@ export const read = (db: GhostDBService): Effect.Effect<ReadonlyArray<Report>, N
 }
 
 /** Leaves the client's numbers for `lifetime` milliseconds, if it has any. */
-const write = (db: GhostDBService, process: string, lifetime: number): Effect.Effect<void, NoMoreServers | KeyError> =>
-  Effect.gen(function* () {
-    const backend = Service.backendOf(db)
-    const put = (key: string, value: unknown, ttl: number) =>
-      Batch.only(backend.put([{ key, value, ttl }], { strict: true }))
-    const stores = StoreStats.all(backend.context)
-    if (stores.length === 0) return
-    const until = (yield* Clock.currentTimeMillis) + lifetime
-    yield* put(ReservedKeys.report(process), { process, until, stores }, Math.ceil(lifetime / 1000))
-    const processes = yield* listed(backend)
-    if (processes.includes(process)) return
-    const others = yield* reportsOf(backend, processes)
-    yield* put(listKey, [...others.map((other) => other.process), process], listTtl)
-  })
+const write = Effect.fnUntraced(function* (
+  db: GhostDBService,
+  process: string,
+  lifetime: number
+): Effect.fn.Return<void, NoMoreServers | KeyError> {
+  const backend = Service.backendOf(db)
+  const put = (key: string, value: unknown, ttl: number) =>
+    Batch.only(backend.put([{ key, value, ttl }], { strict: true }))
+  const stores = StoreStats.all(backend.context)
+  if (stores.length === 0) return
+  const until = (yield* Clock.currentTimeMillis) + lifetime
+  yield* put(ReservedKeys.report(process), { process, until, stores }, Math.ceil(lifetime / 1000))
+  const processes = yield* listed(backend)
+  if (processes.includes(process)) return
+  const others = yield* reportsOf(backend, processes)
+  yield* put(listKey, [...others.map((other) => other.process), process], listTtl)
+})
 
 /**
  * The reporter of each client. All writers report a client's numbers under one name, or the numbers would count twice.
  */
-const reporters = /* @__PURE__ */ perOwner("reporters/1", () => ({
+const reporters = perOwner("reporters/1", () => ({
   process: crypto.randomUUID().slice(-12),
   writers: new Set<{ readonly lifetime: number }>()
 }))

@@ -11,7 +11,7 @@ import * as WithReadTimeout from "../../core/backend/WithReadTimeout.ts"
 import * as Warnings from "../Warnings.ts"
 
 /** The stores that a client has used outside any namespace, by name, and whether the warning has been logged. */
-const storesOf = /* @__PURE__ */ ClientContext.slot(() => new Map<string, boolean>())
+const storesOf = ClientContext.slot(() => new Map<string, boolean>())
 
 /** The most stores that a client remembers, since a program may make a store for each of its users. */
 const mostStores = 1000

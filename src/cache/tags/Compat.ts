@@ -21,7 +21,7 @@ export const recordedId = ([id = "", ownerId]: ReadonlyArray<string>, currentId:
   return isAbsence(id) && isAbsence(currentId) && (id === "?" || currentId === "?") ? undefined : id
 }
 
-const latest = /* @__PURE__ */ perOwner("TagVersions/unversioned", () => ({ expiresAt: -Infinity }))
+const latest = perOwner("TagVersions/unversioned", () => ({ expiresAt: -Infinity }))
 
 /**
  * Remembers the latest expiry time among the entries that the client has read and that record no version for a tag.

@@ -22,7 +22,7 @@ export interface Target {
   readonly compared?: Compared | undefined
 }
 
-export const noStates: States = /* @__PURE__ */ new Map()
+export const noStates: States = new Map()
 
 /** Whether a load may go by a state. The fence of a miss in memory is too old to make the version with. */
 const isUsable = (state: TagState): boolean => {

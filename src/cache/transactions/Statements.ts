@@ -32,10 +32,7 @@ export const isClient = (client: unknown): client is Client =>
   Predicate.isFunction(client) && Predicate.hasProperty(client, "unsafe") && "withoutTransforms" in client
 
 /** The clients that have a hook, each with its proxy. The map has each pair under both the client and the proxy. */
-const pairs = /* @__PURE__ */ perProcess(
-  "Transaction/1/proxies",
-  () => new WeakMap<object, readonly [client: object, proxy: object]>()
-)
+const pairs = perProcess("Transaction/1/proxies", () => new WeakMap<object, readonly [client: object, proxy: object]>())
 
 /** A client and its proxy, if it has one. Other code may hold either of the two. */
 export const namesOf = (client: object): ReadonlyArray<object> => pairs.get(client) ?? [client]
@@ -43,7 +40,7 @@ export const namesOf = (client: object): ReadonlyArray<object> => pairs.get(clie
 export const isHooked = (client: object): boolean => pairs.has(client)
 
 /** The key under which a statement with a hook keeps the original statement. */
-const bare = /* @__PURE__ */ Symbol.for("effect-ghostdb/Transaction/1/statement")
+const bare = Symbol.for("effect-ghostdb/Transaction/1/statement")
 
 /** The members of a statement that run it as an effect. */
 const ways: ReadonlyArray<unknown> = ["raw", "unprepared", "values", "valuesUnprepared", "withoutTransform"]

@@ -4,7 +4,7 @@ import type { Backend } from "../../core/backend/Backend.ts"
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { shown } from "../../core/model/shown.ts"
 
-const logged = /* @__PURE__ */ ClientContext.slot(() => new Set<string>())
+const logged = ClientContext.slot(() => new Set<string>())
 
 /** The most distinct warnings of a client. They name stores, and a program may have a store for each of its users. */
 const mostMessages = 100

@@ -17,7 +17,7 @@ export interface Hook {
   readonly transaction?: HookedTransaction | undefined
 }
 
-const hooks = /* @__PURE__ */ new WeakMap<object, Hook>()
+const hooks = new WeakMap<object, Hook>()
 
 export const add = <Client extends object>(client: Client, hook: Hook): Client => {
   hooks.set(client, hook)

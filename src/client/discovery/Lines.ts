@@ -57,7 +57,7 @@ const refused = (line: number, text: string, reason: string): Result => ({
   problem: { line, text: shorten(withoutSecrets(text)), reason }
 })
 
-const example = /* @__PURE__ */ NodeList.replicasLine(NodeList.advisedReplicas)
+const example = NodeList.replicasLine(NodeList.advisedReplicas)
 
 const replicasForm = `replicas must be a whole number between 1 and ${NodeList.maxReplicas}, in a line such as "${example}"`
 

@@ -35,7 +35,7 @@ export type { WatchUrlOptions } from "./UrlWatch.ts"
 export type { RemovalOptions, Watched } from "./Watched.ts"
 
 // The watcher of URLs is loaded on demand, because `HttpClient` takes long to load, and most programs read a file.
-const urls = /* @__PURE__ */ Effect.promise(() => import("./UrlWatch.ts"))
+const urls = Effect.promise(() => import("./UrlWatch.ts"))
 
 /**
  * Reads the nodes file at a path once. The parser's warnings are logged.
@@ -58,7 +58,7 @@ export const readFile = (file: string): Effect.Effect<Parsed, NodesFileError, Fi
  * @category reading
  * @since 0.1.0
  */
-export const watchFile = /* @__PURE__ */ Effect.fnUntraced(function* (
+export const watchFile = Effect.fnUntraced(function* (
   file: string,
   options?: WatchFileOptions
 ): Effect.fn.Return<Watched, NodesFileError, FileSystem.FileSystem | Path.Path> {

@@ -23,7 +23,7 @@ const read = (document: unknown): Located => ({
   server: hasServer(document) ? document.Server : undefined
 })
 
-export const locate = /* @__PURE__ */ Effect.fnUntraced(
+export const locate = Effect.fnUntraced(
   function* (connections: Connections, node: string, key: string): Effect.fn.Return<Located, Fault> {
     // Only nodes of this package are asked, because a published raft server would write the unknown command into its
     // log.

@@ -77,17 +77,16 @@ const childScope = Effect.acquireRelease(Scope.make(), (scope, exit) => Scope.cl
  * finalizers may still send commands. On closing, background work ends first, then the background writes that are still
  * running, and then the connections.
  */
-export const open = <A, E, R>(
+export const open = Effect.fnUntraced(function* <A, E, R>(
   start: (background: Background) => Effect.Effect<A, E, R>
-): Effect.Effect<A, E, Exclude<R, Scope.Scope> | Scope.Scope> =>
-  Effect.gen(function* () {
-    yield* InternalsCheck.start
-    const connections = yield* childScope
-    const tasks = new Tasks(true)
-    yield* Effect.addFinalizer(() => Effect.sync(() => Object.assign(tasks, { isClosed: true })))
-    const forkWrite = yield* BackgroundWrites.make((write) => fork({ scope: connections, tasks }, write))
-    return yield* Scope.provide(start({ scope: yield* childScope, forkWrite, tasks }), connections)
-  })
+): Effect.fn.Return<A, E, Exclude<R, Scope.Scope> | Scope.Scope> {
+  yield* InternalsCheck.start
+  const connections = yield* childScope
+  const tasks = new Tasks(true)
+  yield* Effect.addFinalizer(() => Effect.sync(() => Object.assign(tasks, { isClosed: true })))
+  const forkWrite = yield* BackgroundWrites.make((write) => fork({ scope: connections, tasks }, write))
+  return yield* Scope.provide(start({ scope: yield* childScope, forkWrite, tasks }), connections)
+})
 
 export const make = (settings: Omit<ClientContext, "writeListeners" | "eventListeners">): ClientContext => {
   // Prometheus sees no increase in the first sample of a series, so these counters start at 0. Otherwise an alert would

@@ -292,7 +292,7 @@ const doubtOf = (key: string, steps: ReadonlyArray<Step>): Doubt | undefined => 
  * The id of a client. All copies of the package share it, since one copy's write is announced to another copy's loads
  * in flight.
  */
-const clientId = /* @__PURE__ */ perOwner("clientId", () => crypto.randomUUID())
+const clientId = perOwner("clientId", () => crypto.randomUUID())
 
 const nameOf = ({ backend, key }: Place) => [clientId(backend.context), key]
 

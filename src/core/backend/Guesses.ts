@@ -11,9 +11,7 @@ import type { KeyResult, Read, ReadManyOptions } from "./Backend.ts"
 const grace = 50
 
 /** The result for a guess that a read has not waited for. */
-export const unread: KeyResult<Read> = /* @__PURE__ */ Result.succeed(
-  /* @__PURE__ */ Object.assign(/* @__PURE__ */ new Miss(), { isUnread: true })
-)
+export const unread: KeyResult<Read> = Result.succeed(Object.assign(new Miss(), { isUnread: true }))
 
 /**
  * The guesses (optional keys) of one read: `has` recognizes them, and `unread` is the result for one that is not

@@ -26,10 +26,7 @@ export const direct: Interceptor = {
 
 // The fiber's current interceptor. Forked fibers inherit the interceptor, since a wrapper may run commands concurrently
 // or with a timeout.
-const local = /* @__PURE__ */ Fibers.inherited<Interceptor | undefined>(
-  `effect-ghostdb/${version}/Interceptor`,
-  undefined
-)
+const local = Fibers.inherited<Interceptor | undefined>(`effect-ghostdb/${version}/Interceptor`, undefined)
 
 export const current: Effect.Effect<Interceptor | undefined> = local.get
 

@@ -91,7 +91,7 @@ const intercepted = <A, E>(command: (via: Interception.Interceptor) => Effect.Ef
     via === undefined ? command(Interception.direct) : Interception.within(undefined, command(via))
   )
 
-const lossesOf = /* @__PURE__ */ ClientContext.slot(() => new Losses())
+const lossesOf = ClientContext.slot(() => new Losses())
 
 /**
  * Warns of values that JSON does not keep as they were given. A store needs no such check: its schema has checked the
@@ -107,7 +107,7 @@ const afterWarnings = <A>(
   return warnings.length === 0 ? write : Effect.andThen(logWarnings(warnings), write)
 }
 
-const adapters = /* @__PURE__ */ perProcess(`${version}/adapters`, () => new WeakMap<GhostDBService, Backend>())
+const adapters = perProcess(`${version}/adapters`, () => new WeakMap<GhostDBService, Backend>())
 
 /**
  * Finds the back end of a service. If a user has written or replaced any member, the original back end would bypass
@@ -144,7 +144,7 @@ const isUnchanged = (service: GhostDBService, members: GhostDBService): boolean 
   service.topology === members.topology &&
   service.ring === members.ring
 
-const failingOpen = /* @__PURE__ */ new WeakMap<GhostDBService, GhostDBService>()
+const failingOpen = new WeakMap<GhostDBService, GhostDBService>()
 
 /** Makes a service fail open. The result is kept, because only callers of the same back end share loads. */
 export const failOpen = (service: GhostDBService): GhostDBService => {

@@ -8,7 +8,7 @@ import { keptMessages, LogThrottle } from "../runtime/LogThrottle.ts"
 import { Lru } from "../runtime/Lru.ts"
 import * as ClientContext from "./ClientContext.ts"
 
-const throttleOf = /* @__PURE__ */ ClientContext.slot(() => new LogThrottle())
+const throttleOf = ClientContext.slot(() => new LogThrottle())
 
 /** The store or node that a warning concerns, if its message does not say. It becomes an annotation of that name. */
 export type Subject = readonly [kind: "store" | "node", name: string | undefined]
@@ -30,7 +30,7 @@ export const warn = (
     return Effect.annotateLogs(log(message), { ...named, reason: escaped(reason), ...admitted })
   })
 
-const logged = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, true>(keptMessages))
+const logged = ClientContext.slot(() => new Lru<string, true>(keptMessages))
 
 /** Logs a warning once for a client, such as a warning about a store's options. */
 export const warnOnce = (

@@ -2,7 +2,7 @@
 import type { Backend, Options } from "./Backend.ts"
 import { aroundWrites, withMiddleware } from "./Middleware.ts"
 
-const made = /* @__PURE__ */ new WeakMap<Backend, Map<number, Backend>>()
+const made = new WeakMap<Backend, Map<number, Backend>>()
 
 /**
  * The back end with this read timeout. The result is kept, because only callers of the same back end share lookups and

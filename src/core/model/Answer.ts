@@ -31,7 +31,7 @@ export class Miss {
 export type Read = Hit | Miss
 
 /** This miss has no fence. */
-export const miss: Miss = /* @__PURE__ */ new Miss()
+export const miss: Miss = new Miss()
 
 /**
  * The answer to a `put` or an `add`.

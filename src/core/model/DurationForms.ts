@@ -4,7 +4,7 @@ import * as Predicate from "effect/Predicate"
 
 export type OtherForm = Exclude<Duration.Input, Duration.Duration | string | number>
 
-const units: ReadonlySet<string> = /* @__PURE__ */ new Set<keyof Duration.DurationObject>([
+const units: ReadonlySet<string> = new Set<keyof Duration.DurationObject>([
   "weeks",
   "days",
   "hours",

@@ -181,7 +181,7 @@ const blank = (nodes: number, replicas: number): readonly [points: Float64Array,
 export const add: {
   (node: string): (self: Ring) => Ring
   (self: Ring, node: string): Ring
-} = /* @__PURE__ */ Function.dual(2, (self: Ring, node: string): Ring => {
+} = Function.dual(2, (self: Ring, node: string): Ring => {
   if (self.addresses.includes(node)) return self
   const index = self.addresses.length
   const [points, owners] = blank(index + 1, self.replicas)
@@ -210,7 +210,7 @@ export const add: {
 export const remove: {
   (node: string): (self: Ring) => Ring
   (self: Ring, node: string): Ring
-} = /* @__PURE__ */ Function.dual(
+} = Function.dual(
   2,
   (self: Ring, node: string): Ring =>
     self.addresses.includes(node) ? filter(self, (address) => address !== node) : self
@@ -301,10 +301,7 @@ export const find = <A>(self: Ring, key: string, pick: (position: number) => A |
 export const lookup: {
   (key: string): (self: Ring) => Option.Option<string>
   (self: Ring, key: string): Option.Option<string>
-} = /* @__PURE__ */ Function.dual(
-  2,
-  (self: Ring, key: string): Option.Option<string> => Option.fromNullishOr(owner(self, key))
-)
+} = Function.dual(2, (self: Ring, key: string): Option.Option<string> => Option.fromNullishOr(owner(self, key)))
 
 /**
  * All nodes in the order in which they would hold the key if those before them were removed; {@link owner} is the
@@ -316,7 +313,7 @@ export const lookup: {
 export const owners: {
   (key: string): (self: Ring) => ReadonlyArray<string>
   (self: Ring, key: string): ReadonlyArray<string>
-} = /* @__PURE__ */ Function.dual(2, (self: Ring, key: string): ReadonlyArray<string> => {
+} = Function.dual(2, (self: Ring, key: string): ReadonlyArray<string> => {
   const found = new Set<string>()
   const start = self.points.length === 0 ? 0 : locate(self.points, key)
   for (let i = 0; i < self.points.length && found.size < self.addresses.length; i++) {

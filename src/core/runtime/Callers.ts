@@ -6,7 +6,7 @@
 import type * as Context from "effect/Context"
 import * as Fibers from "./Fibers.ts"
 
-const numbers = /* @__PURE__ */ new WeakMap<object, number>()
+const numbers = new WeakMap<object, number>()
 let count = 0
 
 /** A text that identifies a value: no other value has the same text. */
@@ -22,7 +22,7 @@ const nameOfAll = (pairs: Iterable<readonly [unknown, unknown]>): string =>
     .sort()
     .join()
 
-const names = /* @__PURE__ */ new WeakMap<object, string>()
+const names = new WeakMap<object, string>()
 
 /** A text that is equal for contexts with the same services. */
 export const ofContext = (context: Context.Context<never>): string => {

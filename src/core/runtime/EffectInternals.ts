@@ -55,7 +55,7 @@ export const endsWithResolverMark = (context: Context.Context<never>): boolean =
 export const withoutResolverMark = <R>(context: Context.Context<R>): Context.Context<R> =>
   hasResolverMark(context) ? (Context.omit(Scheduler.Scheduler)(context) as Context.Context<R>) : context
 
-const marksResolvers = /* @__PURE__ */ Probes.once(() => {
+const marksResolvers = Probes.once(() => {
   const resolver = RequestResolver.make<Request.Request<boolean>>(([entry]) =>
     Effect.withFiber((fiber) => Request.succeed(entry, hasResolverMark(fiber.context)))
   )
@@ -134,7 +134,7 @@ const takeByWaiting = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.E
   return resumes
 }
 
-const showsWaiters = /* @__PURE__ */ Probes.once(() => {
+const showsWaiters = Probes.once(() => {
   const deferred = Deferred.makeUnsafe<void>()
   const wait = () => Effect.runFork(Deferred.await(deferred))
   const early = wait()
@@ -158,7 +158,7 @@ interface HttpRequest {
 }
 
 /** The request is found by its key, so that no program has to load the modules of Effect's HTTP server. */
-const httpRequest = /* @__PURE__ */ Context.Service<never, HttpRequest>("effect/http/HttpServerRequest")
+const httpRequest = Context.Service<never, HttpRequest>("effect/http/HttpServerRequest")
 
 /**
  * Returns a function that says whether the response has begun since this call, or undefined outside a request. The
@@ -178,9 +178,7 @@ export const watchResponse = (context: Context.Context<never>): (() => boolean) 
 
 // SQL
 
-const innermost = /* @__PURE__ */ Context.Service<never, Context.Key<never, object>>(
-  "effect/sql/CurrentTransactionService"
-)
+const innermost = Context.Service<never, Context.Key<never, object>>("effect/sql/CurrentTransactionService")
 
 /** The key of the service of the innermost transaction. See {@link namesTransactions}. */
 export const transactionKey = (context: Context.Context<never>): Context.Key<never, object> | undefined =>

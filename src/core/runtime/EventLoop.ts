@@ -4,7 +4,7 @@
 export const inMicrotask = (run: () => void): void => void Promise.resolve().then(run)
 
 /** The runtime's own `setImmediate` has this member. A polyfill and the mock of `node:test` lack it. */
-const promisified = /* @__PURE__ */ Symbol.for("nodejs.util.promisify.custom")
+const promisified = Symbol.for("nodejs.util.promisify.custom")
 
 /** The runtime's `setImmediate`, unless it lacks one or a test has faked it. */
 const realImmediate = (): ((run: () => void) => unknown) | undefined => {

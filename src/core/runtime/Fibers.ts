@@ -28,7 +28,7 @@ export const servicesOf = (context: Context.Context<never>): Iterable<unknown> =
 export const attemptKey = "effect/Schedule/CurrentMetadata"
 
 /** The names of this package's own references. */
-const ownNames = /* @__PURE__ */ new Set<string>()
+const ownNames = new Set<string>()
 
 /**
  * Lists the services and references of a context that may identify a caller, each with its key. Those that say nothing

@@ -16,7 +16,7 @@ let checked: Promise<void> | undefined
  * Checks the private members of Effect and Node.js that this package uses, once for the process, and logs a warning for
  * each that is missing. It does not wait for a probe that has to load a module.
  */
-export const start: Effect.Effect<void> = /* @__PURE__ */ Effect.map(Effect.context<never>(), (runtime) => {
+export const start: Effect.Effect<void> = Effect.map(Effect.context<never>(), (runtime) => {
   if (checked !== undefined) return
   const warn = (missing: Missing) => void Effect.runForkWith(runtime)(Effect.logWarning(warning(missing)))
   NodeInternals.check(warn)

@@ -19,7 +19,7 @@ export const interrupt = (fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<v
   Effect.sync(() => interruptUnsafe(fiber))
 
 /** Interrupts the current fiber, which keeps running for as long as it is uninterruptible. */
-export const interruptSelf: Effect.Effect<void> = /* @__PURE__ */ Effect.withFiber((fiber) =>
+export const interruptSelf: Effect.Effect<void> = Effect.withFiber((fiber) =>
   Effect.andThen(interrupt(fiber), Effect.yieldNow)
 )
 

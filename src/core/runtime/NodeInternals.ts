@@ -57,7 +57,7 @@ const isNode = (): boolean => {
   return Predicate.hasProperty(navigator, "userAgent") && String(navigator.userAgent).startsWith("Node.js/")
 }
 
-const removesStores = /* @__PURE__ */ Probes.once(() => {
+const removesStores = Probes.once(() => {
   const hooks = asyncHooks()
   if (hooks === undefined) return false
   const storage = new hooks.AsyncLocalStorage<number>()

@@ -25,7 +25,7 @@ const isTestClock = (clock: Clock.Clock): clock is TestClock => "adjust" in cloc
  * Makes a test clock wait for the client's fibers before it moves. It patches the test's own clock. Providing another
  * clock from the client's layer would not do, since a test that hides that layer with `Layer.provide` would not get it.
  */
-export const awaitFibers: Effect.Effect<void> = /* @__PURE__ */ Clock.clockWith((clock) =>
+export const awaitFibers: Effect.Effect<void> = Clock.clockWith((clock) =>
   Effect.sync(() => {
     if (!isTestClock(clock) || waiting.has(clock)) return
     waiting.add(clock)

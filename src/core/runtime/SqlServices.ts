@@ -8,7 +8,7 @@ const isTransaction = (service: unknown): service is object =>
   Array.isArray(service) && Predicate.isNumber(service[1]) && Predicate.hasProperty(service[0], "executeUnprepared")
 
 /** The result for each context that was searched. A search visits every service, and most calls repeat a context. */
-const searched = /* @__PURE__ */ new WeakMap<object, object | null>()
+const searched = new WeakMap<object, object | null>()
 
 /** The transaction service of the SQL client whose transaction began last, or undefined if the context has none. */
 export const transactionIn = (context: Context.Context<never>): object | undefined => {

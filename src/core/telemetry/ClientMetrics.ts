@@ -89,7 +89,7 @@ export const networkIo: (direction: "transmit" | "receive") => Metric.Counter<nu
  * @category metrics
  * @since 0.1.0
  */
-export const cacheAsideHits = /* @__PURE__ */ counter("cache_aside.hits", "Cache-aside lookups that found a value")
+export const cacheAsideHits = counter("cache_aside.hits", "Cache-aside lookups that found a value")
 
 /**
  * `ghostdb.client.cache_aside.stale_hits`: lookups answered with a stale value while it is refreshed.
@@ -97,10 +97,7 @@ export const cacheAsideHits = /* @__PURE__ */ counter("cache_aside.hits", "Cache
  * @category metrics
  * @since 0.1.0
  */
-export const cacheAsideStaleHits = /* @__PURE__ */ counter(
-  "cache_aside.stale_hits",
-  "Cache-aside lookups that found a stale value"
-)
+export const cacheAsideStaleHits = counter("cache_aside.stale_hits", "Cache-aside lookups that found a stale value")
 
 /**
  * `ghostdb.client.cache_aside.negative_hits`: lookups that found a cached failure.
@@ -108,10 +105,7 @@ export const cacheAsideStaleHits = /* @__PURE__ */ counter(
  * @category metrics
  * @since 0.1.0
  */
-export const cacheAsideNegativeHits = /* @__PURE__ */ counter(
-  "cache_aside.negative_hits",
-  "Cache-aside lookups that found a failure"
-)
+export const cacheAsideNegativeHits = counter("cache_aside.negative_hits", "Cache-aside lookups that found a failure")
 
 /**
  * `ghostdb.client.cache_aside.misses`: lookups that found no usable value, so that the effect ran or was awaited.
@@ -119,7 +113,7 @@ export const cacheAsideNegativeHits = /* @__PURE__ */ counter(
  * @category metrics
  * @since 0.1.0
  */
-export const cacheAsideMisses = /* @__PURE__ */ counter("cache_aside.misses", "Cache-aside lookups that found nothing")
+export const cacheAsideMisses = counter("cache_aside.misses", "Cache-aside lookups that found nothing")
 
 /**
  * `ghostdb.client.cache_aside.shared`: callers that waited for another caller's lookup and its run of the effect: the
@@ -128,10 +122,7 @@ export const cacheAsideMisses = /* @__PURE__ */ counter("cache_aside.misses", "C
  * @category metrics
  * @since 0.1.0
  */
-export const cacheAsideShared = /* @__PURE__ */ counter(
-  "cache_aside.shared",
-  "Cache-aside callers that shared another's lookup"
-)
+export const cacheAsideShared = counter("cache_aside.shared", "Cache-aside callers that shared another's lookup")
 
 /**
  * The counters of one store, `ghostdb.client.store.…` with the label `store`. `StoreStats` says what each counts.
@@ -212,7 +203,7 @@ export const storeFailedAudits = (store: string): Metric.Counter<number> =>
  * @category metrics
  * @since 0.1.0
  */
-export const outages = /* @__PURE__ */ counter("outages", "Times that the cache was bypassed in an outage")
+export const outages = counter("outages", "Times that the cache was bypassed in an outage")
 
 /**
  * `ghostdb.client.removals.pending`: the keys and tags that could not be removed, and that wait for a retry now.
@@ -220,7 +211,7 @@ export const outages = /* @__PURE__ */ counter("outages", "Times that the cache 
  * @category metrics
  * @since 0.2.0
  */
-export const pendingRemovals: Metric.Counter<number> = /* @__PURE__ */ Instrument.upDownCounter(
+export const pendingRemovals: Metric.Counter<number> = Instrument.upDownCounter(
   "ghostdb.client.removals.pending",
   "Removals that wait for a retry",
   {}
@@ -233,7 +224,7 @@ export const pendingRemovals: Metric.Counter<number> = /* @__PURE__ */ Instrumen
  * @category metrics
  * @since 0.2.0
  */
-export const droppedRemovals = /* @__PURE__ */ counter("removals.dropped", "Removals that were given up")
+export const droppedRemovals = counter("removals.dropped", "Removals that were given up")
 
 /**
  * `ghostdb.client.near_cache.hits`: gets answered from this process.
@@ -241,7 +232,7 @@ export const droppedRemovals = /* @__PURE__ */ counter("removals.dropped", "Remo
  * @category metrics
  * @since 0.1.0
  */
-export const nearCacheHits = /* @__PURE__ */ counter("near_cache.hits", "Gets answered by the near cache")
+export const nearCacheHits = counter("near_cache.hits", "Gets answered by the near cache")
 
 /**
  * `ghostdb.client.near_cache.misses`: gets that went to a node.
@@ -249,7 +240,4 @@ export const nearCacheHits = /* @__PURE__ */ counter("near_cache.hits", "Gets an
  * @category metrics
  * @since 0.1.0
  */
-export const nearCacheMisses = /* @__PURE__ */ counter(
-  "near_cache.misses",
-  "Gets that the near cache passed on to a node"
-)
+export const nearCacheMisses = counter("near_cache.misses", "Gets that the near cache passed on to a node")

@@ -65,7 +65,7 @@ class Withheld extends Error {
   }
 }
 
-const reasons = /* @__PURE__ */ new WeakMap<object, string>()
+const reasons = new WeakMap<object, string>()
 
 /** Attaches a reason to an error whose message holds a value. A log shows the reason in place of the message. */
 export const withReason = <E extends object>(error: E, reason: string): E => {

@@ -176,14 +176,14 @@ export const nodes = memoize((state) =>
 )
 
 /** The bytes that were sent (`transmit`) or received (`receive`). */
-export const networkIo = /* @__PURE__ */ memoize((direction) =>
+export const networkIo = memoize((direction) =>
   counter("ghostdb.client.network.io", "Bytes of requests and replies", {
     "network.io.direction": direction,
     unit: "By"
   })
 )
-const sent = /* @__PURE__ */ networkIo("transmit")
-const received = /* @__PURE__ */ networkIo("receive")
+const sent = networkIo("transmit")
+const received = networkIo("receive")
 
 /** Counts the attempts of commands. */
 export interface Attempts {

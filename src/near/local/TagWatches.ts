@@ -16,7 +16,7 @@ interface Watching {
   judgeable: ReadonlySet<string> | undefined
 }
 
-const none: ReadonlySet<string> = /* @__PURE__ */ new Set()
+const none: ReadonlySet<string> = new Set()
 
 export class TagWatches {
   private readonly isHidden: (tagKeys: ReadonlyArray<string>) => boolean

@@ -92,7 +92,7 @@ export const mastersOf = (env: CallEnvironment): Effect.Effect<ReadonlyArray<Ser
   )
 
 /** Runs `f` on all servers at once. Fails if it fails on all. */
-export const onAll = /* @__PURE__ */ Effect.fnUntraced(function* <A>(
+export const onAll = Effect.fnUntraced(function* <A>(
   env: CallEnvironment,
   f: (master: Server) => Effect.Effect<A, NoMoreServers>
 ): Effect.fn.Return<ReadonlyArray<{ readonly master: Server; readonly answer: Option.Option<A> }>, NoMoreServers> {

@@ -14,7 +14,7 @@ type Reader = (result: Result.Result<Read, NoMoreServers>) => void
  * The callers that wait for each tag version in this turn of the event loop, by environment and key. Commands with
  * different timeouts have different environments, and so share no read.
  */
-const readersThisTick = /* @__PURE__ */ new Map<CallEnvironment, Map<string, Array<Reader>>>()
+const readersThisTick = new Map<CallEnvironment, Map<string, Array<Reader>>>()
 
 const endTick = () => readersThisTick.clear()
 

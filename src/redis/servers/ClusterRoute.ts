@@ -10,7 +10,7 @@ import type { Route, Server } from "./Server.ts"
 export const slotCount = 16_384
 
 /** The remainders of CRC-16/XMODEM for each byte. */
-const crcTable = /* @__PURE__ */ Uint16Array.from({ length: 256 }, (_, byte) => {
+const crcTable = Uint16Array.from({ length: 256 }, (_, byte) => {
   let crc = byte << 8
   for (let bit = 0; bit < 8; bit++) crc = crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1
   return crc
