@@ -4,7 +4,7 @@ import * as Predicate from "effect/Predicate"
 /** The reason of an HTTP client's error, such as `Transport`, `Decode` or `EmptyBody`. */
 export const reasonOf = (error: unknown): string => {
   const reason = Predicate.hasProperty(error, "reason") ? error.reason : undefined
-  const tag = Predicate.hasProperty(reason, "_tag") ? reason._tag : reason
+  const tag = Predicate.hasProperty(reason, "_tag") ? reason._tag : undefined
   return Predicate.isString(tag) ? tag.replace(/Error$/, "") : "unknown"
 }
 
