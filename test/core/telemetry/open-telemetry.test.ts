@@ -1,11 +1,13 @@
-import * as NodeSdk from "@effect/opentelemetry/NodeSdk"
+import * as OtelMetrics from "@effect/opentelemetry/OtelMetrics"
+import * as OtelTracer from "@effect/opentelemetry/OtelTracer"
+import * as Resource from "@effect/opentelemetry/Resource"
 import { describe, expect, it } from "@effect/vitest"
 import {
   AggregationTemporality,
   InMemoryMetricExporter,
   PeriodicExportingMetricReader
 } from "@opentelemetry/sdk-metrics"
-import { InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace"
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace"
 import { Effect, Layer, Redacted, Schedule, Schema } from "effect"
 import { GhostDB, NodeServer } from "effect-ghostdb"
 import { clientOf } from "../../support/clients.ts"
@@ -20,11 +22,13 @@ const exported = (keysInSpans: boolean) =>
     const spans = new InMemorySpanExporter()
     const metrics = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE)
     const reader = new PeriodicExportingMetricReader({ exporter: metrics })
-    const sdk = NodeSdk.layer(() => ({
-      resource: { serviceName: "test" },
-      spanProcessor: new SimpleSpanProcessor({ exporter: spans }),
-      metricReader: reader
-    }))
+    const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] })
+    const sdk = Layer.merge(
+      OtelTracer.layer,
+      OtelMetrics.layer(() => reader)
+    ).pipe(
+      Layer.provide([Layer.succeed(OtelTracer.OtelTracerProvider, provider), Resource.layer({ serviceName: "test" })])
+    )
     const servers = yield* NodeServer.cluster({ host, nodes: 2 })
     const client = clientOf(servers, {
       ...patient,
