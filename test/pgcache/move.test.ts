@@ -1,7 +1,6 @@
-/** A rolling deploy from the outbox to `PgCache` and back, under writes, beside a process of the release 0.11.0. */
+/** A rolling deploy from the outbox to `PgCache` and back, under writes. */
 import { spawn } from "node:child_process"
 import { once } from "node:events"
-import { pathToFileURL } from "node:url"
 import { assert, describe, layer } from "@effect/vitest"
 import { Effect, Exit, Layer, Schema, Scope } from "effect"
 import { Client, NodeServer, SocketTransport } from "effect-ghostdb"
@@ -12,7 +11,6 @@ import { noPolls, value } from "../outbox/support.ts"
 import { setLimits } from "../outbox/timeLimits.ts"
 import { host } from "../support/host.ts"
 import { isInstalled } from "../support/postgres.ts"
-import { bundleOf } from "../support/releasedCode.ts"
 import { poll, until } from "../support/until.ts"
 import { isolated, run, Server, serverLayer, users } from "./support.ts"
 
@@ -33,7 +31,8 @@ const update = "update users set name = name::int + 1 where id = $1 returning na
 const programOf = ({ nodes, url }: Place) => `
   import { Effect, Layer, Logger, ManagedRuntime, Schema } from "effect"
   import pg from "pg"
-  import { Client, Outbox, SocketTransport } from ${JSON.stringify(pathToFileURL(bundleOf("0.11.0-68d9281")))}
+  import { Client, SocketTransport } from "effect-ghostdb"
+  import * as Outbox from "effect-ghostdb/Outbox"
 
   const poolOf = () => new pg.Pool({ connectionString: ${JSON.stringify(url)} })
   const [db, users] = [Outbox.driver(poolOf()), Outbox.table("users", { id: "integer", team: "text" })]
@@ -44,7 +43,7 @@ const programOf = ({ nodes, url }: Place) => `
   })
   const runtime = ManagedRuntime.make(Outbox.layer([users], { ...${JSON.stringify(noPolls)}, driver: poolOf() }).pipe(
     Layer.provideMerge(Client.layer({ nodes: ${JSON.stringify(nodes)} })),
-    Layer.provide([SocketTransport.layer, Logger.remove(Logger.defaultLogger)])
+    Layer.provide([SocketTransport.layer, Logger.layer([])])
   ))
   const commands = {
     start: () => Effect.void,
@@ -55,10 +54,10 @@ const programOf = ({ nodes, url }: Place) => `
     runtime.runPromise(commands[command](id)).then((answer) => process.send([call, answer], () => {})))
   for (const end of ["SIGTERM", "disconnect"]) process.on(end, () => runtime.dispose().then(() => process.exit()))`
 
-/** Starts the release, which reads by the outbox. It has a process of its own, since copies of the package share their outboxes. */
-const released = (place: Place): Effect.Effect<Process, never, Scope.Scope> =>
+/** Starts a reader by the outbox. It has a process of its own, since the layers of one process share their outboxes. */
+const unmoved = (place: Place): Effect.Effect<Process, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const args = ["--input-type=module", "--eval", programOf(place)]
+    const args = ["--conditions=ghostdb-source", "--input-type=module", "--eval", programOf(place)]
     const child = spawn(process.execPath, args, { stdio: ["ignore", "inherit", "inherit", "ipc"] })
     const exited = once(child, "exit")
     yield* Effect.addFinalizer(() => promised(async () => child.kill() && exited))
@@ -69,12 +68,12 @@ const released = (place: Place): Effect.Effect<Process, never, Scope.Scope> =>
         () =>
           new Promise<never>((resolve, reject) => {
             child.send([answers.push(resolve) - 1, command, id])
-            exited.then(() => reject(new Error("the release's process has ended")))
+            exited.then(() => reject(new Error("the process has ended")))
           })
       )
     yield* ask("start")(0)
     const read: Process["read"] = ask("read")
-    // Its writers stop waiting on a slow machine, and a test cannot change the limits of a bundle.
+    // Its writers stop waiting on a slow machine, and a test cannot change the limits of another process.
     const add = (id: number) =>
       Effect.tap(ask("add")(id), (written) => poll(read(id), ({ count }) => count === written))
     return { read, add }
@@ -160,16 +159,16 @@ const makeTraffic = Effect.gen(function* () {
 })
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
-  layer(serverLayer, { excludeTestServices: true })("beside the release 0.11.0", (it) => {
+  layer(serverLayer, { excludeTestServices: true })("beside a reader by the outbox", (it) => {
     it.effect("no step of the move to PgCache, or of the way back, gives an old value", () =>
       Effect.gen(function* () {
         const [place, { deploy, during, flow, old }] = [yield* setUp, yield* makeTraffic]
-        const stopReleased = yield* deploy(released(place))
+        const stopUnmoved = yield* deploy(unmoved(place))
         const steps = Effect.gen(function* () {
           yield* during("the start", Effect.void)
           yield* during("the log's migration", run(PgCache.migration([users])))
           const stopWaiting = yield* during("the first deploy", deploy(moved(place, true)))
-          yield* during("the release's end", stopReleased)
+          yield* during("the old process's end", stopUnmoved)
           const stopMoved = yield* during(
             "the second deploy",
             Effect.tap(deploy(moved(place, false)), () => stopWaiting)
@@ -182,7 +181,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
             Effect.tap(deploy(moved(place, true)), () => stopMoved)
           )
           // The cache's server still has the entries from before the move.
-          yield* during("the second deploy back", deploy(released(place)))
+          yield* during("the second deploy back", deploy(unmoved(place)))
           yield* during("the end of PgCache", stopAgain)
           yield* during("the log's removal", run(PgCache.removal([users])))
         })
@@ -191,11 +190,11 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       }).pipe(isolated)
     )
 
-    it.effect("a writer who has stopped waiting too early leaves the release an old value", () =>
+    it.effect("a writer who has stopped waiting too early leaves it an old value", () =>
       Effect.gen(function* () {
         const place = yield* setUp
         yield* run(PgCache.migration([users]))
-        const [reader, writer] = [yield* released(place), yield* moved(place, false)]
+        const [reader, writer] = [yield* unmoved(place), yield* moved(place, false)]
         const counts = Effect.all([reader.read(1), writer.add(1), reader.read(1), writer.read(1)])
         const [, written, , own] = yield* poll(counts, ([, written, { count }]) => count < written)
         assert.strictEqual(own.count, written)

@@ -8,8 +8,7 @@ import { type CountRequest, fewReceipts } from "../../src/core/model/RateLimitPr
 import { script } from "../../src/redis/commands/RateLimitScript.ts"
 import { count } from "../../src/server/node/RateLimitCommand.ts"
 import * as Clocks from "../support/Clocks.ts"
-import { inProcess } from "../support/clusters.ts"
-import { built, type Call, limiterOn, passed } from "../support/limits.ts"
+import { type Call, limiterOn, passed } from "../support/limits.ts"
 import { isInstalled } from "./programs.ts"
 import { freePort, masters, type Server, start } from "./servers.ts"
 
@@ -139,15 +138,11 @@ describe.skipIf(!isInstalled)("rate limits on Redis", () => {
     })
   )
 
-  it.live("a count of many limiters is shared with the last release, which leaves their receipts valid", () =>
+  it.live("a count of many limiters is shared with further ones, which leave their receipts valid", () =>
     Effect.gen(function* () {
       const { client, url } = yield* server()
-      // The edition for Effect 4 has no releases on record, and leaves this test out.
-      const released = yield* Effect.promise(() =>
-        import("../released/releases.ts").then(({ load, previous }) => load(previous))
-      )
-      const db = yield* released.Redis.make({ url, deadline: "1 hour" })
-      const earlier = yield* Effect.replicateEffect(inProcess(db)(built(released.RateLimiter.layer())), 10)
+      const db = yield* Redis.make({ url, deadline: "1 hour" })
+      const earlier = yield* Effect.replicateEffect(limiterOn(db), 10)
       const large = { ...call, limit: 1000 }
       const replies = yield* fromMany(client, entry)
       yield* Effect.forEach(earlier, ({ consume }) => consume(large))

@@ -176,23 +176,19 @@ describe.skipIf(!isInstalled)("the claim of a load that stores nothing", () => {
     })
   )
 
-  it.live("is shared with the last release, which reads an entry that has been claimed", () =>
+  it.live("is shared with another process, which reads an entry that has been claimed", () =>
     Effect.gen(function* () {
       const { db, options } = yield* setUp
-      const release = yield* Effect.promise(() =>
-        import("../released/releases.ts").then(({ load, previous }) => load(previous))
-      )
-      const old = yield* release.Redis.make(options)
-      const theirs = release.GhostDB.forSchema(Schema.String, { prefix: "s:", ttl: 60 })
-      const slow = yield* begin(old, (load) => theirs.getOrElse("a", load))
+      const other = yield* Redis.make(options)
+      const slow = yield* begin(other, (load) => store.getOrElse("a", load))
       yield* Effect.flip(Effect.provideService(store.getOrElse("a", Effect.fail("no")), GhostDB, db))
       yield* db.get("any")
       yield* slow.end(value)
       const refresh = yield* begin(db, (load) => store.refresh("a", load))
-      expect(yield* old.get("s:a")).toEqual(Option.some("value"))
-      yield* old.put("s:a", "value", 60)
+      expect(yield* other.get("s:a")).toEqual(Option.some("value"))
+      yield* other.put("s:a", "value", 60)
       yield* refresh.end(Effect.succeed("old"))
-      expect(yield* old.get("s:a")).not.toEqual(Option.some("old"))
+      expect(yield* other.get("s:a")).not.toEqual(Option.some("old"))
     })
   )
 })

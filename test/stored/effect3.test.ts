@@ -217,7 +217,7 @@ describe("under Effect 3's automatic version", () => {
     })
   )
 
-  for (const [how, end] of Object.entries({
+  for (const [how, end] of Object.entries<Effect.Effect<unknown, unknown, GhostDB>>({
     delete: sessions.delete("ann"),
     "an expired tag": GhostDB.expireTags(["session:ann"]),
     keepStale: sessions.expire("ann", { keepStale: true }),
@@ -285,7 +285,7 @@ on("persistence", "the values and failures of a Persistence are read", () =>
     const exits = [Exit.succeed({ time, note: undefined }), Exit.fail("no")]
     const store = yield* (yield* Persistence.Persistence).make({ storeId: "asks" })
     assert.deepStrictEqual<unknown>(yield* store.getMany([...asks, new Ask({ id: "none" })]), [...exits, undefined])
-    assert.deepStrictEqual<unknown>(yield* Effect.forEach(asks, store.get), exits)
+    assert.deepStrictEqual<unknown>(yield* Effect.forEach(asks, (ask) => store.get(ask)), exits)
     const cache = yield* PersistedCache.make((_: Ask) => unread, { storeId: "asks", timeToLive: () => "1 hour" })
     assert.strictEqual(yield* Effect.flip(cache.get(new Ask({ id: "failed" }))), "no")
   }).pipe(Effect.provide(GhostDBPersistence.layerGhostDB()))

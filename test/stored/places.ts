@@ -3,10 +3,12 @@ import { readFileSync } from "node:fs"
 import { setTimeout } from "node:timers/promises"
 import { Effect, Layer, type Scope } from "effect"
 import { TestClock } from "effect/testing"
-import { Client, type GhostDBService, NodeServer, SocketTransport } from "effect-ghostdb"
+import { type CacheNode, Client, type GhostDBService, NodeServer, SocketTransport } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
 import { freePort, start } from "../redis/servers.ts"
+import { inProcess } from "../support/clusters.ts"
 import { host } from "../support/host.ts"
+import type { Kind } from "./kinds.ts"
 
 /** The text of a fixture, by its path in `fixtures`. */
 export const fixture = (path: string): string => readFileSync(new URL(`./fixtures/${path}`, import.meta.url), "utf8")
@@ -37,7 +39,13 @@ const timePasses = Effect.promise(() => setTimeout(10)).pipe(
   Effect.forkScoped
 )
 
-const limits = { attemptTimeout: "1 minute", deadline: "2 minutes" } as const
+export const limits = { attemptTimeout: "1 minute", deadline: "2 minutes" } as const
+
+/** Replaces what a node has under an entry's key. */
+export const putOn = (node: Pick<Effect.Success<ReturnType<typeof CacheNode.make>>, "handle">, { key, value }: Entry) =>
+  Effect.forEach(["delete", "put"] as const, (command) =>
+    node.handle(command, `{"Gobj":{"Key":${JSON.stringify(key)},"Value":${value},"TTL":-1}}`)
+  )
 
 export const nodes: Effect.Effect<Place, never, Scope.Scope> = Effect.gen(function* () {
   yield* timePasses
@@ -49,12 +57,7 @@ export const nodes: Effect.Effect<Place, never, Scope.Scope> = Effect.gen(functi
       Effect.orDie
     ),
     // To each node, whichever has the key. Kinds may share a tag version, and a node would keep the later one.
-    write: ({ key, value }) =>
-      Effect.forEach(servers, ({ node }) =>
-        Effect.forEach(["delete", "put"] as const, (command) =>
-          node.handle(command, `{"Gobj":{"Key":${JSON.stringify(key)},"Value":${value},"TTL":-1}}`)
-        )
-      ),
+    write: (entry) => Effect.forEach(servers, ({ node }) => putOn(node, entry)),
     entries: Effect.map(
       Effect.forEach(servers, ({ node }) => node.entries),
       (entries) => entries.flat().map(({ key, value }) => ({ key, value }))
@@ -83,3 +86,11 @@ export const since = (at: number, start: typeof nodes) =>
     Effect.andThen(start),
     Effect.tap(() => TestClock.setTime(at + 60_000))
   )
+
+/** The entries that empty servers have after a write at the time `at`, and the step that ends it a second later. */
+export const storedBy = (start: typeof nodes, at: number, { end, write }: Kind) =>
+  Effect.gen(function* () {
+    const { entries, join } = yield* Effect.andThen(TestClock.setTime(at), start)
+    const steps = Effect.all([write(), TestClock.adjust("1 second"), end?.() ?? Effect.void])
+    return yield* Effect.andThen(inProcess(yield* join)(steps), entries)
+  }).pipe(Effect.scoped, Effect.provide(TestClock.layer()))

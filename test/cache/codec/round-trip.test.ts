@@ -110,7 +110,7 @@ describe("a value that does not fit loses its undeclared columns", () => {
         ),
         GhostDB.memoize("of", () => load, { args: Schema.Tuple([]), schema: User, ttl: "1 hour" })(),
         Transactions.around(users.getOrElse("1", load)),
-        Effect.request(Request.of<Request.Request<typeof unfit>>()({}), cached)
+        Effect.request(Request.of<Request.Request<typeof unfit>>()(), cached)
       ])
       expect(got).toEqual(got.map(() => unfit))
     }))

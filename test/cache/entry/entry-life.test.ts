@@ -36,7 +36,7 @@ const steps = [
 ]
 type Step = (typeof steps)[number]
 
-const lives = FastCheck.sample(
+const lives = await FastCheck.sample(
   FastCheck.array(FastCheck.constantFrom<Step>(...steps), { minLength: 14, maxLength: 14 }),
   {
     seed: 57,

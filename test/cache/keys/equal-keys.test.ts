@@ -166,7 +166,7 @@ describe("a Set", () => {
     const list = ["d", "c"]
     const { id, key } = fix([new Set(["b", "a"]), list])
     expect(key).toBe('f:[["a","b"],["d","c"]]')
-    expect([[...id[0]], list]).toEqual([
+    expect([[...(id as [Set<string>])[0]], list]).toEqual([
       ["b", "a"],
       ["d", "c"]
     ])
@@ -186,7 +186,12 @@ it("a HashSet of structs inside an Option has one key, although its order differ
 describe("a secret", () => {
   it.effect("reaches the function, but not its errors", () =>
     Effect.gen(function* () {
-      const options = { args: Schema.Tuple([redacted(Schema.String)]), schema: Schema.Number, prefix: "f:", ttl: 60 }
+      const options = {
+        args: Schema.Tuple([Schema.Redacted(Schema.String)]),
+        schema: Schema.Number,
+        prefix: "f:",
+        ttl: 60
+      }
       const f = GhostDB.cachedFunction((token) => Effect.succeed(Number(Redacted.value(token))), options)
       expect(yield* f(Redacted.make("12"))).toBe(12)
       // NaN cannot be stored, and the warning names the key.
