@@ -23,7 +23,7 @@ const Shared = PgCache.layerShared(tables, { audit: true, release: "test" })
  */
 const shopOn = (cache: typeof Shared) =>
   Server.pipe(
-    Layer.provide(Layer.effect(Products, Products.make)),
+    Layer.provide(Products.layer),
     Layer.provideMerge(cache),
     Layer.provide(Migrated),
     Layer.provideMerge(TestCluster.layer({ nodes: 2 })),

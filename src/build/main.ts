@@ -4,29 +4,12 @@
  */
 import { rmSync } from "node:fs"
 import { join } from "node:path"
-import { build, type InlineConfig } from "tsdown"
+import { buildCommand } from "./command.ts"
+import { buildModules, bundleModules } from "./library.ts"
+import { root } from "./options.ts"
 
-const root = join(import.meta.dirname, "../..")
+const dist = join(root, "dist")
 
-const library: InlineConfig = {
-  config: false,
-  cwd: root,
-  entry: { "entry/*": "src/entry/*.ts" },
-  tsconfig: "tsconfig.build.json",
-  fixedExtension: false,
-  logLevel: "warn",
-  report: false,
-  outputOptions: { comments: { jsdoc: false } }
-}
-
-rmSync(join(root, "dist"), { recursive: true, force: true })
-await Promise.all([
-  build({
-    ...library,
-    outDir: "dist/lib",
-    unbundle: true,
-    dts: { generator: "tsgo", tsgo: { moduleUrl: import.meta.resolve("@typescript/native") } }
-  }),
-  build({ ...library, outDir: "dist/node", dts: false }),
-  import("./command.mjs")
-])
+rmSync(dist, { recursive: true, force: true })
+await Promise.all([buildModules("dist/lib", { declarations: true }), buildCommand(join(dist, "cli"))])
+await bundleModules("dist/lib", "dist/node")

@@ -1,12 +1,11 @@
 /**
- * Converts a schema into one whose encoded form is JSON. Replaced because a schema of Effect 4 leaves dates, options,
- * bigints and the like as they are, and `Schema.toCodecJson` derives their JSON.
+ * Converts a schema into one whose encoded form is JSON. A schema leaves dates, options, bigints and the like as they
+ * are, and `Schema.toCodecJson` derives their JSON.
  *
  * `Schema.toCodecJson` is applied only to the parts that JSON cannot hold. On a whole schema it would write `null` for
- * an optional member that is undefined, and a string for `NaN`. Entries and keys would then differ from those that the
- * edition for Effect 3 writes and reads.
+ * an optional member that is undefined, and a string for `NaN`.
  *
- * COMPAT(0.3.0, data): stored entries and keys have that form too.
+ * COMPAT(0.12.0, data): Stored entries and keys have neither.
  */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
@@ -18,7 +17,7 @@ const derived = (ast: SchemaAST.AST): SchemaAST.AST => Schema.toCodecJson(Schema
 const hasCodec = ({ annotations }: SchemaAST.AST): boolean =>
   (annotations?.toCodecJson ?? annotations?.toCodec) !== undefined
 
-const isDefined = /* @__PURE__ */ Schema.makeFilter((value) => value !== undefined, { expected: "a defined value" })
+const isDefined = Schema.makeFilter((value) => value !== undefined, { expected: "a defined value" })
 
 /**
  * Makes `Unknown` and `Any` refuse `undefined`. JSON leaves out a member that is undefined, and a schema that requires
@@ -26,6 +25,10 @@ const isDefined = /* @__PURE__ */ Schema.makeFilter((value) => value !== undefin
  */
 const present = (ast: SchemaAST.AST): SchemaAST.AST =>
   ast._tag === "Unknown" || ast._tag === "Any" ? Schema.make<Schema.Top>(ast).check(isDefined).ast : ast
+
+/** Undoes {@link present}. */
+export const withUndefined = (ast: SchemaAST.AST): SchemaAST.AST =>
+  ast.checks?.[0] === isDefined ? changed<SchemaAST.AST>(ast, { checks: undefined }) : ast
 
 /**
  * Makes the function that converts schema nodes to their JSON form. With `keepsUndefined`, `undefined` stays unencoded
@@ -100,10 +103,10 @@ const by =
   }
 
 /** The schema by which values are stored. */
-export const ofValue = /* @__PURE__ */ by(/* @__PURE__ */ converter(false))
+export const ofValue = by(converter(false))
 
 /** The schema by which keys become text. A key's text tells `undefined` from `null`. */
-export const ofKey = /* @__PURE__ */ by(/* @__PURE__ */ converter(true))
+export const ofKey = by(converter(true))
 
 /** The nodes that describe the encoded form of a node. */
 export const encodedParts = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> =>

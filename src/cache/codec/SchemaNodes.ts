@@ -1,7 +1,6 @@
 /** Helpers that inspect and copy a schema's nodes, for code that walks through a schema, or a value alongside it. */
 import type * as SchemaAST from "effect/SchemaAST"
-import type { List, Shape, Struct } from "./Shape.ts"
-import { guardOf, shapeOf } from "./shapeOf.ts"
+import { guardOf, type List, type Shape, type Struct, shapeOf } from "./Shape.ts"
 
 /** Keeps the answer of a function for each node. */
 export const memoized = <A>(make: (ast: SchemaAST.AST) => A): ((ast: SchemaAST.AST) => A) => {
@@ -32,9 +31,9 @@ export const mapped = <List extends ReadonlyArray<unknown>>(
   return items.every((item, at) => item === list[at]) ? list : (items as ReadonlyArray<unknown> as List)
 }
 
-export const shape: (ast: SchemaAST.AST) => Shape = /* @__PURE__ */ memoized(shapeOf)
+export const shape: (ast: SchemaAST.AST) => Shape = memoized(shapeOf)
 
-const guard = /* @__PURE__ */ memoized(guardOf)
+const guard = memoized(guardOf)
 
 /** Whether a value has a node's type. A filter that throws refuses it. */
 export const accepts = (ast: SchemaAST.AST, value: unknown): boolean => {

@@ -5,6 +5,7 @@
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as References from "effect/References"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
@@ -54,7 +55,7 @@ export const endsWithResolverMark = (context: Context.Context<never>): boolean =
 export const withoutResolverMark = <R>(context: Context.Context<R>): Context.Context<R> =>
   hasResolverMark(context) ? (Context.omit(Scheduler.Scheduler)(context) as Context.Context<R>) : context
 
-const marksResolvers = /* @__PURE__ */ Probes.once(() => {
+const marksResolvers = Probes.once(() => {
   const resolver = RequestResolver.make<Request.Request<boolean>>(([entry]) =>
     Effect.withFiber((fiber) => Request.succeed(entry, hasResolverMark(fiber.context)))
   )
@@ -76,6 +77,35 @@ export const mayBeResolver = (context: Context.Context<never>): boolean => !mark
 /** The running children of a fiber, which only a private member tells at once. Without that, it gives undefined. */
 export const childrenOf = (fiber: object): ReadonlySet<object> | undefined =>
   "_children" in fiber && fiber._children instanceof Set ? fiber._children : undefined
+
+// The running fiber
+
+type Running = Fiber.Fiber<unknown, unknown> | undefined
+
+const runningKey = "~effect/Fiber/currentFiber"
+
+/** Whether {@link watchRunningFiber} works. This must be called in a fiber. */
+export const showsRunningFiber = (): boolean => {
+  const fiber = Fiber.getCurrent()
+  return fiber !== undefined && Reflect.get(globalThis, runningKey) === fiber
+}
+
+/**
+ * Calls `onSwitch` whenever any fiber starts, resumes or pauses, until the returned function is called. Effect has no
+ * hook for that, but it writes the running fiber into a global, which gets a setter. A later call replaces the listener.
+ */
+export const watchRunningFiber = (onSwitch: (fiber: Running, previous: Running) => void): (() => void) => {
+  const define = (member: PropertyDescriptor) =>
+    void Object.defineProperty(globalThis, runningKey, { ...member, configurable: true, enumerable: true })
+  let running: Running = Fiber.getCurrent()
+  const set = (fiber: Running) => {
+    const previous = running
+    running = fiber
+    onSwitch(fiber, previous)
+  }
+  define({ get: () => running, set })
+  return () => define({ value: running, writable: true })
+}
 
 // Deferreds
 
@@ -104,7 +134,7 @@ const takeByWaiting = <A, E>(deferred: Deferred.Deferred<A, E>, result: Effect.E
   return resumes
 }
 
-const showsWaiters = /* @__PURE__ */ Probes.once(() => {
+const showsWaiters = Probes.once(() => {
   const deferred = Deferred.makeUnsafe<void>()
   const wait = () => Effect.runFork(Deferred.await(deferred))
   const early = wait()
@@ -128,7 +158,7 @@ interface HttpRequest {
 }
 
 /** The request is found by its key, so that no program has to load the modules of Effect's HTTP server. */
-const httpRequest = /* @__PURE__ */ Context.Service<never, HttpRequest>("effect/http/HttpServerRequest")
+const httpRequest = Context.Service<never, HttpRequest>("effect/http/HttpServerRequest")
 
 /**
  * Returns a function that says whether the response has begun since this call, or undefined outside a request. The
@@ -148,9 +178,7 @@ export const watchResponse = (context: Context.Context<never>): (() => boolean) 
 
 // SQL
 
-const innermost = /* @__PURE__ */ Context.Service<never, Context.Key<never, object>>(
-  "effect/sql/CurrentTransactionService"
-)
+const innermost = Context.Service<never, Context.Key<never, object>>("effect/sql/CurrentTransactionService")
 
 /** The key of the service of the innermost transaction. See {@link namesTransactions}. */
 export const transactionKey = (context: Context.Context<never>): Context.Key<never, object> | undefined =>

@@ -28,7 +28,7 @@ export const servicesOf = (context: Context.Context<never>): Iterable<unknown> =
 export const attemptKey = "effect/Schedule/CurrentMetadata"
 
 /** The names of this package's own references. */
-const ownNames = /* @__PURE__ */ new Set<string>()
+const ownNames = new Set<string>()
 
 /**
  * Lists the services and references of a context that may identify a caller, each with its key. Those that say nothing
@@ -131,7 +131,12 @@ export const inherited = <A>(
 
 // Callers
 
-/** Tracks whether a fiber still waits in `wait`. `isWaiting` becomes false when that wait is interrupted. */
+/**
+ * Tracks whether a fiber still waits in `wait`. `isWaiting` becomes false when that wait is interrupted.
+ *
+ * @category models
+ * @since 0.1.0
+ */
 export interface Caller {
   isWaiting: boolean
 }

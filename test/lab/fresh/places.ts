@@ -86,7 +86,7 @@ const mixed =
 
 /** Three nodes, started as users do, and their nodes file. */
 const startNodes = Effect.fnUntraced(function* (folder: string, options: ReadonlyArray<string>, hasData: boolean) {
-  execFileSync(process.execPath, [join(root, "src", "build", "command.mjs"), join(folder, "cli")])
+  execFileSync(process.execPath, [join(root, "src", "build", "command.ts"), join(folder, "cli")])
   const data = join(folder, "data")
   mkdirSync(data)
   const kept = hasData ? ["--data", data, "--snapshot-interval", "5s"] : []
@@ -156,7 +156,7 @@ const redis =
       if (options.isNear !== true) return { cache }
       // The connections that tell near caches of writes are lost.
       const trouble = Effect.delay(
-        Effect.promise(() => client.client("KILL", "TYPE", "pubsub")),
+        Effect.promise(() => client.call("client", "KILL", "TYPE", "pubsub")),
         "3 seconds"
       )
       return { cache, trouble, excuses: withinASecond }
