@@ -194,10 +194,12 @@ const worker = async (
   writeFileSync(
     join(path, "run.mjs"),
     `import { readFileSync } from "node:fs"
-import { Miniflare } from "miniflare"
+import { convertV4MiniflareOptions, Miniflare } from "miniflare"
 const [bindings, urls] = process.argv.slice(2).map((text) => JSON.parse(text))
 const script = readFileSync("worker.mjs", "utf8")
-const worker = new Miniflare({ modules: true, script, compatibilityDate: "2026-01-01", bindings, cf: false })
+const options = convertV4MiniflareOptions({ modules: true, script, compatibilityDate: "2026-01-01", bindings })
+// With cf, Miniflare would fetch the properties of requests from Cloudflare.
+const worker = new Miniflare({ ...options, cf: false })
 const ask = async (url) => (await worker.dispatchFetch(url)).text()
 const answers = await Promise.all(urls.map(ask))
 for (let tries = 0, last = answers[0]; ${untilChanged} && tries < 120 && last === answers[0]; tries++) {
@@ -299,7 +301,6 @@ const runtimes = async () => {
       })
     }
   }
-  await workers()
 }
 
 // TypeScript
@@ -372,7 +373,7 @@ try {
   await install(served, tarball, "effect")
   await writeContract(served)
   await serving(served, async () => {
-    const groups = { runtimes, audits, pgcache, peers, managers, typescript, jest: inJest }
+    const groups = { runtimes, workers, audits, pgcache, peers, managers, typescript, jest: inJest }
     for (const [name, run] of Object.entries(groups)) if (isWanted(name)) await run()
   })
 } finally {
