@@ -208,6 +208,6 @@ const watch = ({
       )
       yield* Stream.runHead(pinged)
       yield* Effect.forkScoped(Effect.forever(Effect.andThen(checkNames, Effect.sleep("5 seconds"))))
-      yield* Effect.forever(Effect.andThen(show, Effect.sleep(interval))).pipe(Effect.onInterrupt(() => show))
+      return yield* Effect.forever(Effect.andThen(show, Effect.sleep(interval))).pipe(Effect.onInterrupt(() => show))
     }).pipe(Effect.scoped)
   )

@@ -71,7 +71,8 @@ export const renewing = (
     const now = yield* Clock.currentTimeMillis
     const message = Certificates.ended(credentials.tls, now)
     // An expired certificate is refused, unless the one in use has expired too: tokens must still be renewable then.
-    if (message !== undefined && Certificates.ended(inUse.tls, now) === undefined) yield* new UsageError({ message })
+    if (message !== undefined && Certificates.ended(inUse.tls, now) === undefined)
+      return yield* new UsageError({ message })
     yield* Effect.forEach(nodes, ({ renew }) => renew(credentials), { discard: true })
     inUse = credentials
     yield* Certificates.warn(credentials.tls)
