@@ -20,12 +20,9 @@ const indexesOf = (key: string): ReadonlyArray<number> => {
   return multipliers.map((multiplier) => Math.imul(ofKey, multiplier) >>> (32 - indexBits))
 }
 
-/** How many bytes are passed to one call of `String.fromCharCode`. This many arguments fit on any runtime's stack. */
-const maxArguments = 8192
-
-const fromBase64 = (text: string): string | undefined => {
+const fromBase64 = (text: string): Uint8Array | undefined => {
   try {
-    return atob(text)
+    return Uint8Array.fromBase64(text)
   } catch {
     return undefined
   }
@@ -40,20 +37,13 @@ export class KeyFilter {
 
   /** The filter that {@link encode} has written; undefined for anything else. */
   static decode(text: unknown): KeyFilter | undefined {
-    const latin1 = typeof text === "string" ? fromBase64(text) : undefined
-    if (latin1?.length !== filterBytes) return undefined
-    const bytes = new Uint8Array(filterBytes)
-    for (let at = 0; at < filterBytes; at++) bytes[at] = latin1.charCodeAt(at)
-    return new KeyFilter(bytes)
+    const bytes = typeof text === "string" ? fromBase64(text) : undefined
+    return bytes?.length === filterBytes ? new KeyFilter(bytes) : undefined
   }
 
-  /** Gives the filter as Base64. Effect's `Encoding` would block the node for longer than clients may wait. */
+  /** Gives the filter as Base64. */
   encode(): string {
-    let latin1 = ""
-    for (let at = 0; at < filterBytes; at += maxArguments) {
-      latin1 += Reflect.apply(String.fromCharCode, undefined, this.bytes.subarray(at, at + maxArguments))
-    }
-    return btoa(latin1)
+    return this.bytes.toBase64()
   }
 
   add(key: string): void {

@@ -9,6 +9,7 @@ import { randomUUID } from "node:crypto"
 import { closeSync, constants, fsyncSync, openSync, unlinkSync } from "node:fs"
 import * as fs from "node:fs/promises"
 import { basename, dirname, join } from "node:path"
+import { setImmediate as turn } from "node:timers/promises"
 import { crc32 } from "node:zlib"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -116,8 +117,6 @@ class Block {
     this.bytes = larger
   }
 }
-
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 interface Writing extends Required<WriteOptions> {
   readonly entries: OffHeapKeyspace
