@@ -126,6 +126,7 @@ export const make = (host: Host): LocalValues => {
         _tag,
         expiresAt,
         isKept,
+        isLoaded: true,
         json,
         loadedAt,
         took,
