@@ -1,15 +1,16 @@
 /** Stands in for the layer of an outbox. */
 import { Effect } from "effect"
 import * as Outboxes from "../../src/cache/transactions/Outboxes.ts"
+import { mayWrite } from "../../src/tables/connection/WriteDetection.ts"
 
 /** Lists an outbox until the scope closes. Apart from its `own` members, it has no table, and each write waits for `all`. */
 export const addOutbox = (own: Partial<Outboxes.Outbox>) => {
   const all = own.all ?? Effect.succeed(undefined)
-  return Outboxes.add({
+  const outbox: Outboxes.Outbox = {
     all,
     fromNow: () => all,
     forWrite: () => ({ wait: all }),
-    forStatements: () => undefined,
+    forStatements: (texts, wait = all) => (texts.some((text) => mayWrite(text, new Set())) ? wait : undefined),
     warn: () => Effect.void,
     clients: [],
     cache: {},
@@ -19,5 +20,6 @@ export const addOutbox = (own: Partial<Outboxes.Outbox>) => {
     givingWay: (wait) => wait,
     onWrite: () => {},
     ...own
-  })
+  }
+  return Effect.as(Outboxes.add(outbox), outbox)
 }

@@ -14,7 +14,7 @@ const noFunctions: ReadonlySet<string> = new Set()
  * runs, since one may start before the commit.
  */
 export const mayWrite = (writer: Outboxes.Writer, text: string): boolean => {
-  const outboxes = Outboxes.ofDriver(writer).filter(({ forStatements }) => forStatements !== undefined)
+  const outboxes = Outboxes.ofDriver(writer)
   return outboxes.length === 0
     ? WriteDetection.mayWrite(text, noFunctions)
     : outboxes.some((outbox) => Outboxes.mayWrite(outbox, [text]))
@@ -79,11 +79,12 @@ export class Writes implements HookedTransaction {
     const appliedBy: Array<Outboxes.Outbox> = []
     this.#appliedBy = appliedBy
     const waits = Outboxes.ofDriver(this.#writer).map((outbox) => {
-      if (this.#isCertain) outbox.onWrite?.(this.#writer)
+      if (this.#isCertain) outbox.onWrite(this.#writer)
       const { onUnapplied, wait: forNotes } = this.#waits.get(outbox) ?? Outboxes.waitOf(outbox, true)
-      const whole = outbox.forStatements?.([sample], forNotes) ?? forNotes
-      const wait =
-        (blockedCallers && outbox.givingWay?.(whole, blockedCallers.hasQueue, blockedCallers.hasTransaction)) ?? whole
+      const whole = outbox.forStatements([sample], forNotes) ?? forNotes
+      const wait = blockedCallers
+        ? outbox.givingWay(whole, blockedCallers.hasQueue, blockedCallers.hasTransaction)
+        : whole
       return Effect.map(Outboxes.afterWrite({ wait, onUnapplied }, !hasFailed), (reason) => {
         if (reason === undefined && !hasFailed) appliedBy.push(outbox)
       })

@@ -25,12 +25,11 @@ const outcomeOf = (promise) => {
 /** A held connection of a full pool, which a layer shares. Each of the `waits` for notes ends when it is called. */
 const setUp = Effect.gen(function* () {
   const [writer, waits, queues, loans] = [{ driver: {}, address: () => undefined }, [], [], { returned: 0 }]
-  const outbox = {
+  const outbox = yield* addOutbox({
     database: writer.driver,
     forWrite: () => ({ wait: Effect.promise(() => new Promise((end) => waits.push(end))) }),
     givingWay: (wait, hasQueue) => queues.push(hasQueue) && wait
-  }
-  yield* addOutbox(outbox)
+  })
   const lender = new Lender({ isFull: () => true, lease: () => new Promise(() => {}) })
   const lease = async () => (loans.error ? Promise.reject(loans.error) : { release: () => loans.returned++ })
   const standstill = new Standstill(() => false)
