@@ -30,7 +30,7 @@ const buildRelease = (folder: string): void => {
     run(".", "git", "archive", "--output", join(checkout, "release.tar"), commit)
     run(checkout, "tar", "-xf", "release.tar")
     run(checkout, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error")
-    run(checkout, "npm", "run", "build")
+    run(checkout, "npx", "tsx", "--eval", 'import("./src/build/effect4/v4.ts").then(({ buildV4 }) => buildV4())')
     const built = join(checkout, "package")
     mkdirSync(built)
     renameSync(join(checkout, "dist", "v4"), join(built, "dist"))
