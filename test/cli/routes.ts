@@ -380,6 +380,8 @@ const start = (main: string, args: ReadonlyArray<string>, env = {}): Effect.Effe
     const child = yield* Effect.acquireRelease(
       Effect.sync(() =>
         spawn(process.execPath, [main, ...args], {
+          // `serve` writes its nodes file there.
+          cwd: dirname(main),
           stdio: ["ignore", "pipe", "ignore"],
           env: { ...process.env, ...env }
         })

@@ -3,6 +3,7 @@ import { globSync } from "node:fs"
 import { basename, dirname } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Record } from "effect"
+import { GhostDB } from "effect-ghostdb"
 import { isInstalled } from "../redis/programs.ts"
 import { inProcess } from "../support/clusters.ts"
 import { kinds } from "./kinds.ts"
@@ -65,6 +66,21 @@ it.effect.each(Object.entries(kinds))("a new recording would be read: %s", ([nam
   Effect.flatMap(storedBy(nodes, 1e12, kind), (entries) =>
     expectAll(1e12, nodes, { [name]: entries }, (entry) => entry)
   )
+)
+
+// To these entries a missing tag version means "never expired", so the expiry's version must outlive all of them.
+it.effect("after a read of a tagged entry of 0.1.0, an expiry lasts for a month", () =>
+  Effect.gen(function* () {
+    const [release, name] = ["0.1.0-61ab8d7", "a value with tags"]
+    const { at, nodes: all } = recordOf(release)
+    const place = yield* since(at, nodes)
+    yield* Effect.forEach((all?.[name] ?? []).map(portable(release)), place.write)
+    const run = inProcess(yield* place.join)
+    yield* run(Effect.andThen(kinds[name]!.read(), GhostDB.expireTags(["users"])))
+    const version = JSON.parse((yield* place.entries).find(({ key }) => key === "\u0001tag:users")!.value)
+    assert.isAbove(version.until - version.at, 29 * 86_400_000)
+    assert.isTrue(Exit.isFailure(yield* Effect.exit(run(kinds[name]!.read()))))
+  })
 )
 
 /** For some kinds, a text of their entries, and what a changed format might have in its place. */

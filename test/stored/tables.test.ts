@@ -88,17 +88,16 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         }).pipe(Effect.scoped)
         yield* run(
           ...Declared.schemas.plain,
-          ...Ignored.schemas.plain,
           firstSql,
-          earlier,
           "create table deletes (query text)",
           `create function log_delete() returns trigger language plpgsql
             as 'begin insert into public.deletes values (current_query()); return null; end'`,
           `create trigger log_delete after delete on ${notes} for each row execute function log_delete()`
         )
         assert.isUndefined(yield* called)
-        assert.strictEqual(yield* Effect.andThen(run(Declared.migration), called), own)
-        assert.strictEqual(yield* count(`proname in ('${own}', '${functionIn(earlier)}')`, "pg_proc"), 2)
+        yield* run(...Ignored.schemas.plain, earlier, Declared.migration)
+        assert.strictEqual(yield* called, own)
+        assert.strictEqual(yield* count(`proname = '${functionIn(earlier)}'`, "pg_proc"), 1)
       }).pipe(isolated())
     )
   })
