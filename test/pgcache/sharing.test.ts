@@ -1,9 +1,11 @@
 /** How the callers of one key share a load. */
 import { assert, describe, layer } from "@effect/vitest"
-import { Effect, Exit, Fiber, Latch } from "effect"
+import { Context, Effect, Exit, Fiber, Latch } from "effect"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { isInstalled } from "../support/postgres.ts"
 import { until } from "../support/until.ts"
+import { withLimits } from "../support/withLimits.ts"
+import type { Body } from "./log/world.ts"
 import { forkConfirmed, gatedNames, inLayer, ofUser } from "./queries.ts"
 import { findName, isolated, run, serverLayer } from "./support.ts"
 
@@ -12,6 +14,24 @@ const concurrently = <A, E, R>(count: number, read: Effect.Effect<A, E, R>) =>
     Array.from({ length: count }, () => read),
     { concurrency: "unbounded" }
   )
+
+class Own extends Context.Service<Own, () => void>()("test/sharing/Own") {}
+
+/** Gives a read a service of its own, so that its load must end with it. */
+const withOwn = <A, E, R>(read: Effect.Effect<A, E, R>) => Effect.provideService(read, Own, () => {})
+
+/** A query whose loads read the row, and then end as `ends` says. `state.ended` lists the interrupted ones. */
+const scripted = (...ends: ReadonlyArray<Effect.Effect<unknown, string>>) => {
+  const state = { loads: 0, ended: [] as Array<number> }
+  const load = (id: number) =>
+    Effect.tap(findName(id), () => {
+      const at = state.loads++
+      return Effect.onInterrupt(ends[at] ?? Effect.void, () => Effect.sync(() => state.ended.push(at)))
+    })
+  return { state, nameOf: PgCache.query("name", load, ofUser) }
+}
+
+const rename = (name: string) => run(`update users set name = '${name}' where id = 1`)
 
 describe.skipIf(!isInstalled)("with PostgreSQL", () => {
   layer(serverLayer, { excludeTestServices: true })("the callers of one key", (it) => {
@@ -29,7 +49,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       ).pipe(isolated)
     )
 
-    it.effect("share a failure only if they began before its confirmation", () =>
+    it.effect("share only a second failure, and none from before they began", () =>
       inLayer(() =>
         Effect.gen(function* () {
           const { gate, nameOf, state } = yield* gatedNames
@@ -59,7 +79,7 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
           )
           yield* gate.open
           assert.deepStrictEqual(yield* Effect.forEach(staying, Fiber.join), ["Ada", "Ada"])
-          assert.strictEqual(state.loads, 2)
+          assert.strictEqual(state.loads, 1)
         })
       ).pipe(isolated)
     )
@@ -68,7 +88,9 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       it.effect(`leave the load after ${event} to the newest of them, whose own timeout is furthest away`, () =>
         inLayer(() =>
           Effect.gen(function* () {
-            const { gate, nameOf, state } = yield* gatedNames
+            yield* withLimits({ loads: 1 })
+            const { gate, nameOf: plain, state } = yield* gatedNames
+            const nameOf = (id: number) => withOwn(plain(id))
             const first = yield* Effect.forkChild(nameOf(1))
             yield* until(() => state.loads === 1)
             if (event === "a write") yield* run("update users set name = 'Ann' where id = 1")
@@ -88,7 +110,8 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
       inLayer(
         () =>
           Effect.gen(function* () {
-            const { gate, nameOf, state } = yield* gatedNames
+            const { gate, nameOf: plain, state } = yield* gatedNames
+            const nameOf = (id: number) => withOwn(plain(id))
             const first = yield* Effect.forkChild(nameOf(1))
             yield* until(() => state.loads === 1)
             const [patient, second] = [yield* forkConfirmed(nameOf(1)), yield* forkConfirmed(nameOf(1))]
@@ -175,6 +198,91 @@ describe.skipIf(!isInstalled)("with PostgreSQL", () => {
         { timeout: "1 second" }
       ).pipe(isolated)
     )
+
+    const test = (title: string, body: Body) =>
+      it.effect(title, () => isolated(inLayer(() => Effect.gen(body) as Effect.Effect<void>, { timeout: "1 hour" })))
+
+    test("end a load when the last of them leaves", function* () {
+      const { nameOf, state } = scripted(Effect.never)
+      const first = yield* Effect.forkChild(nameOf(1))
+      yield* until(() => state.loads === 1)
+      const second = yield* forkConfirmed(nameOf(1))
+      yield* Fiber.interrupt(first)
+      assert.deepStrictEqual(state.ended, [])
+      yield* Fiber.interrupt(second)
+      assert.deepStrictEqual([state.ended, yield* nameOf(1)], [[0], "Ada"])
+    })
+
+    test("leave one connection's failure to its caller, and share the next load", function* () {
+      const gate = yield* Latch.make()
+      const { nameOf, state } = scripted(Effect.andThen(gate.await, Effect.die("cut")))
+      const all = yield* Effect.forkChild(concurrently(30, Effect.exit(nameOf(1))))
+      yield* Effect.andThen(
+        until(() => state.loads === 1),
+        gate.open
+      )
+      assert.deepStrictEqual([(yield* Fiber.join(all)).filter(Exit.isFailure).length, state.loads], [1, 2])
+    })
+
+    test("share a second load soon if the first hangs", function* () {
+      yield* withLimits({ leastPatience: 10 })
+      const { nameOf, state } = scripted(Effect.never)
+      yield* Effect.andThen(
+        Effect.forkChild(nameOf(1)),
+        until(() => state.loads === 1)
+      )
+      assert.deepStrictEqual(new Set(yield* concurrently(30, nameOf(1))), new Set(["Ada"]))
+    })
+
+    test("take the result of a load that has passed for hung, even after they have begun another", function* () {
+      yield* withLimits({ leastPatience: 10 })
+      const gate = yield* Latch.make()
+      const { nameOf, state } = scripted(gate.await, Effect.andThen(gate.open, Effect.never))
+      assert.deepStrictEqual([yield* concurrently(2, nameOf(1)), state.ended], [["Ada", "Ada"], [1]])
+    })
+
+    test("take the result of a load that a write has overtaken only if they came before that", function* () {
+      const gate = yield* Latch.make()
+      const { nameOf, state } = scripted(gate.await)
+      yield* Effect.andThen(
+        Effect.forkChild(nameOf(1)),
+        until(() => state.loads === 1)
+      )
+      const before = yield* forkConfirmed(nameOf(1))
+      yield* rename("Ann")
+      const other = yield* forkConfirmed(PgCache.query("other", findName, ofUser)(1))
+      yield* Effect.andThen(Fiber.join(other), gate.open)
+      assert.deepStrictEqual([yield* Fiber.join(before), state.loads, yield* nameOf(1)], ["Ada", 1, "Ann"])
+    })
+
+    for (const when of ["before", "after"]) {
+      test(`do not wait for a load that is too old for them, if it names its rows ${when} its statement`, function* () {
+        const state = { loads: 0 }
+        const load = Effect.fnUntraced(function* (id: number) {
+          const name = yield* findName(id)
+          if (++state.loads === 2) yield* Effect.never
+          return yield* Effect.as(PgCache.reads(...ofUser.reads(id)), name)
+        })
+        const nameOf = PgCache.query("name", load, {
+          ...ofUser,
+          reads: (id) => ofUser.reads(when === "before" ? id : 0)
+        })
+        yield* Effect.all([nameOf(1), rename("Ann"), Effect.forkChild(nameOf(1)), until(() => state.loads === 2)])
+        assert.strictEqual(yield* Effect.andThen(rename("Amy"), nameOf(1)), "Amy")
+      })
+    }
+
+    test("run only a few loads at a time under steady writes", function* () {
+      const { gate, nameOf, state } = yield* gatedNames
+      const fibers = []
+      for (let at = 1; at <= 10; at++) {
+        fibers.push(yield* Effect.andThen(rename(`${at}`), forkConfirmed(nameOf(1))))
+        yield* until(() => state.loads >= Math.min(at, 4))
+      }
+      assert.strictEqual(state.loads, 4)
+      const names = yield* Effect.andThen(gate.open, Effect.forEach(fibers, Fiber.join))
+      assert.deepStrictEqual([names.join(), state.loads], ["1,2,3,4,10,10,10,10,10,10", 5])
+    })
 
     it.effect("do not wait for each other in a circle", () =>
       inLayer(

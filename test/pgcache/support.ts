@@ -3,9 +3,13 @@
 import { Effect, Layer, Logger, Schema, type Scope } from "effect"
 import { SqlClient } from "effect/sql"
 import * as PgCache from "effect-ghostdb/PgCache"
+import { limits } from "../../src/pgcache/read/Habits.ts"
 import { connect, run, Server } from "../outbox/support.ts"
 
 export { connect, run, Server, serverLayer, session } from "../outbox/support.ts"
+
+// On a busy machine, any load could pass for hung.
+limits.leastPatience = 3_600_000
 
 export const users = PgCache.table("users", { id: "integer", team: "text" })
 

@@ -63,7 +63,7 @@ it.effect.each([
       isLate: () => isLate && queries > 0
     }
     const ask = RowsRead.make((_, __, examine) => examine(query), [DeclaredTable.make("users", {}, {})])
-    yield* ask([], TableTags.recorded(TableTags.ofTable(undefined, "users"), "id", ["1"]))
+    yield* ask([], TableTags.recorder(TableTags.ofTable(undefined, "users"), "id")(["1"]))
     expect(queries).toBe(count)
   })
 )

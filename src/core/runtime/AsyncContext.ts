@@ -5,7 +5,7 @@
  *
  * This module does not import `node:async_hooks`, because it also runs where that is missing. It then does nothing.
  */
-import { asyncHooks, emptyResource } from "./NodeInternals.ts"
+import { asyncHooks, emptyResource, storesOf } from "./NodeInternals.ts"
 
 /** The class `AsyncResource`; undefined where it is missing. */
 const Resource = asyncHooks()?.AsyncResource
@@ -21,6 +21,12 @@ export const bind = <A, B>(f: (a: A) => B): ((a: A) => B) => {
   if (Resource === undefined) return f
   const here = new Resource("effect-ghostdb")
   return (a) => here.runInAsyncScope(f, undefined, a)
+}
+
+/** Returns a function that lists the stores which are current when `stores` is called, each with its storage. */
+export const stores = (): (() => Iterable<readonly [unknown, unknown]>) => {
+  const here = Resource && new Resource("effect-ghostdb")
+  return () => (here === undefined ? [] : storesOf(here))
 }
 
 /**

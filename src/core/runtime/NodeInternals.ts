@@ -51,6 +51,14 @@ export const emptyResource = (Resource: ResourceClass): Resource => {
   return resource
 }
 
+/** The stores that a resource keeps, by their `AsyncLocalStorage`. Node.js has them in a `Map` under a symbol. */
+export const storesOf = (resource: Resource): Iterable<readonly [unknown, unknown]> =>
+  Object.getOwnPropertySymbols(resource).flatMap((member) => {
+    const value: unknown = Reflect.get(resource, member)
+    // Its class does not descend from `Map`, so `instanceof` would not tell.
+    return Object.prototype.toString.call(value) === "[object Map]" ? [...(value as Map<unknown, unknown>)] : []
+  })
+
 /** Other runtimes keep their stores in other ways. */
 const isNode = (): boolean => {
   const navigator: unknown = Reflect.get(globalThis, "navigator")

@@ -16,7 +16,7 @@ export const sharedVersion = <A, E, R>({ cache, query }: Call<A, E, R>): string 
 }
 
 /** For the names with several definitions, the first of those that has loaded in a layer. */
-const firstLoaders = /* @__PURE__ */ ClientContext.slot(() => new Lru<string, object>(1000))
+const firstLoaders = ClientContext.slot(() => new Lru<string, object>(1000))
 
 const noRelease =
   "GhostDB PgCache: results stay in this process, because nothing tells whether other processes have the same functions; give PgCache.layerShared the option release, such as a commit's id, or give each query a version"

@@ -45,10 +45,17 @@ const ofValue = (column: string, value: string | null) => `${column}=${value?.sl
 /** Whether the value of a tag may be only the beginning of a row's value. */
 export const mayBeTruncated = (value: string): boolean => value.length >= maxValueLength
 
-/** The tags of a reader of the rows that have one of these values. */
-export const recorded = (table: string, name: string, values: ReadonlyArray<string | null>): ReadonlyArray<string> => {
-  const column = ofColumn(table, name)
-  return [`${table}/`, column].concat(values.map((value) => ofValue(column, value)))
+/**
+ * Makes the function that gives the tags of a reader of the rows that have one of some values in a column. Its readers
+ * share the first two strings, so those are hashed only once.
+ */
+export const recorder = (table: string, name: string) => {
+  const [ofRows, column] = [`${table}/`, ofColumn(table, name)]
+  return (values: ReadonlyArray<string | null>): ReadonlyArray<string> => {
+    const tags = [ofRows, column]
+    for (const value of values) tags.push(ofValue(column, value))
+    return tags
+  }
 }
 
 /** The values that a reader has named, by their column, both as its tags spell them. */

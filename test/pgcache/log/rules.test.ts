@@ -6,6 +6,7 @@ import { SqlClient } from "effect/sql"
 import { GhostDB } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import { until } from "../../support/until.ts"
+import { withLimits } from "../../support/withLimits.ts"
 import { connect, run, Server, start } from "../support.ts"
 import { items, log, lower, pool, suite, world } from "./world.ts"
 
@@ -219,7 +220,8 @@ suite("the rules", (test) => {
     assert.deepStrictEqual([yield* one.isHit(2), yield* one.isHit(3)], [true, true])
   })
 
-  test("8: reads in an outage run one load at a time for a key, and share it", function* () {
+  test("8: reads in an outage share their loads", function* () {
+    yield* withLimits({ loads: 1 })
     const { one } = yield* warmed
     one.line.refuse()
     const [{ loads }, slow] = [one.state, yield* one.slowLoad()]
@@ -231,6 +233,14 @@ suite("the rules", (test) => {
     assert.strictEqual(one.state.loads - loads, 2)
     yield* Effect.andThen(slow.finish, Effect.forEach([first, ...others], Fiber.join))
     assert.strictEqual(one.state.loads - loads, 3)
+  })
+
+  test("8: a read in an outage does not wait for an earlier load, whose result it could not take", function* () {
+    const { one } = yield* warmed
+    one.line.refuse()
+    const slow = yield* one.slowLoad()
+    yield* Effect.andThen(Effect.forkChild(one.read(1)), slow.loaded)
+    assert.strictEqual(yield* one.read(1), 0)
   })
 
   test("8: reads in an outage do not each try a connection", function* () {

@@ -1,7 +1,7 @@
 /** What the judges know of a run. Times are milliseconds of the monotonic clock, and Infinity if they never came. */
 import { Schema } from "effect"
 import { Pace } from "./Pace.ts"
-import type { ProcessPlan } from "./Program.ts"
+import type { ProcessPlan, Program } from "./Program.ts"
 
 /** What a load gives, as its result or in its failure. */
 export const Value = Schema.Struct({
@@ -36,6 +36,12 @@ export interface Process {
   readonly fetched: Array<Span & { readonly load: Load | undefined; readonly key: string }>
 }
 
+/**
+ * What becomes of a read's own load, and so of that read without a cache. It is drawn before the read. A load is `held`
+ * until another read has its answer.
+ */
+export type Fate = "succeeds" | "is slow" | "fails" | "hangs" | "is held"
+
 export interface Read extends Span {
   readonly by: Process
   /** The namespace, the query and its argument. */
@@ -43,13 +49,22 @@ export interface Read extends Span {
   /** It must see the commits from before this time: the start of the outermost read, group or transaction. */
   readonly from: number
   readonly isInTransaction: boolean
+  readonly isInner: boolean
+  /** Whether its caller has a connection of its own, which closes when it leaves. */
+  readonly hasConnection: boolean
+  readonly fate: Fate
   /** It has none if it was interrupted. */
   value?: Value
   hasFailed?: boolean
+  /** Whether it has outlasted the timeout of a patient caller. */
+  hasTimedOut?: boolean
 }
 
 export interface Load extends Span {
   readonly read: Read
+  wasInterrupted?: boolean
+  /** Whether it has found its caller's connection closed, and so given a fallback. */
+  isFallback?: boolean
 }
 
 /** The span is that of the statement that commits. */
@@ -79,7 +94,12 @@ export class History {
   /** What a caller has noticed by itself, such as a defect. */
   readonly surprises: Array<string> = []
   readonly pace = new Pace()
+  readonly program: Program
   readonly #origin = performance.now()
+
+  constructor(program: Program) {
+    this.program = program
+  }
 
   readonly now = (): number => performance.now() - this.#origin
 
@@ -91,3 +111,9 @@ export class History {
 
 export const describe = ({ began, by, ended, from, key }: Read): string =>
   `${by.name}'s read of ${key} (${began.toFixed(1)} to ${ended.toFixed(1)}, as of ${from.toFixed(1)})`
+
+/** Whether a read has got a value that was there before it began. It has then had a confirmation. */
+export const isHit = ({ loads }: History, { began, hasFailed, value }: Read): boolean => {
+  const load = value === undefined || hasFailed ? undefined : loads[value.load]
+  return load !== undefined && load.ended < began && load.read.ended < began
+}

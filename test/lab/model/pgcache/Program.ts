@@ -10,6 +10,16 @@ export const turns = 16
 /** The limits of the log. A run exceeds each of them. */
 export const lowLimits = { notes: 40, bytes: 3000, period: 60 }
 
+/** The limits of shared loads. Most known misses go ahead. */
+export const loadLimits = ({ hasHungLoads }: Pick<Program, "hasHungLoads">) => ({
+  leastPatience: hasHungLoads ? 100 : Infinity,
+  firstMisses: 1,
+  missesAfterChange: 1
+})
+
+/** The timeout of a patient caller, in milliseconds. It is there only to end a wait that nothing else would. */
+export const longestWait = 30_000
+
 export interface ProcessPlan {
   readonly isShared: boolean
   /** Whether the layer has the option `driver`, in place of an SQL client. */
@@ -27,6 +37,8 @@ export interface Program {
   readonly server: { readonly kind: "nodes" }
   readonly processes: ReadonlyArray<ProcessPlan>
   readonly losesNotes: boolean
+  /** Whether some loads hang for ever. Otherwise none passes for hung, so that each further load needs another reason. */
+  readonly hasHungLoads: boolean
 }
 
 export const generate = (seed: number): Program => {
@@ -42,5 +54,5 @@ export const generate = (seed: number): Program => {
       kind: at === 0 ? "plain" : at === 1 ? pick(["plain", "flaky"]) : pick(["sleepy", "sleepy", "flaky", "small"])
     })
   )
-  return { seed, server: { kind: "nodes" }, processes, losesNotes: seed % 3 === 0 }
+  return { seed, server: { kind: "nodes" }, processes, losesNotes: seed % 3 === 0, hasHungLoads: seed % 4 >= 2 }
 }

@@ -4,7 +4,10 @@ import { Confirmations } from "../../../../src/pgcache/log/Confirmations.ts"
 import { History } from "../../../../src/pgcache/memory/History.ts"
 import { Memory } from "../../../../src/pgcache/memory/Memory.ts"
 import { Flight } from "../../../../src/pgcache/read/Flight.ts"
+import { Habits } from "../../../../src/pgcache/read/Habits.ts"
 import { Load } from "../../../../src/pgcache/read/Load.ts"
+import { Caller } from "../../../../src/pgcache/read/Sharing.ts"
+import { Surroundings } from "../../../../src/pgcache/read/Surroundings.ts"
 
 /** Replaces a method until the scope closes. */
 const replacing = <A extends object, Name extends keyof A>(
@@ -73,7 +76,49 @@ export const faults = {
   },
   "nobody waits for a running load": {
     rule: "a load that is not shared",
-    planted: replacing(Flight.prototype, "await", () => () => Effect.succeed(false))
+    planted: Effect.andThen(
+      replacing(Flight.prototype, "claim", () => () => undefined),
+      replacing(Habits.prototype, "nextStart", () => (_, now) => now)
+    )
+  },
+  "a running load serves each caller": {
+    rule: "an old value",
+    planted: Effect.andThen(
+      replacing(Flight.prototype, "claim", () => () => []),
+      replacing(Flight.prototype, "serves", () => () => true)
+    )
+  },
+  "a load that has gone ahead uses unconfirmed hits": {
+    rule: "an old value",
+    planted: replacing(
+      Load.prototype,
+      "run",
+      (run) =>
+        function (this: Load, rowsOf, effect, flights) {
+          this.aheadOf = undefined
+          return run.bind(this)(rowsOf, effect, flights)
+        }
+    )
+  },
+  "a load ends with its first caller": {
+    rule: "a load that ends with its first caller",
+    planted: replacing(Surroundings.prototype, "watch", () => () => () => false)
+  },
+  "a load outlives its first caller's services": {
+    rule: "a fallback of a closed service",
+    planted: replacing(Surroundings.prototype, "watch", () => () => () => true)
+  },
+  "callers take the first failure": {
+    rule: "another caller's failure",
+    planted: replacing(Caller.prototype, "mayTakeFailure", () => () => true)
+  },
+  "no load counts as hung": {
+    rule: "a wait in vain",
+    planted: replacing(Habits.prototype, "patience", () => () => Infinity)
+  },
+  "callers wait for a load that is too old for them": {
+    rule: "a wait in vain",
+    planted: replacing(Flight.prototype, "claim", () => () => [])
   },
   "no shared entry is accepted": {
     rule: "an unused shared entry",

@@ -1,6 +1,7 @@
 /** The model of `PgCache`. Its programs run in real time, so a seed gives the same setting, but not the same run. */
 import { Effect, type Scope } from "effect"
 import type { Model, Verdict } from "../Model.ts"
+import { fates } from "./fates.ts"
 import type { History } from "./History.ts"
 import { needlessLoads } from "./needlessLoads.ts"
 import { oldValues } from "./oldValues.ts"
@@ -14,7 +15,12 @@ const judge = (history: History): Verdict => {
     value === undefined || loads[value.load]!.read.by === by ? [] : `${by.name} ${value.load}`
   )
   return {
-    findings: [...surprises.map((detail) => ({ rule: "a wrong answer", detail })), ...oldValues(history), ...findings],
+    findings: [
+      ...surprises.map((detail) => ({ rule: "a wrong answer", detail })),
+      ...oldValues(history),
+      ...fates(history),
+      ...findings
+    ],
     lines: [],
     counts: {
       reads: reads.filter(({ value }) => value !== undefined).length,

@@ -2,9 +2,19 @@
  * Judges loads. A load is needless if its process has had the value, or the servers have just given it one, and nothing
  * since then excuses its loss. Each excuse goes by the order of events, so a slow machine only widens it.
  */
+import { limits } from "../../../../src/pgcache/read/Habits.ts"
 import type { Finding } from "../judges/Finding.ts"
-import { allRows, describe, type History, type Load, type Process, type Read, type Span } from "./History.ts"
-import { lowLimits } from "./Program.ts"
+import {
+  allRows,
+  describe,
+  type History,
+  isHit as isHitIn,
+  type Load,
+  type Process,
+  type Read,
+  type Span
+} from "./History.ts"
+import { loadLimits, lowLimits } from "./Program.ts"
 
 const overlap = (one: Span, other: Span) => one.began <= other.ended && other.began <= one.ended
 
@@ -17,9 +27,15 @@ const latestOf = (reads: ReadonlyArray<Read>) =>
 const patience = 450
 
 /** What a process's loads are judged by. */
-const judgeOf = (by: Process, { commits, loads, losses, probes, reads }: History) => {
+const judgeOf = (by: Process, history: History) => {
+  const { commits, loads, losses, probes, program, reads } = history
   const own = reads.filter((read) => read.by === by && !read.isInTransaction)
-  const isHit = ({ began, hasFailed, value }: Read) => value && !hasFailed && loads[value.load]!.read.ended < began
+  const isHit = (read: Read) => isHitIn(history, read)
+  const hits = own.filter(isHit)
+
+  /** A read's own load may have gone ahead. It then counts as of the last confirmation, which is no older than a hit. */
+  const positionOf = (read: Read) =>
+    Math.min(read.from, latestOf(hits.filter(({ ended }) => ended < read.from))?.from ?? 0)
 
   /** An outage lasts until the next hit, and until the reads that began before that hit have ended. */
   const outages = by.cuts.map(({ began, ended }): Span => {
@@ -60,7 +76,10 @@ const judgeOf = (by: Process, { commits, loads, losses, probes, reads }: History
     if (!isConfirmed(read)) return "an outage"
     const witness = latestOf(witnesses.filter(({ ended, key }) => key === read.key && ended < time))
     if (witness === undefined) return "a first read"
-    const span = { began: witness.from, ended: time }
+    const span = {
+      began: loads[witness.value!.load]!.read === witness ? positionOf(witness) : witness.from,
+      ended: time
+    }
     return whyChanged(witness, span) ?? whyDropped(span)
   }
 
@@ -79,38 +98,63 @@ const judgeOf = (by: Process, { commits, loads, losses, probes, reads }: History
     return excuse === undefined ? source : undefined
   }
 
-  const mayBeConfirmed = ({ ended, from }: Read) => !by.cuts.some((cut) => cut.began < from && ended < cut.ended)
+  const { leastPatience } = loadLimits(program)
+  const mayBeHung = ({ read }: Load, time: number) => time - read.began >= leastPatience
 
-  /** A confirmed read cannot take the result of an unconfirmed load, so it begins another, which later reads join. */
-  const mayBeReplaced = ({ read }: Load, time: number) =>
-    !isConfirmed(read) &&
-    own.some(
-      (other) =>
-        other !== read &&
-        other.key === read.key &&
-        overlap(other, { began: read.began, ended: time }) &&
-        mayBeConfirmed(other)
+  /** Whether a read at this time may be unable to use a running load. Any write counts, since its tags may be unknown. */
+  const mayBeUseless = (load: Load, read: Read, time: number) => {
+    const span = { began: positionOf(load.read), ended: time }
+    return (
+      mayBeHung(load, time) ||
+      !isConfirmed(load.read) ||
+      !isConfirmed(read) ||
+      commits.some((commit) => overlap(commit, span)) ||
+      whyDropped(span) !== undefined
     )
+  }
 
-  const joinable = loads.filter(({ read }) => read.by === by && !read.isInTransaction)
+  /** A read that must have been waiting for a load when that was interrupted, and has all that the load has. */
+  const abandonedBy = (load: Load) => {
+    if (!load.wasInterrupted || load.read.hasConnection || load.read.isInner || load.read.isInTransaction) return
+    return own.find(
+      (read) =>
+        read.key === load.read.key &&
+        !read.isInner &&
+        read.began > load.began &&
+        read.ended > load.ended &&
+        read.value !== undefined &&
+        !mayBeUseless(load, read, load.ended) &&
+        hits.some(({ ended, from }) => from > read.began && ended < Math.min(load.ended, load.read.ended))
+    )
+  }
+
+  const joinable = Map.groupBy(
+    loads.filter(({ read }) => read.by === by && !read.isInTransaction),
+    ({ read }) => read.key
+  )
   const findingsOf = (load: Load): ReadonlyArray<Finding> => {
     const { began, read } = load
     const found = (rule: string, why: string) => [
       { rule, detail: `${describe(read)} loaded at ${began.toFixed(1)}, ${why}` }
     ]
-    const running = joinable.find(
-      (other) =>
-        other.read.key === read.key && other.began < began && began < other.ended && !mayBeReplaced(other, began)
+    const abandoned = abandonedBy(load)
+    if (abandoned !== undefined)
+      return found("a load that ends with its first caller", `for ${describe(abandoned)} too`)
+    // A statement runs on after its load was interrupted.
+    const beside = (read.isInTransaction ? [] : (joinable.get(read.key) ?? [])).filter(
+      (other) => other.began < began && began < other.ended && !other.wasInterrupted
     )
-    if (running !== undefined && !read.isInTransaction)
-      return found("a load that is not shared", `beside ${describe(running.read)}`)
+    const running = beside.find((other) => !mayBeUseless(other, read, began))
+    if (running !== undefined) return found("a load that is not shared", `beside ${describe(running.read)}`)
+    if (beside.filter((other) => !mayBeHung(other, began)).length >= limits.loads)
+      return found("a stampede", `beside ${beside.length} others`)
     if (excuseOf(read, began) === undefined) return found("a needless load", "but nothing had ended its value")
     const source = ignoredBy(load)
     return source === undefined
       ? []
       : found("an unused shared entry", `but the servers had that of ${describe(source)}`)
   }
-  return { findingsOf, excusesOfHits: () => own.filter(isHit).map((read) => excuseOf(read, read.began)) }
+  return { findingsOf, excusesOfHits: () => hits.map((read) => excuseOf(read, read.began)) }
 }
 
 export const needlessLoads = (history: History) => {

@@ -1,21 +1,38 @@
 /** The queries of one process, and its callers. */
 
-import { Cause, Context, Data, Effect, Latch, Request, Schema } from "effect"
+import { Cause, Context, Data, Effect, Fiber, Latch, Option, Request, Schema, type Scope } from "effect"
 import { SqlClient } from "effect/sql"
 import { GhostDB, Resolver } from "effect-ghostdb"
 import * as PgCache from "effect-ghostdb/PgCache"
 import * as Requests from "../../../support/Requests.ts"
 import type { Random } from "../../simulation/Random.ts"
-import { allRows, type History, type Load, type Process, poison, type Read, Value } from "./History.ts"
-import { orgs } from "./Program.ts"
+import { allRows, type Fate, type History, type Load, type Process, poison, type Read, Value } from "./History.ts"
+import { longestWait, orgs } from "./Program.ts"
 import { items } from "./writers.ts"
 
 type Part = Omit<Value, "load">
-type Place = Pick<Read, "from" | "isInTransaction"> & { readonly namespace: string }
+type Place = Pick<Read, "from" | "hasConnection" | "isInner" | "isInTransaction"> & { readonly namespace: string }
 type Services = PgCache.PgCache | SqlClient.SqlClient
 
-/** The read whose load is running, and where it was called. */
-class Calling extends Context.Service<Calling, { read: Read; place: Place }>()("test/model/pgcache/Calling") {}
+/** The index of the read whose load is running. A number cannot close, so that load may outlive its caller. */
+class Calling extends Context.Service<Calling, number>()("test/model/pgcache/Calling") {}
+
+class Connection extends Context.Service<Connection, { readonly isOpen: () => boolean }>()(
+  "test/model/pgcache/Connection"
+) {}
+
+/** Runs a read with a connection that closes when the read ends. */
+const withConnection = <A, E, R>(read: Effect.Effect<A, E, R>) =>
+  Effect.suspend(() => {
+    let isOpen = true
+    const close = Effect.sync(() => {
+      isOpen = false
+    })
+    return Effect.ensuring(Effect.provideService(read, Connection, { isOpen: () => isOpen }), close)
+  })
+
+/** An argument stands for an organisation. Several do for each, so that there are keys which nobody has read. */
+const orgOf = (argument: number) => argument % 10
 
 class Failed extends Data.TaggedError("Failed")<{ readonly value: Value }> {}
 
@@ -38,6 +55,8 @@ export const make = (
   history: History,
   sql: SqlClient.SqlClient
 ) => {
+  /** Where each read was called, and what its load waits for at its end. */
+  const calls = new Map<number, { readonly place: Place; readonly hold: Effect.Effect<unknown> }>()
   const sometimesSlow = Effect.suspend(() => (chance(0.3) ? Effect.sleep(int(1, 25)) : Effect.void))
   const direct = (org: number, declared = org) =>
     Effect.map(select([org]), (cells) => ({ cells, declared: [declared] }))
@@ -64,7 +83,7 @@ export const make = (
   /** Reads other queries, in turn or at once. It goes on after their failures, and so depends on those rows too. */
   const nested = (place: Place, org: number, inner: ReadonlyArray<Name>) => {
     const parts = inner.map((name, at) =>
-      Effect.tap(read(name, orgs[(org + at) % orgs.length]!, place), () => sometimesSlow)
+      Effect.tap(read(name, orgs[(org + at) % orgs.length]!, { ...place, isInner: true }), () => sometimesSlow)
     )
     return Effect.map(Effect.all(parts, { concurrency: place.isInTransaction ? 1 : pick([1, 1, 2]) }), (values) => ({
       cells: values.flatMap(({ cells }) => cells),
@@ -77,26 +96,30 @@ export const make = (
     reads: (org: number) => readonly [PgCache.Rows],
     partOf: (org: number, place: Place) => Effect.Effect<Part, never, Services>
   ) => {
-    const run = (org: number) =>
+    const run = (argument: number) =>
       Effect.gen(function* () {
-        const { place, read } = yield* Calling
+        const at = yield* Calling
+        const [read, { hold, place }] = [history.reads[at]!, calls.get(at)!]
         const load: Load = { ...history.open(), read }
         const index = history.loads.push(load) - 1
-        const end = Effect.sync(() => {
-          load.ended = history.now()
-        })
-        const part = yield* Effect.ensuring(
-          Effect.tap(partOf(org, place), () => sometimesSlow),
-          end
+        const part = yield* partOf(orgOf(argument), place).pipe(
+          Effect.tap(hold),
+          Effect.onExit((exit) =>
+            Effect.sync(() => {
+              load.ended = history.now()
+              load.wasInterrupted = exit._tag === "Failure"
+            })
+          )
         )
+        load.isFallback = Option.exists(yield* Effect.serviceOption(Connection), ({ isOpen }) => !isOpen())
         const value: Value = { load: index, ...part }
-        return chance(0.05) ? yield* Effect.fail(new Failed({ value })) : value
+        return read.fate === "fails" ? yield* Effect.fail(new Failed({ value })) : value
       })
     return PgCache.query(name, run, {
       args: Schema.Number,
       schema: Value,
       ttl: "1 hour",
-      reads,
+      reads: (argument) => reads(orgOf(argument)),
       local: name === "local"
     })
   }
@@ -122,14 +145,21 @@ export const make = (
     book: queryOf("book", none, (org, place) => nested(place, org, ["batched", "page"]))
   }
 
-  const read = (name: Name, org: number, place: Place): Effect.Effect<Value, never, Services> =>
+  const read = (
+    name: Name,
+    argument: number,
+    place: Place,
+    fate: Fate = chance(0.05) ? "fails" : "succeeds",
+    hold: Effect.Effect<unknown> = sometimesSlow
+  ): Effect.Effect<Value, never, Services> =>
     Effect.suspend(() => {
-      const { from, isInTransaction, namespace } = place
-      const read: Read = { ...history.open(), by, key: `${namespace}/${name}(${org})`, from, isInTransaction }
-      history.reads.push(read)
+      const { namespace, ...where } = place
+      const read: Read = { ...history.open(), ...where, by, key: `${namespace}/${name}(${argument})`, fate }
+      const at = history.reads.push(read) - 1
+      calls.set(at, { place, hold })
       history.pace.onRead()
-      return queries[name](org).pipe(
-        Effect.provideService(Calling, { read, place }),
+      const called = Effect.provideService(queries[name](argument), Calling, at)
+      return (place.hasConnection && !place.isInner ? withConnection(called) : called).pipe(
         Effect.catch(({ value }) => {
           read.hasFailed = true
           return Effect.succeed(value)
@@ -143,7 +173,13 @@ export const make = (
       )
     })
 
-  const here = (namespace = "", isInTransaction = false): Place => ({ from: history.now(), isInTransaction, namespace })
+  const here = (namespace = "", isInTransaction = false): Place => ({
+    from: history.now(),
+    isInTransaction,
+    isInner: false,
+    hasConnection: chance(0.3),
+    namespace
+  })
   const any = (place: Place) => read(pick(names), pick([1, 1, 1, 2, ...orgs]), place)
   const some = (place: Place, concurrency: number) => Effect.all([any(place), any(place), any(place)], { concurrency })
 
@@ -157,9 +193,77 @@ export const make = (
     return yield* Effect.fail("rollback")
   })
 
+  let freshKeys = 0
+  const fresh = () => 10 * ++freshKeys + pick(orgs)
+
+  /** Reads a new key, which may go ahead of its confirmation, and then again. */
+  const twice = (namespace: string) => {
+    const [name, argument] = [pick(names), fresh()]
+    return Effect.replicateEffect(
+      Effect.suspend(() => read(name, argument, here(namespace))),
+      2
+    )
+  }
+
+  /** A read by a patient caller. If even that times out, the run has its finding, and ends. */
+  const patiently = (name: Name, argument: number) =>
+    Effect.suspend(() => {
+      const at = history.reads.length
+      const answer = read(name, argument, here())
+      return Effect.timeoutOrElse(answer, {
+        duration: longestWait,
+        orElse: () =>
+          Effect.sync(() => {
+            history.reads.find(({ key }, index) => index >= at && key === `/${name}(${argument})`)!.hasTimedOut = true
+            history.pace.end()
+          })
+      })
+    })
+
+  /** Begins a read of a new key, and waits until its load has run its statement. `end` is the rest of that load. */
+  const begin = Effect.fnUntraced(function* (name: Name, argument: number, fate: Fate, end: Effect.Effect<unknown>) {
+    const loaded = yield* Latch.make()
+    const fiber = yield* Effect.forkScoped(read(name, argument, here(), fate, Effect.andThen(loaded.open, end)))
+    // Another process may have loaded that key.
+    yield* Effect.raceFirst(loaded.await, Fiber.await(fiber))
+    return fiber
+  })
+
+  /** Patient callers come during a load that is slow, fails or hangs, and whose caller may time out. */
+  const crowd = Effect.gen(function* () {
+    const [name, argument, goOn] = [pick(["plain", "late", "page"] as const), fresh(), yield* Latch.make()]
+    const fate = pick<Fate>([
+      "is slow",
+      "is slow",
+      "fails",
+      ...(history.program.hasHungLoads ? ["hangs" as const] : [])
+    ])
+    const first = yield* begin(name, argument, fate, fate === "hangs" ? Effect.never : goOn.await)
+    const other = Effect.forkScoped(patiently(name, argument), { startImmediately: true })
+    const others = yield* Effect.replicateEffect(other, int(1, 3))
+    // If this is a hit, the others have had their confirmation.
+    yield* read("plain", 1, here())
+    if (fate !== "hangs" && chance(0.7)) yield* Fiber.interrupt(first)
+    yield* Effect.andThen(goOn.open, Fiber.joinAll(others))
+  })
+
+  /** A patient caller comes after a write, during a load that ends only after that caller has its answer. */
+  const overtaking = Effect.gen(function* () {
+    const argument = fresh()
+    yield* begin("whole", argument, "is held", Effect.never)
+    const loadedAt = history.now()
+    const hasCommit = () => history.commits.some(({ began, ended }) => began > loadedAt && ended < Infinity)
+    // This caller reads meanwhile, since the writers wait for reads.
+    while (history.pace.isRunning && !hasCommit()) yield* any(here())
+    if (hasCommit()) yield* patiently("whole", argument)
+  })
+
   const requests = (
     namespace: string
-  ): ReadonlyArray<readonly [number, () => Effect.Effect<unknown, never, Services>]> => [
+  ): ReadonlyArray<readonly [number, () => Effect.Effect<unknown, never, Services | Scope.Scope>]> => [
+    [1.5, () => twice(namespace)],
+    [namespace === "" ? 1 : 0, () => crowd],
+    [namespace === "" ? 0.1 : 0, () => overtaking],
     [12, () => any(here(namespace))],
     [2, () => some(here(namespace), 3)],
     [1, () => Effect.forEach(orgs, (org) => read("batched", org, here(namespace)), { concurrency: "unbounded" })],
@@ -180,7 +284,7 @@ export const make = (
     /** Makes a random request. */
     request: Effect.suspend(() => {
       const namespace = chance(0.15) ? "tenant" : ""
-      const request = Effect.suspend(weighted(requests(namespace)))
+      const request = Effect.scoped(Effect.suspend(weighted(requests(namespace))))
       return namespace === "" ? request : GhostDB.withNamespace(request, namespace)
     }).pipe(Effect.catchCause((cause) => Effect.sync(() => history.surprises.push(Cause.pretty(cause))))),
     /** Reads one key, and says whether that has needed no load. */

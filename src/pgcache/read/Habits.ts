@@ -1,0 +1,76 @@
+/**
+ * What a layer has learnt from the loads of one query: when to begin another load of a key, and whether a miss should
+ * wait for a confirmation. That only decides how soon a caller is answered, and never which value it may get.
+ */
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import type { Call } from "./Call.ts"
+import type { Flight } from "./Flight.ts"
+
+/** The times are milliseconds. Tests change these limits. */
+export const limits = {
+  /** A load counts as hung after twice its query's usual time, but no sooner than this. */
+  leastPatience: 1000,
+  /** The loads of a key begin at least this far apart while one runs, so a quick query has one at a time. */
+  leastGap: 20,
+  /** How many loads of a key run at a time, unless they hang. */
+  loads: 4,
+  /** How many loads of a query wait for a confirmation at first, and after one of its rows has changed. */
+  firstMisses: 8,
+  missesAfterChange: 32,
+  /** A load goes ahead only for this long after one that was confirmed. So misses alone keep up with the log too. */
+  longestLead: 250
+}
+
+/** What is assumed of a query until one of its loads has succeeded. */
+const assumedTime = 400
+
+export class Habits {
+  /** How long the slower of its recent loads have taken. */
+  #usualTime: number | undefined
+  #missesToConfirm = limits.firstMisses
+  #confirmedAt = -Infinity
+
+  onStart(isConfirmed: boolean, now: number): void {
+    if (!isConfirmed) return
+    this.#confirmedAt = now
+    this.#missesToConfirm--
+  }
+
+  onLoaded(millis: number): void {
+    this.#usualTime = Math.max(millis, 0.9 * (this.#usualTime ?? 0))
+  }
+
+  /** Says that a result has been of no use to a later caller, as after a write. */
+  onChange(): void {
+    this.#missesToConfirm = limits.missesAfterChange
+  }
+
+  /**
+   * Whether a known miss should load without a confirmation. The next one invalidates its entry even for a write from
+   * before the load, so that pays only while the query's rows are quiet.
+   */
+  mayGoAhead(): boolean {
+    return this.#missesToConfirm <= 0 && RealTime.now() - this.#confirmedAt < limits.longestLead
+  }
+
+  /** After how long a new load counts as hung. Each overdue one doubles that, since the database may just be slow. */
+  patience(running: ReadonlyArray<Flight>, now: number): number {
+    const overdue = running.filter(({ dueAt }) => dueAt <= now).length
+    return Math.max(limits.leastPatience, 2 * (this.#usualTime ?? assumedTime)) * 2 ** overdue
+  }
+
+  /** When another load may begin beside these. They are spread evenly, so a caller waits for a fraction of a load. */
+  nextStart(running: ReadonlyArray<Flight>, now: number): number {
+    const timely = running.filter(({ dueAt }) => dueAt > now)
+    const newest = timely.at(-1)
+    if (newest === undefined) return now
+    if (running.length >= limits.loads) return Math.max(...timely.map(({ dueAt }) => dueAt))
+    return newest.startedAt + Math.max(limits.leastGap, (this.#usualTime ?? assumedTime) / limits.loads)
+  }
+}
+
+const byQuery = ClientContext.slot(() => new WeakMap<object, Habits>())
+
+export const habitsOf = <A, E, R>({ cache, query }: Call<A, E, R>): Habits =>
+  byQuery(cache.context).getOrInsertComputed(query.id, () => new Habits())

@@ -1,0 +1,307 @@
+/**
+ * How the callers of one key share loads. **A caller waits only for flights that may serve it, and begins at most one
+ * load.** So the database gets no more queries than without a cache.
+ *
+ * A flight runs in a fiber of its own, with the context of its first caller, its **leader**. Each other caller has a
+ * **claim** on the flights that may serve it. Whenever a flight ends, all callers of the key wake up, and each takes a
+ * result, looks into memory again, or goes on waiting. `Habits.ts` has the times. These are the races:
+ *
+ * - **The leader leaves.** A leads, B claims, and A times out. If B has A's services, they are still open, and the load
+ *   goes on for B. Otherwise it could fail on a closed service, or return a fallback. So it is interrupted before A's
+ *   services close, and B begins another. A flight also ends when its last caller leaves.
+ * - **A write overtakes the load.** A leads, B claims, a write commits, and C's confirmation brings its note. A and B
+ *   began before that, and take the result. C cannot, so it begins a second load beside the first, which D shares.
+ * - **The load hangs.** A leads, and B and C claim. When the flight is overdue, B begins a second, which C claims too.
+ *   Both take whichever result comes first, since the first load may just be slow.
+ * - **The load fails.** A gets the failure, which may be that of one connection. B begins a second load, which C claims.
+ *   If that fails too, C takes its failure, so that a failing query does not run once for each caller.
+ * - **The load waits for its own caller**, as when two keys read each other. That caller begins another load at once.
+ */
+import type * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Frames from "../../cache/context/Frames.ts"
+import * as Resolvers from "../../cache/context/Resolvers.ts"
+import type { MissReason } from "../../cache/stats/Reasons.ts"
+import * as ClientContext from "../../core/backend/ClientContext.ts"
+import * as ReadGroups from "../../core/backend/ReadGroups.ts"
+import * as Fibers from "../../core/runtime/Fibers.ts"
+import * as RealTime from "../../tables/connection/RealTime.ts"
+import type { Call } from "./Call.ts"
+import { Flight, isLasting, type Outcome, type Tags } from "./Flight.ts"
+import { habitsOf } from "./Habits.ts"
+import * as Miss from "./Miss.ts"
+import { Surroundings } from "./Surroundings.ts"
+import * as Values from "./Values.ts"
+
+/** A key, while any caller has missed it. */
+interface Key {
+  /** Its flights, the oldest first. */
+  running: ReadonlyArray<Flight>
+  readonly callers: Set<Waiting>
+  /** The tags of its last result. It is undefined if that has not lasted. */
+  expected: Tags | undefined
+  /** How many of its flights have ended. */
+  ends: number
+  isWaking: boolean
+}
+
+/** What the others know of a caller. */
+interface Waiting {
+  readonly call: { readonly since: number; isBacked(): boolean }
+  readonly surroundings: Surroundings
+  readonly claims: ReadonlyMap<Flight, Tags>
+  wake(): void
+  /** For a leader: interrupts its flight, unless that is still backed. */
+  checkBacking(): void
+}
+
+/** A layer's keys, by their slots. */
+const keysOf = ClientContext.slot(() => new Map<string, Key>())
+
+/** Whether another caller is waiting for a load of this call's key. */
+export const isAwaited = <A, E, R>({ cache, slot }: Call<A, E, R>): boolean => keysOf(cache.context).has(slot)
+
+/** Looks into memory, and calls `onMiss` unless that answers the call. */
+export type Find = <A, E, R>(
+  call: Call<A, E, R>,
+  onMiss: (call: Call<A, E, R>, reason: MissReason) => Effect.Effect<A, E, R>
+) => Effect.Effect<A, E, R>
+
+/** Answers a call that has missed in memory. */
+export const share = <A, E, R>(call: Call<A, E, R>, reason: MissReason, find: Find): Effect.Effect<A, E, R> => {
+  // The caller is listed only under its finalizer, so that no interruption can leave it behind.
+  let caller: Caller<A, E, R> | undefined
+  const answer = Effect.suspend(() => {
+    caller = new Caller(call, reason, find)
+    return caller.decide()
+  })
+  return Effect.onExit(answer, () => caller?.leave() ?? Effect.void)
+}
+
+/**
+ * Wakes the callers of a key after the end of a flight, whose leader began at the tick `since`. The first that needs
+ * another load leads it, and that load may have to end with it. So the newest comes first, whose own timeout is furthest
+ * away. But callers who have outlasted a newer leader have longer timeouts, and precede all others.
+ */
+const wakeAll = (key: Key, since: number): void => {
+  key.ends++
+  // A woken caller runs at once, and its load may end at once too. This loop takes the place of a deep recursion.
+  if (key.isWaking) return
+  key.isWaking = true
+  const hasOutlasted = ({ call }: Waiting) => Number(call.since < since)
+  for (let ends = 0; ends !== key.ends; ) {
+    ends = key.ends
+    const callers = [...key.callers].reverse()
+    callers.sort((one, other) => hasOutlasted(other) - hasOutlasted(one) || other.call.since - one.call.since)
+    for (const caller of callers) caller.wake()
+  }
+  key.isWaking = false
+}
+
+/** The leaders of the flights that have outlived them. */
+const departed = new WeakMap<Flight, Waiting>()
+
+export class Caller<A, E, R> implements Waiting {
+  readonly call: Call<A, E, R>
+  readonly surroundings: Surroundings
+  readonly claims = new Map<Flight, Tags>()
+  readonly #key: Key
+  readonly #find: Find
+  readonly #beganAt = RealTime.now()
+  #reason: MissReason
+  /** How many of the flights that it has claimed have failed. */
+  #failures = 0
+  /** The key's `ends` when this caller last looked at its claims. */
+  #seenEnds: number
+  #resume: (() => void) | undefined
+  /** The flight that it leads, and how that has ended. */
+  #own: Flight | undefined
+  #exit: Exit.Exit<A, E> | undefined
+  /** Once it has left its flight: whether a waiting caller shows that the flight's surroundings are open. */
+  #isOpenFor: ((waiting: Surroundings) => boolean) | undefined
+  #isAsking = false
+  #hasDropped = false
+
+  constructor(call: Call<A, E, R>, reason: MissReason, find: Find) {
+    const { context, memory } = call.cache
+    this.call = call
+    this.surroundings = new Surroundings(call.fiber.context)
+    this.#reason = reason
+    this.#find = find
+    this.#key = keysOf(context).getOrInsertComputed(call.slot, () => {
+      const expected = memory.find(call.slot)?.tags.keys ?? []
+      return { running: [], callers: new Set(), expected, ends: 0, isWaking: false }
+    })
+    this.#seenEnds = this.#key.ends
+    this.#key.callers.add(this)
+  }
+
+  /** Waits for the flights that may serve it, or else leads one as soon as the key may have another. */
+  decide(): Effect.Effect<A, E, R> {
+    const { call, claims } = this
+    const { expected, running } = this.#key
+    if (running.length === 0 || call.isAhead) return this.#lead()
+    const [now, frame, deadline] = [
+      RealTime.now(),
+      Frames.innermost.of(call.fiber),
+      this.#beganAt + 2 * call.cache.timeout
+    ]
+    // If all loads hang, the callers would otherwise get their turns one per timeout.
+    if (now >= deadline) return Miss.alone(call, this.#reason)
+    const others = running.filter((flight) => !Frames.waitsFor(flight, frame))
+    let until = now
+    for (const flight of others) {
+      const tags = flight.dueAt > now ? (claims.get(flight) ?? flight.claim(call, expected)) : undefined
+      if (tags === undefined) continue
+      claims.set(flight, tags)
+      until = Math.max(until, flight.dueAt)
+    }
+    if (until === now && others.length === running.length) until = habitsOf(call).nextStart(running, now)
+    if (until <= now) return this.#lead()
+    const isRecursive = call.outer.some(({ holder }) => holder.name === call.query.name)
+    const waited = Resolvers.waitUnlessAsked(this.#wait(others, Math.min(until, deadline) - now), isRecursive)
+    return Effect.flatMap(waited, (hasWaited) => (hasWaited ? this.#lookAgain() : this.#lead()))
+  }
+
+  /** Waits for the end of any flight of the key. Meanwhile the loads around the call count as waiting for `flights`. */
+  #wait(flights: ReadonlyArray<Flight>, millis?: number): Effect.Effect<void> {
+    return Effect.callback((resume) => {
+      if (this.#seenEnds !== this.#key.ends) return resume(Effect.void)
+      const frames = flights.length === 0 ? [] : [...Frames.outwards(Frames.innermost.of(this.call.fiber))]
+      const stop = () => {
+        clearTimeout(timer)
+        this.#resume = undefined
+        for (const frame of frames) frame.waiters?.delete(flights)
+      }
+      this.#resume = () => {
+        stop()
+        resume(Effect.void)
+        ReadGroups.endTurn()
+      }
+      const timer = millis === undefined ? undefined : setTimeout(this.#resume, Math.ceil(millis))
+      for (const frame of frames) frame.waiters = (frame.waiters ?? new Set()).add(flights)
+      return Effect.sync(stop)
+    })
+  }
+
+  wake(): void {
+    if (this.#seenEnds !== this.#key.ends) this.#resume?.()
+  }
+
+  #lookAgain(): Effect.Effect<A, E, R> {
+    const { call, claims } = this
+    // A read group goes on after a server's reply, which tells of no write.
+    if (this.#exit !== undefined) return this.#own?.load ? this.#exit : ReadGroups.reading(call.fiber, this.#exit)
+    this.#seenEnds = this.#key.ends
+    for (const [flight, tags] of claims) {
+      if (!flight.hasEnded) continue
+      claims.delete(flight)
+      const { outcome } = flight
+      if (outcome === undefined) continue
+      if ("failure" in outcome.result && !this.mayTakeFailure()) continue
+      if (flight.serves(call, tags)) return this.#take(outcome)
+      habitsOf(call).onChange()
+    }
+    if (this.#own !== undefined) return Effect.flatMap(this.#wait([]), () => this.#lookAgain())
+    return this.#find(call, (_, reason) => {
+      this.#reason = reason
+      return this.decide()
+    })
+  }
+
+  /** Counts the failure of a flight that it has claimed. A leader waits for its own. */
+  mayTakeFailure(): boolean {
+    return ++this.#failures > 1 && this.#own === undefined
+  }
+
+  #take({ isUnguarded, result, tags }: Outcome): Effect.Effect<A, E, R> {
+    const { call } = this
+    const taken = (answer: Effect.Effect<A, E>) => {
+      for (const load of call.outer) load.inherit(tags, isUnguarded)
+      if (this.#own === undefined) call.missed(this.#reason, "Shared")
+      return answer
+    }
+    // The same definition has failed, so the failure has this call's type.
+    if ("failure" in result) return taken(Effect.failCause(result.failure as Cause.Cause<E>))
+    return Effect.flatMapEager(Values.open(call, result), (found) =>
+      found._tag === "Some" ? taken(Effect.succeed(found.value)) : Miss.alone(call, "undecodable")
+    )
+  }
+
+  #lead(): Effect.Effect<A, E, R> {
+    const [{ call }, key, habits, now] = [this, this.#key, habitsOf(this.call), RealTime.now()]
+    const dueAt = now + Math.min(habits.patience(key.running, now), call.cache.timeout)
+    const flight = new Flight(call.hasPosition, now, dueAt, () => this.isBacked())
+    this.#own = flight
+    key.running = [...key.running, flight]
+    habits.onStart(call.isConfirmed, now)
+    // The group begins afresh now if it has waited, since the wait for a server will not count.
+    if (call.cache.servers !== undefined) ReadGroups.sinceOf(call.fiber)
+    const work = Effect.withFiber((fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<A, E, R> => {
+      if (flight.hasEnded) return Effect.interrupt
+      flight.fiber = fiber
+      fiber.addObserver((exit) => {
+        // It is the exit of this effect.
+        this.#exit = exit as Exit.Exit<A, E>
+        this.#end(flight)
+      })
+      return this.surroundings.inOwnScope(Miss.inFlight(call, flight, this.#reason))
+    })
+    return Effect.flatMap(Fibers.forkNow(work), () => this.#lookAgain())
+  }
+
+  #end(flight: Flight): void {
+    if (flight.hasEnded) return
+    flight.hasEnded = true
+    const [key, { load, outcome }, now] = [this.#key, flight, RealTime.now()]
+    const hasValue = outcome !== undefined && !("failure" in outcome.result)
+    // An overdue flight that a later one has passed hangs by itself, and must not hold up the key's further loads.
+    const isHung = ({ dueAt, startedAt }: Flight) => hasValue && dueAt <= now && startedAt < flight.startedAt
+    key.running = key.running.filter((other) => other !== flight && !isHung(other))
+    if (hasValue) key.expected = isLasting(this.call, outcome) ? outcome.tags : undefined
+    if (hasValue && load !== undefined) habitsOf(this.call).onLoaded(now - flight.startedAt)
+    if (!hasValue && this.#isOpenFor !== undefined) flight.outcome = undefined
+    wakeAll(key, this.call.since)
+  }
+
+  /** Whether its flight may go on, and its result be used. */
+  isBacked(): boolean {
+    const [own, isOpenFor] = [this.#own, this.#isOpenFor]
+    if (own === undefined || own.hasEnded) return !this.#hasDropped
+    if (isOpenFor === undefined) return this.call.isBacked()
+    // Two flights whose leaders have left may have claims on each other, which back neither.
+    if (own.fiber === undefined || this.#isAsking) return false
+    this.#isAsking = true
+    const backs = ({ call, claims, surroundings }: Waiting) =>
+      claims.has(own) && isOpenFor(surroundings) && call.isBacked()
+    const isBacked = this.#key.callers.values().some(backs)
+    this.#isAsking = false
+    return isBacked
+  }
+
+  checkBacking(): void {
+    const own = this.#own
+    if (own === undefined || own.hasEnded || this.isBacked()) return
+    this.#hasDropped = true
+    // A load that cannot be interrupted runs on, but nobody waits for it, and its result is not used.
+    own.fiber?.interruptUnsafe(this.call.fiber.id)
+    this.#end(own)
+  }
+
+  /** Ends the flights that have run only for this caller. It waits for the end of its own, before its services close. */
+  leave(): Effect.Effect<void> {
+    const [{ call, claims }, key, own] = [this, this.#key, this.#own]
+    key.callers.delete(this)
+    if (key.callers.size === 0) keysOf(call.cache.context).delete(call.slot)
+    for (const flight of claims.keys()) departed.get(flight)?.checkBacking()
+    if (own === undefined || own.hasEnded) return Effect.void
+    // The loads around the call may make a value of its timeout.
+    if (own.load !== undefined) for (const load of call.outer) load.inherit(own.load.tags, own.load.isUnguarded)
+    this.#isOpenFor = key.callers.size === 0 ? () => false : this.surroundings.watch()
+    departed.set(own, this)
+    this.checkBacking()
+    return this.#hasDropped && own.fiber !== undefined ? Effect.asVoid(Fiber.await(own.fiber)) : Effect.void
+  }
+}
