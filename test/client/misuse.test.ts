@@ -58,7 +58,7 @@ describe("misuse", () => {
         const text = Exit.isFailure(exit) ? Cause.pretty(exit.cause) : ""
         assert.match(text, /GhostDBLive takes the path or the URL of a nodes file, as a string/)
         assert.match(text, /Client\.layer\(\{ nodes \}\)/)
-        assert.notMatch(text, /ParseError/)
+        assert.notMatch(text, /SchemaError/)
       })
     )
   }

@@ -738,9 +738,10 @@ describe("cache-aside: an outage", () => {
           })
         const load = Effect.succeed(1)
         const lenient = GhostDB.forSchema(Schema.Number, { prefix: "n:", onDecodeError: "miss" })
+        const strict = GhostDB.forSchema(Schema.Number, { prefix: "n:", onDecodeError: "fail" })
         for (const [goesOn, fails] of [
           [numbers.getOrElse("outage", load), numbers.getOrElse("outage", load, { onOutage: "fail" })],
-          [lenient.getOrElse("broken", load), numbers.getOrElse("broken", load)]
+          [lenient.getOrElse("broken", load), strict.getOrElse("broken", load)]
         ] as const) {
           yield* GhostDB.put("n:broken", "not a number")
           expect(yield* together([goesOn, fails])).toEqual([true, false])

@@ -25,7 +25,6 @@ const Secret = Schema.String.pipe(
   })
 )
 
-type ParseError = Schema.SchemaError
 declare const fetchUser: Effect.Effect<User, NotFound | "down", Database>
 
 describe("a store", () => {
@@ -34,9 +33,9 @@ describe("a store", () => {
   const exact = GhostDB.forSchema(User, { expiry: "exact", onDecodeError: "miss" })
   const secrets = GhostDB.forSchema(Secret)
 
-  it("get fails with a ParseError, unless that is a miss", () => {
+  it("get fails with a SchemaError, unless that is a miss", () => {
     expectTypeOf(users.get).toEqualTypeOf<
-      (key: string) => Effect.Effect<Option.Option<User>, NoMoreServers | KeyError | ParseError, GhostDB>
+      (key: string) => Effect.Effect<Option.Option<User>, NoMoreServers | KeyError | Schema.SchemaError, GhostDB>
     >()
     expectTypeOf(lenient.get("1")).toEqualTypeOf<
       Effect.Effect<Option.Option<User>, NoMoreServers | KeyError, GhostDB>
@@ -66,7 +65,7 @@ describe("a store", () => {
   it("put and add take the schema's values only, and can fail to encode them", () => {
     expectTypeOf(lenient.put).toEqualTypeOf<typeof users.put>()
     expectTypeOf(users.add("1", new User({ id: 1 }))).toEqualTypeOf<
-      Effect.Effect<StoreResult, NoMoreServers | KeyError | ParseError, GhostDB>
+      Effect.Effect<StoreResult, NoMoreServers | KeyError | Schema.SchemaError, GhostDB>
     >()
     // @ts-expect-error
     users.put("1", { id: "1" })
@@ -77,20 +76,22 @@ describe("a store", () => {
 
   it("its methods require what the schema requires", () => {
     expectTypeOf(secrets.get("1")).toEqualTypeOf<
-      Effect.Effect<Option.Option<number>, NoMoreServers | KeyError | ParseError, GhostDB | Cipher>
+      Effect.Effect<Option.Option<number>, NoMoreServers | KeyError | Schema.SchemaError, GhostDB | Cipher>
     >()
     expectTypeOf(secrets.put("1", 2)).toEqualTypeOf<
-      Effect.Effect<StoreResult, NoMoreServers | KeyError | ParseError, GhostDB | Cipher>
+      Effect.Effect<StoreResult, NoMoreServers | KeyError | Schema.SchemaError, GhostDB | Cipher>
     >()
     expectTypeOf(secrets.delete("1")).toEqualTypeOf<Effect.Effect<DeleteResult, NoMoreServers | KeyError, GhostDB>>()
     expectTypeOf(secrets.getOrElse("1", Effect.as(Database, 1))).toEqualTypeOf<
-      Effect.Effect<number, KeyError | ParseError, GhostDB | Cipher | Database>
+      Effect.Effect<number, KeyError | Schema.SchemaError, GhostDB | Cipher | Database>
     >()
   })
 
   it("getOrElse has the errors of the effect, and those that its options add", () => {
     type Lookup<E> = Effect.Effect<User, E, GhostDB | Database>
-    expectTypeOf(users.getOrElse("1", fetchUser)).toEqualTypeOf<Lookup<NotFound | "down" | KeyError | ParseError>>()
+    expectTypeOf(users.getOrElse("1", fetchUser)).toEqualTypeOf<
+      Lookup<NotFound | "down" | KeyError | Schema.SchemaError>
+    >()
     expectTypeOf(lenient.getOrElse("1", fetchUser, { ttl: 5, lock: true })).toEqualTypeOf<
       Lookup<NotFound | "down" | KeyError>
     >()
@@ -135,7 +136,7 @@ describe("a store", () => {
           failure: { schema: NotFound, ttl: 5 }
         })
       )
-    ).toEqualTypeOf<Effect.Effect<number, NotFound | KeyError | ParseError, GhostDB>>()
+    ).toEqualTypeOf<Effect.Effect<number, NotFound | KeyError | Schema.SchemaError, GhostDB>>()
   })
 
   it("the encoded side of a schema must be JSON", () => {
@@ -197,7 +198,7 @@ describe("a store of a Schema.Class", () => {
     users.getOrElseMany(["1"], (ids) => Effect.succeed(ids.map((id) => [id, new User({ id: Number(id) })] as const)))
     fetchUser.pipe(GhostDB.cached("1", { schema: User }))
     expectTypeOf(users.get("1")).toEqualTypeOf<
-      Effect.Effect<Option.Option<User>, NoMoreServers | KeyError | ParseError, GhostDB>
+      Effect.Effect<Option.Option<User>, NoMoreServers | KeyError | Schema.SchemaError, GhostDB>
     >()
   })
 
@@ -256,7 +257,7 @@ describe("functions that are generic in the schema", () => {
       prefix: string
     ) => GhostDB.forSchema(schema, { prefix, ttl: "5 minutes" })
     expectTypeOf(storeOf(User, "u:").get("1")).toEqualTypeOf<
-      Effect.Effect<Option.Option<User>, NoMoreServers | KeyError | ParseError, GhostDB>
+      Effect.Effect<Option.Option<User>, NoMoreServers | KeyError | Schema.SchemaError, GhostDB>
     >()
     const remember = <A, I, E, R>(
       schema: Schema.ConstraintCodec<A, I> & NoInfer<Schema.Codec<A, I>> & JsonEncoded<I>,

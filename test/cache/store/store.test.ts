@@ -107,7 +107,7 @@ for (const [name, layer, isSkipped] of [
         )
       )
 
-      it.effect("an entry in an older format is a ParseError, or a miss that is then overwritten", () =>
+      it.effect("an entry in an older format fails a get and stays, or is a miss that is then overwritten", () =>
         Effect.gen(function* () {
           const old = GhostDB.forSchema(Schema.Struct({ name: Schema.String }), { prefix: "old:" })
           yield* old.put("1", { name: "Ada" })
@@ -116,7 +116,10 @@ for (const [name, layer, isSkipped] of [
           const error = yield* Effect.flip(strict.get("1"))
           expect(error._tag).toBe("SchemaError")
           expect(error.message).toContain("id")
-          expect((yield* Effect.flip(strict.getOrElse("1", Effect.succeed(ada))))._tag).toBe("SchemaError")
+          const failing = GhostDB.forSchema(User, { prefix: "old:", onDecodeError: "fail" })
+          expect((yield* Effect.flip(failing.getOrElse("1", Effect.succeed(ada))))._tag).toBe("SchemaError")
+          expect(yield* strict.getOrElse("1", Effect.succeed(ada))).toEqual(ada)
+          expect(yield* old.get("1")).toEqual(Option.some({ name: "Ada" }))
           expect(yield* lenient.get("1")).toEqual(Option.none())
           expect(yield* lenient.getOrElse("1", Effect.succeed(ada))).toEqual(ada)
           expect(yield* strict.get("1")).toEqual(Option.some(ada))

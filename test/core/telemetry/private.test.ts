@@ -11,7 +11,7 @@ import * as Tracers from "../../support/Tracers.ts"
 
 const secret = "s3cr3t"
 const key = `${secret}-key`
-const numbers = GhostDB.forSchema(Schema.Number)
+const numbers = GhostDB.forSchema(Schema.Number, { onDecodeError: "fail" })
 const exact = GhostDB.forSchema(Schema.Number, { expiry: "exact", ttl: 60, staleFor: "1 minute" })
 
 /** An effect as untyped code writes it. */
