@@ -5,8 +5,8 @@ import { faults } from "../lab/model/pgcache/faults.ts"
 import { make } from "../lab/model/pgcache/model.ts"
 import { isInstalled } from "../support/postgres.ts"
 
-/** A run does not replay, so a fault gets many. Their seeds are even, and so have a shared tier. */
-const seeds = Array.from({ length: 20 }, (_, at) => 2 * at + 2)
+/** A run does not replay, so a fault gets many. Those with an even seed have a shared tier. */
+const seeds = Array.from({ length: 40 }, (_, at) => at + 1)
 
 describe.skipIf(!isInstalled)("the model of PgCache", () => {
   for (const [name, { planted, rule }] of Object.entries(faults)) {

@@ -103,6 +103,7 @@ const wakeAll = (key: Key, since: number): void => {
 /** The leaders of the flights that have outlived them. */
 const departed = new WeakMap<Flight, Waiting>()
 
+/** A call, from its miss to its answer. */
 export class Caller<A, E, R> implements Waiting {
   readonly call: Call<A, E, R>
   readonly surroundings: Surroundings

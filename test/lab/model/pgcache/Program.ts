@@ -14,7 +14,8 @@ export const lowLimits = { notes: 40, bytes: 3000, period: 60 }
 export const loadLimits = ({ hasHungLoads }: Pick<Program, "hasHungLoads">) => ({
   leastPatience: hasHungLoads ? 100 : Infinity,
   firstMisses: 1,
-  missesAfterChange: 1
+  missesAfterChange: 1,
+  longestLead: Infinity
 })
 
 /** The timeout of a patient caller, in milliseconds. It is there only to end a wait that nothing else would. */

@@ -148,6 +148,10 @@ const judgeOf = (by: Process, history: History) => {
     if (running !== undefined) return found("a load that is not shared", `beside ${describe(running.read)}`)
     if (beside.filter((other) => !mayBeHung(other, began)).length >= limits.loads)
       return found("a stampede", `beside ${beside.length} others`)
+    // A flight does not look into memory again after it has asked the servers, although another may have ended meanwhile.
+    const isParallel = (other: Load) =>
+      other.began < began && read.began < other.ended && !other.wasInterrupted && mayBeUseless(other, read, began)
+    if (by.plan.isShared && joinable.get(read.key)?.some(isParallel)) return []
     if (excuseOf(read, began) === undefined) return found("a needless load", "but nothing had ended its value")
     const source = ignoredBy(load)
     return source === undefined

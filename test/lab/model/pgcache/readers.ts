@@ -287,6 +287,8 @@ export const make = (
       const request = Effect.scoped(Effect.suspend(weighted(requests(namespace))))
       return namespace === "" ? request : GhostDB.withNamespace(request, namespace)
     }).pipe(Effect.catchCause((cause) => Effect.sync(() => history.surprises.push(Cause.pretty(cause))))),
+    /** Reads a new key, which may go ahead although the entries of the queries inside it are long unconfirmed. */
+    newPage: Effect.suspend(() => read("page", 10 * ++freshKeys + 1, here())),
     /** Reads one key, and says whether that has needed no load. */
     isHit: Effect.suspend(() => {
       const loads = history.loads.length
