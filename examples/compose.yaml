@@ -4,13 +4,14 @@
 #   docker compose --file examples/compose.yaml up
 #   printf '# ghostdb: replicas=500\n127.0.0.1:7991\n127.0.0.1:7992\n127.0.0.1:7993\n' > gdb.conf
 #
-# They keep values only in memory. For production see deploy/compose.yaml.
+# They keep values only in memory, and ask for no token, so their ports are published only on this machine.
+# For production see deploy/compose.yaml.
 x-node: &node
   image: node:26-slim
   init: true
   restart: unless-stopped
   volumes: ["..:/package:ro"]
-  command: node /package/dist/cli/main.js serve --nodes 1 --host 0.0.0.0 --port 7991 --file /tmp/gdb.conf
+  command: node /package/dist/cli/main.js serve --nodes 1 --host 0.0.0.0 --open --port 7991 --file /tmp/gdb.conf
 
 services:
   node1:

@@ -14,5 +14,6 @@ EXPOSE 7991
 HEALTHCHECK --interval=10s CMD ["node", "-e", "fetch('http://127.0.0.1:7991/health').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 # Saving the entries may take longer than the 10 seconds that Docker waits: docker run --stop-timeout 120
 STOPSIGNAL SIGTERM
-# Options that follow the image's name are added: docker run ghostdb:0.12.0 --memory 4g
+# The node does not start without a token. Options that follow the image's name are added:
+#   docker run --env GHOSTDB_TOKEN ghostdb:0.12.0 --memory 4g
 ENTRYPOINT ["ghostdb", "serve", "--nodes", "1", "--host", "0.0.0.0", "--data", "/data"]

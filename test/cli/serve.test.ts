@@ -19,11 +19,11 @@ const temporaryFolder = Effect.acquireRelease(
 )
 
 /** Runs `serve` on a host. Returns its standard error up to the line that says how to stop it. */
-const errorsOn = (host: string) =>
+const errorsOn = (host: string, ...options: ReadonlyArray<string>) =>
   Effect.gen(function* () {
     const folder = yield* temporaryFolder
     const words = ["serve", "--host", host, "--port", "0", "--nodes", "2", "--file", join(folder, "gdb.conf")]
-    const { fiber, stderr } = yield* startHere(words)
+    const { fiber, stderr } = yield* startHere([...words, ...options])
     yield* until("the servers are there", () => stderr().includes("Ctrl-C ends them"))
     yield* Fiber.interrupt(fiber)
     return stderr()
@@ -194,16 +194,48 @@ describe("ghostdb serve", () => {
     })
   )
 
-  it.live("warns once if other machines can reach the host", () =>
-    Effect.gen(function* () {
-      const lines = (yield* errorsOn("0.0.0.0")).split("\n")
-      assert.lengthOf(
-        lines.filter((line) =>
-          /level=WARN .*other machines can reach.* nodes="0\.0\.0\.0:\d+ 0\.0\.0\.0:\d+"/.test(line)
-        ),
-        1
-      )
-      assert.notInclude(yield* errorsOn("127.0.0.1"), "WARN")
-    })
-  )
+  describe("on a host that does not count as loopback", () => {
+    // The system reads this name as 127.0.0.1 and the command does not, so these tests open no port to other machines.
+    const host = "0x7f000001"
+    const gateway = ["--store", "redis://127.0.0.1:0"]
+
+    it.live.each([
+      ["nodes for development", []],
+      ["a simulation", ["--dialect", "raft"]],
+      ["a node for production", ["--nodes", "1", "--memory", "256m"]],
+      ["a node with TLS alone", ["--cert", "cert.pem", "--key", "key.pem"]],
+      ["a gateway", gateway],
+      ["a gateway whose --ca is for its Redis", [...gateway, "--ca", "ca.pem"]]
+    ] as const)("refuses %s", ([, options]) =>
+      Effect.gen(function* () {
+        const { code, stderr, stdout } = yield* runHere(["serve", "--host", host, "--port", "0", ...options])
+        assert.deepStrictEqual([code, stdout], [2, ""])
+        assert.match(stderr, /--token.*--ca.*--open/s)
+      })
+    )
+
+    it.live("goes on to read the files of a token or of client certificates", () =>
+      Effect.gen(function* () {
+        const absent = join(yield* temporaryFolder, "absent")
+        for (const guard of [
+          ["--token", `@${absent}`],
+          ["--cert", absent, "--key", absent, "--ca", absent]
+        ]) {
+          const { stderr } = yield* runHere(["serve", "--host", host, "--port", "0", ...guard])
+          assert.include(stderr, absent)
+        }
+      })
+    )
+
+    it.live("serves with --open, and warns once", () =>
+      Effect.gen(function* () {
+        const lines = (yield* errorsOn(host, "--open")).split("\n")
+        assert.lengthOf(
+          lines.filter((line) => /level=WARN .*other machines can reach.* nodes="\w+:\d+ \w+:\d+"/.test(line)),
+          1
+        )
+        assert.notInclude(yield* errorsOn("127.0.0.1"), "WARN")
+      })
+    )
+  })
 })
