@@ -99,7 +99,7 @@ describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
   it.effect("flush and nodeSize go on where the last one ended, also after writes, and begin anew after a pause", () =>
     Effect.gen(function* () {
       const { client, port } = yield* server
-      // Some 40 steps.
+      // Some 40 steps that look for nested prefixes, and as many for the keys.
       yield* Effect.promise(() => client.call("debug", "populate", "200000", "other", "1"))
       const way = yield* gate(port)
       const db = yield* Redis.make({ url: way.url, prefix: "mine:", deadline: "1 hour" })
@@ -110,7 +110,7 @@ describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
       yield* write
       const interrupted = <A, E>(command: Effect.Effect<A, E>) =>
         Effect.gen(function* () {
-          yield* way.close(25)
+          yield* way.close(65)
           const running = yield* Effect.forkChild(
             Effect.match(command, { onFailure: (error) => error, onSuccess: (answer) => answer })
           )
@@ -149,7 +149,7 @@ describe.skipIf(!isInstalled)("in a database with many keys of others", () => {
     () =>
       Effect.gen(function* () {
         const first = yield* server
-        // Some ten steps.
+        // Some twenty steps.
         yield* call(first, "debug", "populate", "50000", "other", "1")
         yield* call(first, "debug", "populate", "20", "mine", "1")
         yield* call(first, "save")
@@ -204,7 +204,7 @@ describe.skipIf(!isInstalled)("a flush beside expired tags", () => {
   it.effect("serves no invalidated entry at any step, also of those that are written meanwhile", () =>
     Effect.gen(function* () {
       const { client, port } = yield* server
-      // Some five steps for each scan.
+      // Some ten steps for each scan.
       yield* Effect.promise(() => client.call("debug", "populate", "20000", "other", "1"))
       const way = yield* gate(port)
       const db = yield* Redis.make({ url: way.url, deadline: "1 hour" })

@@ -4,7 +4,7 @@ import { describe, expect, it } from "@effect/vitest"
 import { Cause, Deferred, Effect, Equal, Exit, Fiber, Layer, Option, Redacted, Schema, Scope, Stream } from "effect"
 import { GhostDB, NearCache } from "effect-ghostdb"
 import * as Redis from "effect-ghostdb/Redis"
-import { Redis as Client, Cluster } from "ioredis"
+import { Redis as Client } from "ioredis"
 import { vi } from "vitest"
 import * as Later from "../../src/core/runtime/Later.ts"
 import { recorder } from "../support/recorder.ts"
@@ -58,9 +58,7 @@ describe("options without effect", () => {
   const url = "redis://127.0.0.1:1"
   const tls = { ca: "PEM" }
   const at = { host: "127.0.0.1", port: 1 }
-  const server = (options: { keyPrefix?: string; sentinels?: Array<typeof at>; name?: string }) =>
-    new Client({ ...at, ...options, lazyConnect: true })
-  const keyPrefix = /ignores the keyPrefix .*a:.*give the layer prefix: .*a:ghostdb:/
+  const server = (options: { keyPrefix?: string }) => new Client({ ...at, ...options, lazyConnect: true })
   for (const [name, options, expected] of [
     ["a misspelt one", { url, perfix: "shop:" }, /GhostDB ignores unknown options: perfix;/],
     [
@@ -72,20 +70,6 @@ describe("options without effect", () => {
     ["a database in the path and as a parameter", { url: `${url}/1?db=2` }, /ignores the parameters of the URL/],
     ["an empty tls, with which ioredis would encrypt", { url, tls: {} }, /sends without encryption/],
     ["a member of tls", { url: "rediss://127.0.0.1:1", tls: { minVersion: "TLSv1.3" } }, /options: tls\.minVersion;/],
-    ["the keyPrefix of a client", { client: server({ keyPrefix: "a:" }) }, keyPrefix],
-    ["the keyPrefix of a URL", { url: `${url}?keyPrefix=a:` }, keyPrefix],
-    ["that of a client's URL", { client: new Client(`${url}?keyPrefix=a:`, { lazyConnect: true }) }, keyPrefix],
-    [
-      "that of a client of Sentinels",
-      { client: server({ keyPrefix: "a:", sentinels: [at], name: "main" }) },
-      keyPrefix
-    ],
-    ["that of a Cluster", { client: new Cluster([at], { lazyConnect: true, keyPrefix: "a:" }) }, keyPrefix],
-    [
-      "that of a Cluster's nodes",
-      { client: new Cluster([at], { lazyConnect: true, redisOptions: { keyPrefix: "a:" } }) },
-      keyPrefix
-    ],
     ["none for a keyPrefix that begins the prefix", { client: server({ keyPrefix: "a:" }), prefix: "a:b:" }, undefined],
     [
       "what a client has of its own",

@@ -1,0 +1,11 @@
+/** A flush for the command and its page. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import type { GhostDBService } from "../../core/model/GhostDBService.ts"
+import { UsageError } from "../terminal/exit.ts"
+
+/** Flushes the cache. If Redis's prefix rules that out, the mistake is on the command line. */
+export const flushOf = (db: GhostDBService) =>
+  Effect.catchDefect(db.flush, (defect) =>
+    Cause.isIllegalArgumentError(defect) ? new UsageError({ message: defect.message }) : Effect.die(defect)
+  )
