@@ -1,6 +1,6 @@
 /**
- * Near caches that tell each other what they have written, over a channel of your own. Here it is an Effect `PubSub`.
- * A message broker is wrapped in the same way, with messages as JSON.
+ * Near caches that are not consistent tell each other what they have written, over a channel of your own. Here it is an
+ * Effect `PubSub`. A message broker is wrapped in the same way, with messages as JSON.
  */
 import { Console, Effect, Layer, PubSub, Schedule, Schema, Stream } from "effect"
 import { GhostDB, GhostDBTest, type Invalidation, type Invalidations, NearCache } from "effect-ghostdb"
@@ -28,10 +28,10 @@ const program = Effect.gen(function* () {
   const invalidations = overTexts(yield* PubSub.unbounded<string>())
   // These two stand for processes: each has its own near cache in front of the shared nodes.
   const shop = yield* Layer.build(
-    NearCache.layer({ capacity: 1000, maxBytes: 1_000_000, ttl: "5 minutes", invalidations })
+    NearCache.layer({ capacity: 1000, maxBytes: 1_000_000, ttl: "5 minutes", invalidations, consistent: false })
   )
   const warehouse = yield* Layer.build(
-    NearCache.layer({ capacity: 1000, maxBytes: 1_000_000, ttl: "5 minutes", invalidations })
+    NearCache.layer({ capacity: 1000, maxBytes: 1_000_000, ttl: "5 minutes", invalidations, consistent: false })
   )
 
   yield* Effect.gen(function* () {

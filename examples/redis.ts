@@ -29,7 +29,7 @@ const program = Effect.gen(function* () {
 
 // Only this layer knows of Redis.
 const Cache = Layer.provide(
-  NearCache.layer({ capacity: 100_000, maxBytes: 16_000_000, consistent: true }),
+  NearCache.layer({ capacity: 100_000, maxBytes: 16_000_000 }),
   Redis.layerConfig({ url: Config.Redacted("REDIS_URL"), prefix: Config.succeed("shop:") })
 )
 

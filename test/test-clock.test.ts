@@ -94,7 +94,9 @@ describe("on Effect's own test clock", () => {
       yield* within("10 seconds", stores.plain.getOrElse("7", load("Ann")))
       expect(yield* stores.plain.get("7")).toEqual(Option.some("Ann"))
     }).pipe(
-      Effect.provide(NearCache.layer({ capacity: 10, ttl: "1 minute", invalidations: Invalidations.throughNodes }))
+      Effect.provide(
+        NearCache.layer({ capacity: 10, ttl: "1 minute", invalidations: Invalidations.throughNodes, consistent: false })
+      )
     )
   )
 

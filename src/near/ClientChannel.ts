@@ -1,15 +1,16 @@
-/** Finds the channel of a consistent near cache whose options name none: that of the client beneath it. */
+/** Finds the channel of a consistent near cache whose options name none that can confirm: that of the client beneath it. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Backend } from "../core/backend/Backend.ts"
 import type { Invalidation, Invalidations } from "../core/backend/Channel.ts"
 import { logWarnings } from "../core/model/misuse.ts"
+import { otherwise } from "./Confirmations.ts"
 import * as ThroughNodes from "./ThroughNodes.ts"
 
 /** Warns, and gives a channel that reports and confirms nothing, so that memory neither holds entries nor answers. */
 const none = (reason: string): Effect.Effect<Invalidations> =>
-  Effect.as(logWarnings([`GhostDB: a consistent near cache holds nothing, since ${reason}`]), {
+  Effect.as(logWarnings([`GhostDB: a consistent near cache holds nothing, since ${reason}. ${otherwise}`]), {
     isImmediate: true,
     publish: () => Effect.void,
     confirm: (_, refuse) => refuse(),

@@ -26,6 +26,9 @@ const defaultTimeout = 500
 /** A probe that is refused is sent again after this many milliseconds. */
 const probePause = 100
 
+/** Ends a warning that memory does not answer. */
+export const otherwise = "To serve from memory all the same, and accept old values, set consistent: false"
+
 const cannotConfirm = "GhostDB: a consistent near cache reads from the servers, since they cannot confirm its entries"
 const isSilent = "GhostDB: a consistent near cache reads from the servers until they confirm its entries in time again"
 
@@ -157,7 +160,7 @@ export const make = Effect.fnUntraced(function* (
       if (since < confirmed) return Effect.succeed(true)
       if (breaker.isSilent(confirm)) return Effect.as(warnOnce(context, isSilent), false)
       if (lastingReason === undefined) return Effect.succeed(false)
-      return Effect.as(warnOnce(context, `${cannotConfirm}: ${lastingReason}`), false)
+      return Effect.as(warnOnce(context, `${cannotConfirm}: ${lastingReason}. ${otherwise}`), false)
     })
   }
 

@@ -35,6 +35,7 @@ export type { Invalidation, Invalidations } from "../core/backend/Channel.ts"
  *   capacity: 100_000,
  *   maxBytes: 16_000_000,
  *   ttl: "1 hour",
+ *   consistent: false,
  *   invalidations: Invalidations.throughNodes
  * }).pipe(
  *   Layer.provide(GhostDBLive("gdb.conf"))
@@ -56,7 +57,7 @@ export const throughNodes: Effect.Effect<Invalidations, never, GhostDB | Scope.S
  *
  * const layer = Layer.unwrap(
  *   Effect.map(Invalidations.inProcess, (invalidations) =>
- *     NearCache.layer({ capacity: 1000, maxBytes: 1_000_000, ttl: 60, invalidations })
+ *     NearCache.layer({ capacity: 1000, maxBytes: 1_000_000, ttl: 60, consistent: false, invalidations })
  *   )
  * ).pipe(Layer.provide(GhostDBTest))
  *

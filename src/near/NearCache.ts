@@ -87,8 +87,8 @@ export interface NearCacheService {
  *   restore them. If a write fails or is interrupted, a node may still carry it out, so its keys are not held for
  *   twice the client's `deadline`. That includes a write that `failOpen` drops. After a flush that is not confirmed,
  *   no key is held for that time.
- * - Writes of other processes are seen when the `ttl` ends, or through `invalidations`. With `consistent`, they are
- *   seen as soon as they have returned.
+ * - Writes of other processes are seen as soon as they have returned. With `consistent: false`, they are seen when the
+ *   `ttl` ends, or through `invalidations`.
  * - Reads inside a load, locks, and the lookups of callers that wait for a lock bypass the near cache.
  * - Hits and misses are counted in `stats` and in `ghostdb.client.near_cache.hits` and `.misses`.
  *
@@ -96,7 +96,7 @@ export interface NearCacheService {
  * import { Layer } from "effect"
  * import { GhostDBLive, NearCache } from "effect-ghostdb"
  *
- * const layer = NearCache.layer({ capacity: 100_000, maxBytes: 16_000_000, consistent: true }).pipe(
+ * const layer = NearCache.layer({ capacity: 100_000, maxBytes: 16_000_000 }).pipe(
  *   Layer.provide(GhostDBLive("gdb.conf"))
  * )
  *
@@ -111,7 +111,7 @@ export class NearCache extends Context.Service<NearCache, NearCacheService>()("e
    * @since 0.8.0
    */
   static layer(options: ConsistentNearCacheOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB>
-  /** Makes the layer that puts a near cache in front of the provided `GhostDB`. Invalid options are a defect. */
+  /** Makes the layer of a near cache with a `ttl`, which may set `consistent: false`. Invalid options are a defect. */
   static layer(options: NearCacheLayerOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB>
   static layer(options: NearOptions.AnyOptions): Layer.Layer<GhostDB | NearCache, never, GhostDB> {
     return Layer.effectContext(

@@ -25,7 +25,7 @@ export interface NearCacheOptions {
    */
   readonly maxBytes?: number | undefined
   /**
-   * How long a value is held, and so how stale it may be: writes of other processes are not seen earlier. A Duration is
+   * How long a value is held, and so how old it may be with `consistent: false` and no channel. A Duration is
    * not rounded. An entry is not held beyond its own expiry, if that is known: from the server, from the entry
    * (`expiry: "exact"`), from this process's `put`, or from the `ttl` of the store that reads it.
    */
@@ -43,12 +43,12 @@ export interface NearCacheOptions {
   /**
    * Whether memory answers only after the servers have confirmed that they have reported every earlier write, so that
    * no read gets an old value. That takes an empty round trip, which the reads in `NearCache.together` share.
-   * Default: false.
+   * With `false`, a hit takes no round trip, and may be old. Default: true.
    *
    * @since 0.7.0
    */
   readonly consistent?: boolean | undefined
-  /** Exchanges writes with other processes. Default: their writes are seen when the `ttl` ends. */
+  /** Exchanges writes with other processes. A consistent near cache needs none. */
   readonly invalidations?: Invalidations | undefined
 }
 
@@ -61,7 +61,8 @@ export interface NearCacheOptions {
 export interface NearCacheLayerOptions extends Omit<NearCacheOptions, "invalidations"> {
   /**
    * Tells of the writes of other processes: `Invalidations.throughNodes`, `Redis.invalidations(…)`, or a channel of
-   * your own. Default: the client's own channel with `consistent`. Otherwise their writes are seen when the `ttl` ends.
+   * your own. A consistent near cache only publishes to one of your own, and listens to the client's. Default: the
+   * client's channel, or none with `consistent: false`, where their writes are seen when the `ttl` ends.
    */
   readonly invalidations?: Invalidations | Effect.Effect<Invalidations, never, GhostDB | Scope.Scope> | undefined
 }
@@ -74,7 +75,7 @@ export interface NearCacheLayerOptions extends Omit<NearCacheOptions, "invalidat
  */
 export interface ConsistentNearCacheOptions extends Omit<NearCacheLayerOptions, "consistent" | "ttl"> {
   /** Memory answers only after the servers have confirmed that they have reported every earlier write. */
-  readonly consistent: true
+  readonly consistent?: true | undefined
   /**
    * How long a value is held before it is read from its server again. A server does not see reads from memory, so with
    * a long time a full one evicts the keys that are read most. Default: 1 minute.
@@ -98,14 +99,14 @@ const isMade = (channel: AnyOptions["invalidations"]): channel is Invalidations 
 
 /** The options but the channel, with times in milliseconds. Throws on an invalid option. */
 const checked = (options: AnyOptions) => {
-  const { absenceTtl, capacity, consistent = false, maxBytes = Infinity, shareValues = false } = options
+  const { absenceTtl, capacity, consistent = true, maxBytes = Infinity, shareValues = false } = options
   if (!Number.isSafeInteger(capacity) || capacity < 1) {
     throw illegal(`capacity must be a whole number, 1 or more, not ${capacity}`)
   }
   if (!(maxBytes > 0)) throw illegal(`maxBytes must be more than 0, not ${maxBytes}`)
   if (typeof shareValues !== "boolean") throw illegal(`shareValues must be true or false, not ${shown(shareValues)}`)
   if (typeof consistent !== "boolean") throw illegal(`consistent must be true or false, not ${shown(consistent)}`)
-  if (options.ttl === undefined && !consistent) throw illegal("a near cache needs a ttl, unless it is consistent")
+  if (options.ttl === undefined && !consistent) throw illegal("a near cache with consistent: false needs a ttl")
   const { ttl = "1 minute" } = options
   return {
     capacity,
@@ -126,12 +127,18 @@ export const resolve = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Settings, never, GhostDB | Scope.Scope> {
   const settings = checked(options)
   yield* logWarnings(unknownOptions(options, (name) => Object.hasOwn(known, name), "capacity: 10_000"))
-  const chosen = options.invalidations ?? (settings.consistent ? ClientChannel.make(backend) : undefined)
-  const invalidations = isMade(chosen) ? chosen : yield* chosen
-  if (settings.consistent && invalidations?.confirm === undefined) {
-    return yield* Effect.die(
-      illegal("consistent needs invalidations that can confirm: leave that option out, and it takes the client's")
-    )
-  }
-  return { ...settings, invalidations }
+  const given = isMade(options.invalidations) ? options.invalidations : yield* options.invalidations
+  if (!settings.consistent || given?.confirm !== undefined) return { ...settings, invalidations: given }
+  const own = yield* ClientChannel.make(backend)
+  return { ...settings, invalidations: given === undefined ? own : alsoPublishing(own, given) }
+})
+
+/**
+ * The client's channel, whose writes also go to a user's. That one cannot confirm, but near caches that are not
+ * consistent may rely on it.
+ */
+const alsoPublishing = (own: Invalidations, other: Invalidations): Invalidations => ({
+  ...own,
+  isImmediate: false,
+  publish: (invalidation) => Effect.andThen(own.publish(invalidation), () => other.publish(invalidation))
 })

@@ -180,7 +180,7 @@ describe("where clients count, the count is exact", () => {
         const counts = yield* Effect.forEach([near, other, near, other, near], (limiter) => passed(limiter, call, 3))
         expect(counts).toEqual([3, 3, 3, 1, 0])
         expect(yield* (yield* NearCache).stats).toMatchObject({ size: 0 })
-      }).pipe(Effect.provide(NearCache.layer({ capacity: 100, ttl: 3600, absenceTtl: 3600 })))
+      }).pipe(Effect.provide(NearCache.layer({ capacity: 100, ttl: 3600, absenceTtl: 3600, consistent: false })))
     }).pipe(inCluster)
   )
 

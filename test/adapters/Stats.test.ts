@@ -45,7 +45,10 @@ it.effect("several layers on one client make one report, which lasts for the lon
     const misses = Effect.map(Reports.read(db), (all) => all.flatMap(({ stores }) => stores.map((one) => one.misses)))
     yield* Layer.build(Stats.layer({ interval: "1 hour" }))
     yield* Effect.provide(lookUp, Stats.layer())
-    yield* Effect.provide(lookUp, Layer.provideMerge(Stats.layer(), NearCache.layer({ capacity: 1, ttl: 1 })))
+    yield* Effect.provide(
+      lookUp,
+      Layer.provideMerge(Stats.layer(), NearCache.layer({ capacity: 1, ttl: 1, consistent: false }))
+    )
     assert.deepStrictEqual(yield* misses, [1])
     for (const time of ["10 minutes", "1 hour"] as const) {
       yield* TestClock.adjust(time)

@@ -31,7 +31,10 @@ class Greeting extends Context.Service<Greeting, string>()("Greeting") {}
 const ada = (id: number) => new User({ id, name: "Ada" })
 
 const near = (layer: Layer.Layer<GhostDB>) =>
-  Layer.provide(NearCache.layer({ capacity: 1000, ttl: "10 minutes", absenceTtl: "10 minutes" }), layer)
+  Layer.provide(
+    NearCache.layer({ capacity: 1000, ttl: "10 minutes", absenceTtl: "10 minutes", consistent: false }),
+    layer
+  )
 
 const clients = {
   "nodes in memory": TestCluster.layer({ nodes: 3 }),

@@ -32,7 +32,11 @@ const services: Readonly<Record<string, (db: GhostDBService) => Connect>> = {
   "one that fails open": (db) => inProcess(db)(GhostDB.failOpen(GhostDB)),
   "a near cache": (db) =>
     Effect.map(
-      Layer.build(NearCache.layer({ capacity: 10, ttl: "1 hour" }).pipe(Layer.provide(Layer.succeed(GhostDB, db)))),
+      Layer.build(
+        NearCache.layer({ capacity: 10, ttl: "1 hour", consistent: false }).pipe(
+          Layer.provide(Layer.succeed(GhostDB, db))
+        )
+      ),
       Context.get(GhostDB)
     ),
   "a tenant's wrapper": (db) => Effect.succeed(ofTenant(db, "tenant"))

@@ -31,7 +31,7 @@ const waitsFor = <E, R>(finish: Effect.Effect<unknown, E, R>) =>
 /** A service that has only the public members of the client, and so shares nothing with it. */
 const forwarding = (db: Service) => Object.fromEntries(Object.entries(db)) as unknown as Service
 
-const near = NearCache.layer({ capacity: 10, ttl: "1 minute" })
+const near = NearCache.layer({ capacity: 10, ttl: "1 minute", consistent: false })
 const spread = Layer.effect(
   GhostDB,
   Effect.map(GhostDB, (db): Service => ({ ...db, get: (key) => db.get(key) }))
@@ -66,7 +66,7 @@ describe.each(Object.entries(stacks))("through %s", (_, stack) => {
     Effect.gen(function* () {
       const published = yield* Latch.make()
       const invalidations = { publish: () => published.await, stream: Stream.never }
-      const beneath = NearCache.layer({ capacity: 10, ttl: "1 minute", invalidations })
+      const beneath = NearCache.layer({ capacity: 10, ttl: "1 minute", invalidations, consistent: false })
       yield* Effect.provide(
         Effect.andThen(numbers.delete("a"), waitsFor(published.open)),
         Layer.provide(stack, beneath)

@@ -11,7 +11,12 @@ const cluster = TestCluster.layer()
 const pages = GhostDB.forSchema(Schema.Number, { prefix: "page:", expiry: "exact", ttl: 3600, tags: ["products"] })
 
 const nearOn = (db: GhostDBService, options: Partial<Parameters<typeof NearCache.layer>[0]> = {}) =>
-  Layer.build(Layer.provide(NearCache.layer({ capacity: 100, ttl: 3600, ...options }), Layer.succeed(GhostDB, db)))
+  Layer.build(
+    Layer.provide(
+      NearCache.layer({ capacity: 100, ttl: 3600, consistent: false, ...options }),
+      Layer.succeed(GhostDB, db)
+    )
+  )
 
 const pass = (seconds: number) =>
   Effect.replicateEffect(Effect.andThen(settle, TestClock.adjust("1 second")), seconds, { discard: true })

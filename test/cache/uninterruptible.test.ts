@@ -100,7 +100,7 @@ interface Situation {
 }
 
 const storing = whileStoring(loadOld)
-const near = NearCache.layer({ capacity: 10, ttl: 600, invalidations: Invalidations.inProcess })
+const near = NearCache.layer({ capacity: 10, ttl: 600, invalidations: Invalidations.inProcess, consistent: false })
 const slow = everywhere({ latency: "200 millis" })
 
 const situations: Readonly<Record<string, Situation>> = {
@@ -198,7 +198,7 @@ for (const [where, region] of Object.entries(regions)) {
           yield* storing
           yield* Effect.flatten(despiteInterruptions(region, store.delete("a")))
           yield* settle
-        }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: 600, invalidations })))
+        }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: 600, invalidations, consistent: false })))
         // The first message is that of the loaded value.
         expect(published).toMatchObject([{ keys: ["name:a"] }, { keys: ["name:a"] }])
       }).pipe(inCluster())

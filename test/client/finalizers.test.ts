@@ -37,9 +37,14 @@ for (const [where, region] of Object.entries(regions)) {
     const client = Layer.effect(GhostDB, newClient)
     const layers: Readonly<Record<string, Layer.Layer<GhostDB, never, GhostDB | TestCluster>>> = {
       "a client": client,
-      "a near cache": NearCache.layer({ capacity: 10, ttl: 600, invalidations: Invalidations.inProcess }),
+      "a near cache": NearCache.layer({
+        capacity: 10,
+        ttl: 600,
+        invalidations: Invalidations.inProcess,
+        consistent: false
+      }),
       "a near cache that listens to the nodes": Layer.provide(
-        NearCache.layer({ capacity: 10, ttl: 600, invalidations: Invalidations.throughNodes }),
+        NearCache.layer({ capacity: 10, ttl: 600, invalidations: Invalidations.throughNodes, consistent: false }),
         client
       ),
       "a client with reports": Layer.provideMerge(Stats.layer(), client)
@@ -138,7 +143,12 @@ describe("closing", () => {
 
   const publishing = (publish: Effect.Effect<void>) =>
     Layer.provide(
-      NearCache.layer({ capacity: 10, ttl: 600, invalidations: { publish: () => publish, stream: Stream.never } }),
+      NearCache.layer({
+        capacity: 10,
+        ttl: 600,
+        invalidations: { publish: () => publish, stream: Stream.never },
+        consistent: false
+      }),
       Layer.effect(GhostDB, newClient)
     )
 

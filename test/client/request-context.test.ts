@@ -79,7 +79,9 @@ const clients: Readonly<Record<string, Layer.Layer<GhostDB>>> = {
   "an HttpClient of fetch": over(HttpClientTransport.layer.pipe(Layer.provide(FetchHttpClient.layer))),
   "an HttpClient of undici": over(HttpClientTransport.layer.pipe(Layer.provide(NodeHttpClient.layerUndici))),
   memory: GhostDBTest,
-  "a near cache": NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provide(over(SocketTransport.layer)))
+  "a near cache": NearCache.layer({ capacity: 10, ttl: 60, consistent: false }).pipe(
+    Layer.provide(over(SocketTransport.layer))
+  )
 }
 
 describe.each(Object.entries(clients))("over %s, a request goes on as its own user", (_, layer) => {
@@ -237,7 +239,7 @@ describe("a client keeps nothing of a request", () => {
     Effect.gen(function* () {
       const servers = yield* NodeServer.cluster({ nodes: 2, host: "127.0.0.1", tls })
       const client = clientOf(servers, overTls)
-      const near = NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provide(client))
+      const near = NearCache.layer({ capacity: 10, ttl: 60, consistent: false }).pipe(Layer.provide(client))
       const sessions = new AsyncLocalStorage<object>()
       const kept: Array<WeakRef<object>> = []
       for (const layer of [client, near, GhostDBTest]) {

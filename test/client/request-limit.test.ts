@@ -21,7 +21,7 @@ const writes: Record<string, (value: string) => Effect.Effect<unknown, unknown, 
 }
 
 const memory = GhostDBMemory({ maxBytes: 100_000 })
-const near = Layer.provide(NearCache.layer({ capacity: 10, ttl: 60 }), memory)
+const near = Layer.provide(NearCache.layer({ capacity: 10, ttl: 60, consistent: false }), memory)
 const ofMemory = { length: 60_000, named: "half of maxBytes", lacking: "maxRequestBytes" }
 
 describe.each([

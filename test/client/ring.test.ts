@@ -35,7 +35,9 @@ it.effect("a dead node stays on the ring if its keys do not fail over", () =>
 test("middleware and wrappers pass the ring on, and a service without one has an empty ring", () =>
   Effect.gen(function* () {
     const [db, cluster] = [yield* GhostDB, yield* TestCluster]
-    const behindAll = GhostDB.failOpen(nodes).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: "1 hour" })))
+    const behindAll = GhostDB.failOpen(nodes).pipe(
+      Effect.provide(NearCache.layer({ capacity: 10, ttl: "1 hour", consistent: false }))
+    )
     expect(yield* behindAll).toEqual(cluster.nodes)
     expect(yield* Effect.provideService(behindAll, GhostDB, { ...db, get: (key) => db.get(key) })).toEqual(
       cluster.nodes

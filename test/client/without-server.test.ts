@@ -52,7 +52,7 @@ describe("GhostDBMemory", () => {
 })
 
 describe("GhostDBOff", () => {
-  const near = NearCache.layer({ capacity: 10, ttl: 60, invalidations: Invalidations.throughNodes })
+  const near = NearCache.layer({ capacity: 10, ttl: 60, invalidations: Invalidations.throughNodes, consistent: false })
   const wrapper = Layer.effect(
     GhostDB,
     Effect.map(GhostDB, (db) => ofTenant(db, "a"))

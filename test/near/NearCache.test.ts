@@ -11,7 +11,7 @@ import * as TestClock from "../support/TestClock.ts"
 /** A near cache in front of the cluster. The cluster stays available as `GhostDB`. */
 const near = (options: Partial<NearCacheOptions> = {}) =>
   Effect.map(
-    Effect.zip(Layer.build(NearCache.layer({ capacity: 100, ttl: 10, ...options })), GhostDB),
+    Effect.zip(Layer.build(NearCache.layer({ capacity: 100, ttl: 10, consistent: false, ...options })), GhostDB),
     ([context, direct]) => ({
       direct,
       near: <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(effect, context),
@@ -31,7 +31,7 @@ describe("NearCache: races", () => {
   /** A near cache on a client whose node answers after 100 ms while `slowly` runs. */
   const withLatency = Effect.gen(function* () {
     const cluster = yield* TestCluster
-    const context = yield* Layer.build(NearCache.layer({ capacity: 10, ttl: 60 }))
+    const context = yield* Layer.build(NearCache.layer({ capacity: 10, ttl: 60, consistent: false }))
     const through = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.provide(effect, context)
     const slowly = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
       cluster.inject(cluster.nodes[0]!, { latency: "100 millis" }).pipe(

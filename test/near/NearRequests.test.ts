@@ -13,7 +13,7 @@ const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)
 const putAll = (value: string) => GhostDB.putMany(keys.map((key) => [key, value] as const))
 
 const behind = Layer.provideMerge(
-  NearCache.layer({ capacity: 100, ttl: "100 millis" }),
+  NearCache.layer({ capacity: 100, ttl: "100 millis", consistent: false }),
   TestCluster.layer({ client: { replicas: 10, attemptTimeout: "1 second", deadline: "1 second" } })
 )
 
@@ -107,7 +107,7 @@ describe("concurrent gets through a near cache", () => {
         })
       )
       const near = yield* Effect.provideService(
-        Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })),
+        Layer.build(NearCache.layer({ capacity: 10, ttl: 60, consistent: false })),
         GhostDB,
         observed
       )
@@ -140,7 +140,11 @@ describe("concurrent gets through a near cache", () => {
           return gate.whenOpen(effect)
         })
       )
-      const near = yield* Effect.provideService(Layer.build(NearCache.layer({ capacity: 10, ttl: 60 })), GhostDB, slow)
+      const near = yield* Effect.provideService(
+        Layer.build(NearCache.layer({ capacity: 10, ttl: 60, consistent: false })),
+        GhostDB,
+        slow
+      )
       const get = Effect.forkChild(Effect.provide(GhostDB.get("key"), near))
       const before = yield* get
       yield* settle

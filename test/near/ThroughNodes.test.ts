@@ -27,7 +27,13 @@ const putAll = (db: GhostDBService, value: number) => Effect.forEach(keys, (key)
 const nearOf = (client: GhostDBService) =>
   Effect.gen(function* () {
     const invalidations = Invalidations.throughNodes
-    const layer = NearCache.layer({ capacity: 100, ttl: "1 day", absenceTtl: "1 day", invalidations })
+    const layer = NearCache.layer({
+      capacity: 100,
+      ttl: "1 day",
+      absenceTtl: "1 day",
+      invalidations,
+      consistent: false
+    })
     const context = yield* Layer.build(Layer.provide(layer, Layer.succeed(GhostDB, client)))
     const db = Context.get(context, GhostDB)
     const { stats } = Context.get(context, NearCache)

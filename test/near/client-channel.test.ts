@@ -59,7 +59,7 @@ describe("a consistent near cache without further options", () => {
   it.effect("is the only one that needs no ttl", () =>
     Effect.gen(function* () {
       // @ts-expect-error
-      const layer = NearCache.layer({ capacity: 10 })
+      const layer = NearCache.layer({ capacity: 10, consistent: false })
       const built = Effect.provide(Effect.void, Layer.provide(layer, GhostDBTest))
       expect(yield* Effect.catchDefect(built, (defect) => Effect.succeed(String(defect)))).toContain("needs a ttl")
     })
@@ -85,6 +85,7 @@ describe("over a client that cannot confirm, it warns once and never answers", (
       expect(lines.filter(({ text }) => text.includes("near cache"))).toMatchObject([
         { text: expect.stringContaining(reason) }
       ])
+      expect(lines.some(({ text }) => text.includes("set consistent: false"))).toBe(true)
     }).pipe(Effect.scoped, Effect.provide(layer))
   }
 

@@ -510,15 +510,13 @@ describe("a channel that does not confirm", () => {
     }).pipe(Effect.provide([TestCluster.layer({ nodes: 1, emulateQuirks: true }), layer]))
   })
 
-  it.effect("is refused if it never could", () =>
+  it.effect("refuses an option that is no boolean", () =>
     Effect.gen(function* () {
       const defectOf = (options: NearOptions) =>
         Effect.catchDefect(
           Effect.flatMap(GhostDB, (db) => nearCacheOn(db, options)),
           (defect) => Effect.succeed(String(defect))
         )
-      const invalidations = yield* Invalidations.inProcess
-      expect(yield* defectOf({ consistent: true, invalidations })).toContain("needs invalidations that can confirm")
       expect(yield* defectOf({ ...consistent, consistent: "yes" as never })).toContain("must be true or false")
     }).pipe(Effect.provide(GhostDBTest))
   )

@@ -15,7 +15,7 @@ const server = GhostDB.forSchema(Schema.Number, { prefix: "s:", ttl: 5 })
 const process = (db: GhostDBService, options: Partial<NearCacheOptions> = {}) =>
   Effect.map(
     Effect.provideService(
-      Layer.build(NearCache.layer({ capacity: 100, ttl: 30, ...options })),
+      Layer.build(NearCache.layer({ capacity: 100, ttl: 30, consistent: false, ...options })),
       GhostDB,
       anotherProcess(db)
     ),
@@ -111,7 +111,9 @@ describe("near cache", () => {
     it.effect("holds at most its limit of bytes", () =>
       Effect.gen(function* () {
         const db = yield* GhostDB
-        const context = yield* Layer.build(NearCache.layer({ capacity: 1000, maxBytes: 10_000, ttl: 30 }))
+        const context = yield* Layer.build(
+          NearCache.layer({ capacity: 1000, maxBytes: 10_000, ttl: 30, consistent: false })
+        )
         const nearCache = yield* Effect.provide(NearCache, context)
         const keys = Array.from({ length: 20 }, (_, i) => `large:${i}`)
         yield* Effect.forEach(keys, (key) => db.put(key, "x".repeat(1000)))

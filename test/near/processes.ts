@@ -121,7 +121,7 @@ export type NearOptions = Partial<Parameters<typeof NearCache.layer>[0]>
 
 /** Puts a near cache that also holds absences in front of a client. `run` runs an effect behind it. */
 export const nearCacheOn = Effect.fnUntraced(function* (db: GhostDBService, options: NearOptions = {}) {
-  const layer = NearCache.layer({ capacity: 100, ttl: "1 day", absenceTtl: "1 day", ...options })
+  const layer = NearCache.layer({ capacity: 100, ttl: "1 day", absenceTtl: "1 day", consistent: false, ...options })
   const context = yield* inProcess(db)(Layer.build(layer))
   if (options.invalidations !== undefined) yield* settle
   const near = Context.get(context, GhostDB)

@@ -12,7 +12,7 @@ import { inProcess } from "../support/clusters.ts"
 import * as TestClock from "../support/TestClock.ts"
 
 const near = (options: { readonly shareValues?: boolean; readonly dialect?: "v1" | "v2" | "raft" } = {}) =>
-  NearCache.layer({ capacity: 10, ttl: "1 hour", shareValues: options.shareValues }).pipe(
+  NearCache.layer({ capacity: 10, ttl: "1 hour", shareValues: options.shareValues, consistent: false }).pipe(
     Layer.provideMerge(TestCluster.layer({ dialect: options.dialect }))
   )
 
@@ -107,7 +107,10 @@ describe("the bytes of a shared value", () => {
       return { isShared, perItem: Math.floor((yield* (yield* NearCache).bytes) / length) }
     }).pipe(
       Effect.provide(
-        Layer.provide(NearCache.layer({ capacity: 10, ttl: 60, maxBytes, shareValues: true }), TestCluster.layer())
+        Layer.provide(
+          NearCache.layer({ capacity: 10, ttl: 60, maxBytes, shareValues: true, consistent: false }),
+          TestCluster.layer()
+        )
       )
     )
 

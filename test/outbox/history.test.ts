@@ -168,7 +168,11 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         assert.strictEqual(yield* retried(role), "reader")
         yield* until(isCached())
         assert.strictEqual(yield* role, "reader")
-      }).pipe(Effect.scoped, Effect.provide(NearCache.layer({ capacity: 100, ttl: "1 hour" })), isolated())
+      }).pipe(
+        Effect.scoped,
+        Effect.provide(NearCache.layer({ capacity: 100, ttl: "1 hour", consistent: false })),
+        isolated()
+      )
     )
 
     for (const [what, change] of Object.entries({

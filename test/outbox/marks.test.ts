@@ -52,7 +52,10 @@ const reader = Effect.map(newClient, readerOn)
 /** A client with a near cache that hears of no write. */
 const deafReader = Effect.gen(function* () {
   const client = Service.make({ ...Service.backendOf(yield* newClient), connect: undefined })
-  const near = Layer.provide(NearCache.layer({ capacity: 100, ttl: "1 hour" }), Layer.succeed(GhostDB, client))
+  const near = Layer.provide(
+    NearCache.layer({ capacity: 100, ttl: "1 hour", consistent: false }),
+    Layer.succeed(GhostDB, client)
+  )
   return readerOn(Context.get(yield* Layer.build(near), GhostDB))
 })
 

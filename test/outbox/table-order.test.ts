@@ -84,7 +84,7 @@ const cases: Readonly<Record<string, readonly [Options, trips: number, order: st
   "on one server": [{}, 1, "abc"],
   "for a user without scripts": [{ lacks: "-evalsha" }, 2, "abc"],
   "in another order": [{ rules: [b, c, a] }, 1, "bca"],
-  "behind a near cache": [{ above: NearCache.layer({ capacity: 10, ttl: "1 minute" }) }, 1, "abc"],
+  "behind a near cache": [{ above: NearCache.layer({ capacity: 10, ttl: "1 minute", consistent: false }) }, 1, "abc"],
   "with a rule between them": [{ rules: [a, b, rule, c] }, 3, "abrc"],
   "behind a wrapper, which may choose a server for each key": [{ above: wrapper }, 6, "abc"],
   "on a server that does not say what it is": [{ lacks: "-info" }, 3, "abc"],

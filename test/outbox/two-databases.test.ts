@@ -65,7 +65,7 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
   layer(serverLayer, { excludeTestServices: true })("an entry", (it) => {
     it.effect.each([false, true])("of another database is a miss (near cache: %s)", (isNear) =>
       Effect.gen(function* () {
-        const near = Layer.build(NearCache.layer({ capacity: 100, ttl: "1 hour" }))
+        const near = Layer.build(NearCache.layer({ capacity: 100, ttl: "1 hour", consistent: false }))
         const staging = yield* startStaging()
         const production = yield* start(isNear ? { client: Context.get(yield* near, GhostDB) } : {})
         yield* staging.run(readAll("staging"))

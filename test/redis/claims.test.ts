@@ -193,7 +193,7 @@ describe.skipIf(!isInstalled)("claims on a server of their own", () => {
         expect(yield* counts).toEqual({ gets: 7, misses: 5 })
         yield* Effect.promise(() => client.config("RESETSTAT"))
         const loads = Effect.forEach(["a", "e", "f"], (key) => store.getOrElse(key, Effect.succeed(1)))
-        yield* Effect.provide(loads, NearCache.layer({ capacity: 10, ttl: 60 }))
+        yield* Effect.provide(loads, NearCache.layer({ capacity: 10, ttl: 60, consistent: false }))
         expect(yield* counts).toEqual({ gets: 3, misses: 2 })
       }).pipe(Effect.provide(Redis.layer({ url: `redis://127.0.0.1:${port}`, attemptTimeout: "1 minute" })))
     })

@@ -53,7 +53,12 @@ const pausableNearCache = (options: Parameters<typeof Redis.invalidations>[0] & 
       monotonic: () => clock.monotonicTimeNanosUnsafe() + paused,
       sleep: (duration) => clock.sleep(duration)
     })
-    const layer = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: Redis.invalidations(options) })
+    const layer = NearCache.layer({
+      capacity: 10,
+      ttl: "1 hour",
+      invalidations: Redis.invalidations(options),
+      consistent: false
+    })
     const near = yield* Effect.provideService(
       Layer.build(Layer.provide(layer, Redis.layer(options))),
       Clock.Clock,
@@ -239,7 +244,10 @@ describe.skipIf(!isInstalled)("options that differ from the layer's", () => {
   ) {
     const { layer, lines } = recorder()
     const client = Redis.layer({ url: `redis://127.0.0.1:${one.port}`, prefix: "shop:", attemptTimeout: "4 seconds" })
-    const near = Layer.provide(NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations }), client)
+    const near = Layer.provide(
+      NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations, consistent: false }),
+      client
+    )
     const gets = Effect.map(
       call(one, "info", "commandstats"),
       (info) => /cmdstat_mget:calls=\d+/.exec(String(info))?.[0]

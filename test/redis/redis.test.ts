@@ -368,7 +368,9 @@ describe.skipIf(!isInstalled)("a Redis server", () => {
       const { client, port } = yield* Effect.flatMap(freePort, start)
       const servers = { url: `redis://127.0.0.1:${port}`, prefix: "p:" }
       const near = Redis.invalidations(servers).pipe(
-        Effect.map((invalidations) => NearCache.layer({ capacity: 100, ttl: "1 hour", invalidations })),
+        Effect.map((invalidations) =>
+          NearCache.layer({ capacity: 100, ttl: "1 hour", invalidations, consistent: false })
+        ),
         Layer.unwrap,
         Layer.provide(Redis.layer(servers))
       )

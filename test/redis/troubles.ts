@@ -69,7 +69,12 @@ export const processOf = Effect.fnUntraced(function* (options: Redis.RedisOption
 export const nearProcessOf = Effect.fnUntraced(function* (options: Redis.RedisOptions) {
   const { layer, lines } = recorder()
   const { clock, skip } = skippable()
-  const near = NearCache.layer({ capacity: 10, ttl: "1 hour", invalidations: Redis.invalidations(options) })
+  const near = NearCache.layer({
+    capacity: 10,
+    ttl: "1 hour",
+    invalidations: Redis.invalidations(options),
+    consistent: false
+  })
   const both = Layer.provide(near, Redis.layer({ ...options, attemptTimeout: "100 millis" }))
   const context = yield* Layer.build(both).pipe(Effect.provide(layer), Effect.provideService(Clock.Clock, clock))
   const hits = Effect.flatMap(NearCache, (near) => Effect.map(near.stats, ({ hits }) => hits))

@@ -32,7 +32,7 @@ export interface Invalidations {
   readonly publish: (invalidation: Invalidation) => Effect.Effect<void>
   /** @internal Whether `publish` neither waits nor fails, and so runs as part of the write. */
   readonly isImmediate?: boolean | undefined
-  /** @internal It is missing if the channel cannot confirm, and so cannot serve a consistent near cache. */
+  /** @internal It is missing if the channel cannot confirm. A consistent near cache then listens to its client's. */
   readonly confirm?: Confirm | undefined
   /** @internal Whether a confirmation may miss the first write of a key, so that it says nothing of absences. */
   readonly missesNewKeys?: boolean | undefined

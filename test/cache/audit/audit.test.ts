@@ -31,7 +31,7 @@ const batch = (rows: Record<string, string>) => texts.getOrElseMany(["1", "2"], 
 const failure = valueOrError(texts.getOrElse("1", Effect.fail("none")))
 const grace = Effect.all([pass(1100), pass(4900)])
 const counts = Effect.map(GhostDB.storeStats, (all) => all.map(({ audited, outdated }) => [audited, outdated]))
-const near = NearCache.layer({ capacity: 10, ttl: "1 hour" })
+const near = NearCache.layer({ capacity: 10, ttl: "1 hour", consistent: false })
 
 interface Row extends Request.Request<string> {
   readonly _tag: "Row"

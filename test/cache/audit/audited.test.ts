@@ -74,7 +74,7 @@ const withLog = <A, E, R, Out>(
 }
 
 describe("a server that tests share", () => {
-  const near = NearCache.layer({ capacity: 10, ttl: "1 hour" })
+  const near = NearCache.layer({ capacity: 10, ttl: "1 hour", consistent: false })
   const layers: Record<string, Layer.Layer<Server, unknown>> = {
     "beside its client": Layer.provideMerge(ServerLive, Audited),
     "that hides its client": Layer.provide(ServerLive, Audited),

@@ -36,7 +36,7 @@ type Call<A> = Effect.Effect<A, unknown, GhostDB>
 type Cache = Layer.Layer<GhostDB, unknown>
 
 const ttl = "1 hour"
-const near = (shareValues: boolean) => NearCache.layer({ capacity: 100, ttl, shareValues })
+const near = (shareValues: boolean) => NearCache.layer({ capacity: 100, ttl, shareValues, consistent: false })
 const production = Layer.provide(near(true), GhostDBTest)
 const audited = Layer.provide(near(true), GhostDB.audited(GhostDBTest))
 

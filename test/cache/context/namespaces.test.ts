@@ -59,7 +59,7 @@ describe("tenants that read one key at once get their own values", () => {
         for (const _ of ["from the server", "from the near cache"])
           expect(yield* both(() => read("loaded"))).toEqual(["a", "b"])
         expect(yield* read("outside")).toBe("outside")
-      }).pipe(Effect.provide(NearCache.layer({ capacity: 100, ttl: "1 hour", shareValues: true }))))
+      }).pipe(Effect.provide(NearCache.layer({ capacity: 100, ttl: "1 hour", shareValues: true, consistent: false }))))
   }
 
   // A resolver can be told only under the default scheduler, which the test clock replaces.

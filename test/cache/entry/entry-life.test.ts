@@ -86,7 +86,7 @@ const live = (life: ReadonlyArray<Step>) =>
 
 const cluster = TestCluster.layer({ nodes: 1 })
 const near = (shareValues: boolean) =>
-  Layer.provide(NearCache.layer({ capacity: 10, ttl: "1 hour", shareValues }), cluster)
+  Layer.provide(NearCache.layer({ capacity: 10, ttl: "1 hour", shareValues, consistent: false }), cluster)
 
 describe.each([
   ["without a near cache", cluster as Layer.Layer<GhostDB>],

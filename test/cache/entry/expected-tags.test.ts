@@ -318,7 +318,10 @@ for (const [name, start, isSkipped] of servers) {
           )
           const [id, , ofGuess] = places.find(([, ofEntry, ofGuess]) => ofEntry !== ofGuess)!
           yield* there(notes.put(id, "value"))
-          const near = Layer.provide(NearCache.layer({ capacity: 100, ttl: "1 minute" }), Layer.succeed(GhostDB, db))
+          const near = Layer.provide(
+            NearCache.layer({ capacity: 100, ttl: "1 minute", consistent: false }),
+            Layer.succeed(GhostDB, db)
+          )
           const here = inProcess(isNear ? Context.get(yield* Layer.build(near), GhostDB) : db)
           yield* here(Effect.forEach([1, 2, 3], (id) => notes.getOrElse(id, declaring(`row:${id}`))))
           yield* here(GhostDB.awaitIdle)

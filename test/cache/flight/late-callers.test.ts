@@ -55,7 +55,7 @@ describe("a late caller does not get the old value", () => {
 
   test("if a near cache still holds the version from before the expiry", () =>
     Effect.gen(function* () {
-      const near = yield* Layer.build(NearCache.layer({ capacity: 100, ttl: "1 hour" }))
+      const near = yield* Layer.build(NearCache.layer({ capacity: 100, ttl: "1 hour", consistent: false }))
       const warm = Effect.all([tagged.put("other", "value"), tagged.get("other")])
       const scene = Effect.andThen(warm, lateCaller(readOf(tagged), expire))
       expect(yield* inProcess(Context.get(near, GhostDB))(scene)).toBe("new")

@@ -43,7 +43,7 @@ const numbers = GhostDB.forSchema(Schema.Number, { prefix: "n:", ttl: 60 })
 const tagged = (prefix: string, ttl: number) =>
   GhostDB.forSchema(Schema.Number, { prefix, expiry: "exact", ttl, staleFor: "1 minute", tags: ["t"] })
 const behindNearCache = (db: GhostDBService) =>
-  NearCache.layer({ capacity: 10, ttl: "1 minute", absenceTtl: "1 minute" }).pipe(
+  NearCache.layer({ capacity: 10, ttl: "1 minute", absenceTtl: "1 minute", consistent: false }).pipe(
     Layer.provide(Layer.succeed(GhostDB, db)),
     Layer.build,
     Effect.map((context) => inProcess(Context.get(context, GhostDB)))

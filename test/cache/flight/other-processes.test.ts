@@ -71,7 +71,11 @@ const clients: Readonly<Record<string, (db: GhostDBService) => Effect.Effect<Gho
   "one that fails open": (db) => inProcess(db)(GhostDB.failOpen(GhostDB)),
   "one behind a near cache": (db) =>
     Effect.map(
-      Layer.build(NearCache.layer({ capacity: 10, ttl: "1 milli" }).pipe(Layer.provide(Layer.succeed(GhostDB, db)))),
+      Layer.build(
+        NearCache.layer({ capacity: 10, ttl: "1 milli", consistent: false }).pipe(
+          Layer.provide(Layer.succeed(GhostDB, db))
+        )
+      ),
       Context.get(GhostDB)
     ),
   "one that a user has wrapped": (db) =>

@@ -24,7 +24,7 @@ const writes: ReadonlyArray<readonly [string, Effect.Effect<unknown, unknown, Gh
   ["within failOpen, a put", GhostDB.failOpen(GhostDB.put("n:key", 100)), Option.some(100)]
 ]
 
-const near = NearCache.layer({ capacity: 10, ttl: 30 })
+const near = NearCache.layer({ capacity: 10, ttl: 30, consistent: false })
 /** The plain client, one behind a near cache, and one that fails open. */
 const clients: ReadonlyArray<
   readonly [string, <A, E>(effect: Effect.Effect<A, E, GhostDB>) => Effect.Effect<A, E, GhostDB>]

@@ -35,7 +35,10 @@ const failingOpen = GhostDB.failOpen(Effect.map(GhostDB, (db) => db))
 const clients = {
   "a client": Effect.map(GhostDB, (db) => db),
   failOpen: failingOpen,
-  "a near cache": Effect.map(Layer.build(NearCache.layer({ capacity: 10, ttl: "1 hour" })), Context.get(GhostDB)),
+  "a near cache": Effect.map(
+    Layer.build(NearCache.layer({ capacity: 10, ttl: "1 hour", consistent: false })),
+    Context.get(GhostDB)
+  ),
   "a wrapper that hides failOpen": Effect.map(failingOpen, anotherProcess)
 }
 

@@ -14,7 +14,10 @@ for (const dialect of ["v1", "v2", "raft"] as const) {
   ])
 }
 storeContract("GhostDBMemory", GhostDBMemory(), ["GhostDB.store", "GhostDB.store in a namespace"])
-storeContract("a near cache", NearCache.layer({ capacity: 100, ttl: 60 }).pipe(Layer.provide(GhostDBTest)))
+storeContract(
+  "a near cache",
+  NearCache.layer({ capacity: 100, ttl: 60, consistent: false }).pipe(Layer.provide(GhostDBTest))
+)
 describe.skipIf(!isInstalled)("real servers", () => {
   for (const [name, layer] of onRedis) storeContract(name, layer)
 })

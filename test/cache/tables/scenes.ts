@@ -15,7 +15,7 @@ export const elsewhere = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
 
 /** Runs an effect behind a near cache that hears nothing of other processes. */
 export const behindNearCache = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-  Effect.flatMap(Layer.build(NearCache.layer({ capacity: 100, ttl: "1 hour" })), (near) =>
+  Effect.flatMap(Layer.build(NearCache.layer({ capacity: 100, ttl: "1 hour", consistent: false })), (near) =>
     inProcess(Context.get(near, GhostDB))(effect)
   )
 

@@ -241,7 +241,7 @@ describe("a load turns no invalidated value into a fresh one", () => {
 
   it.effect("no read inside a load comes from a near cache, or from another caller's read of it", () =>
     Effect.gen(function* () {
-      const near = yield* Layer.build(Layer.fresh(NearCache.layer({ capacity: 100, ttl: "1 hour" })))
+      const near = yield* Layer.build(Layer.fresh(NearCache.layer({ capacity: 100, ttl: "1 hour", consistent: false })))
       const reads: ReadonlyArray<Effect.Effect<unknown, unknown, GhostDB>> = [
         plain.getOrElse("7", Effect.succeed("Bea")),
         Effect.map(plain.get("7"), Option.getOrNull),

@@ -130,7 +130,7 @@ it.effect("a near cache that holds an old tag version does not hide a newer entr
     yield* Effect.zip(fixed.put("a", 1), fixed.get("a"))
     yield* at(0, Effect.zip(expire, fixed.put("b", 2)))
     expect(yield* fixed.get("b")).toEqual(Option.some(2))
-  }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: 60 })), oneNode())
+  }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: 60, consistent: false })), oneNode())
 )
 
 it.effect("a value whose fence could not be fetched replaces nothing", () =>

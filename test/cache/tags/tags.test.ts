@@ -172,7 +172,7 @@ for (const [name, layer, isSkipped] of [
           yield* Effect.forEach(["1", "2", "3"], (key) => Effect.zip(tagged.put(key, 1), plain.put(key, 1)))
           expect(yield* gets(plain.get("1"))).toBe(1)
           expect(yield* gets(tagged.get("1"))).toBe(3)
-          const near = NearCache.layer({ capacity: 100, ttl: 10 })
+          const near = NearCache.layer({ capacity: 100, ttl: 10, consistent: false })
           yield* Effect.gen(function* () {
             expect(yield* gets(tagged.get("1"))).toBe(3)
             expect(yield* gets(tagged.get("2"))).toBe(1)

@@ -266,7 +266,7 @@ describe("a write becomes a removal after the transaction", () => {
       const during = yield* around(Effect.all([numbers.get("a"), numbers.delete("a"), seen("a")]))
       expect(during).toEqual([Option.none(), "NOT_FOUND", 1])
       expect(yield* seen("a")).toBeUndefined()
-    }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: "1 hour" }))))
+    }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: "1 hour", consistent: false }))))
 })
 
 describe("Transactions.track", () => {

@@ -51,7 +51,7 @@ const asProcess = <A, E>(
   )
 
 const near = (db: GhostDBService) =>
-  Layer.provide(NearCache.layer({ capacity: 100, ttl: 60, absenceTtl: 60 }), plain(db))
+  Layer.provide(NearCache.layer({ capacity: 100, ttl: 60, absenceTtl: 60, consistent: false }), plain(db))
 
 describe("a key that is the package's own", () => {
   for (const [process, decorate] of [

@@ -50,7 +50,11 @@ describe("many keys, decorated", () => {
       yield* GhostDB.putMany([["a", 10]])
       yield* GhostDB.deleteMany(["b"])
       expect([...(yield* GhostDB.getMany(["a", "b"])).values()]).toEqual([some(10), Result.succeed(Option.none())])
-    }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provideMerge(TestCluster.layer()))))
+    }).pipe(
+      Effect.provide(
+        NearCache.layer({ capacity: 10, ttl: 60, consistent: false }).pipe(Layer.provideMerge(TestCluster.layer()))
+      )
+    )
   )
 
   it.effect("concurrent callers of the same keys cause one request to the nodes, and each gets all values", () =>
@@ -67,7 +71,11 @@ describe("many keys, decorated", () => {
       expect([...first.values()]).toEqual([some(1), some(2)])
       expect([...second.values()]).toEqual([some(2), some(1), some(3)])
       expect((yield* gets) - before).toBe(3)
-    }).pipe(Effect.provide(NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provideMerge(TestCluster.layer()))))
+    }).pipe(
+      Effect.provide(
+        NearCache.layer({ capacity: 10, ttl: 60, consistent: false }).pipe(Layer.provideMerge(TestCluster.layer()))
+      )
+    )
   )
 
   /** A near cache over a client whose replies wait: `open` releases those of a key, and `asked` lists the requests. */
@@ -76,7 +84,7 @@ describe("many keys, decorated", () => {
     yield* GhostDB.putMany(Object.entries({ a: 1, b: 2 }))
     const db = yield* tapped(afterGet((key) => Effect.as((key === "a" ? gates.a : gates.b).await, asked.push(key))))
     const context = yield* Layer.build(
-      NearCache.layer({ capacity: 10, ttl: 60 }).pipe(Layer.provide(Layer.succeed(GhostDB, db)))
+      NearCache.layer({ capacity: 10, ttl: 60, consistent: false }).pipe(Layer.provide(Layer.succeed(GhostDB, db)))
     )
     const fork = <A, E>(effect: Effect.Effect<A, E, GhostDB>) =>
       Effect.tap(Effect.forkChild(Effect.provide(effect, context)), () => settle)

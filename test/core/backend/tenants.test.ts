@@ -36,7 +36,7 @@ const inMaps = (db: GhostDBService): GhostDBService => {
 }
 
 const beneathNearCache = (db: GhostDBService) =>
-  Effect.map(inProcess(db)(Layer.build(NearCache.layer({ capacity: 10, ttl: 60 }))), (near) =>
+  Effect.map(inProcess(db)(Layer.build(NearCache.layer({ capacity: 10, ttl: 60, consistent: false }))), (near) =>
     Context.get(near, GhostDB)
   )
 

@@ -84,7 +84,9 @@ const ofTenant = (tenant: string) => (db: GhostDBService) => ({ ...db, ...byName
 
 const withNearCache = (db: GhostDBService) =>
   Effect.map(
-    Layer.build(Layer.provide(NearCache.layer({ capacity: 10, ttl: 60 }), Layer.succeed(GhostDB, db))),
+    Layer.build(
+      Layer.provide(NearCache.layer({ capacity: 10, ttl: 60, consistent: false }), Layer.succeed(GhostDB, db))
+    ),
     (context) => Context.get(context, GhostDB)
   )
 

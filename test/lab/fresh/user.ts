@@ -57,7 +57,10 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
   if ("nodes" in cache) {
     if (cache.isNear !== true) return ofNodes(cache.nodes)
     const invalidations = Invalidations.throughNodes
-    return Layer.provide(NearCache.layer({ capacity: 1000, ttl: "10 minutes", invalidations }), ofNodes(cache.nodes))
+    return Layer.provide(
+      NearCache.layer({ capacity: 1000, ttl: "10 minutes", invalidations, consistent: false }),
+      ofNodes(cache.nodes)
+    )
   }
   const redis = Redis.layer(cache.redis)
   if (cache.throughGateway === true) {
@@ -68,7 +71,7 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
   }
   if (cache.isNear !== true) return redis
   const near = Effect.map(Redis.invalidations(cache.redis), (invalidations) =>
-    NearCache.layer({ capacity: 1000, ttl: "10 minutes", invalidations })
+    NearCache.layer({ capacity: 1000, ttl: "10 minutes", invalidations, consistent: false })
   )
   return Layer.provide(Layer.unwrap(near), redis)
 }

@@ -62,7 +62,7 @@ export const build = (
       ttl: Duration.millis(layer.ttl),
       absenceTtl: layer.absenceTtl === undefined ? undefined : Duration.millis(layer.absenceTtl),
       shareValues: layer.shareValues,
-      ...(consistent && { consistent }),
+      ...(!consistent && { consistent: false }),
       invalidations: hasClientChannel ? undefined : layer.listens && cache.invalidations(code)
     })
     return Effect.map(Effect.provideService(Layer.build(near), GhostDB, db), (context) => [

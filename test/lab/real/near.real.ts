@@ -8,7 +8,12 @@ for (const { server } of RealCluster.servers) {
   scenario(`near caches on ${server} servers hear of each other's writes, all at once`, () =>
     Effect.gen(function* () {
       const nodes = yield* RealCluster.make(server, 1)
-      const near = NearCache.layer({ capacity: 100, ttl: "1 hour", invalidations: Invalidations.throughNodes })
+      const near = NearCache.layer({
+        capacity: 100,
+        ttl: "1 hour",
+        invalidations: Invalidations.throughNodes,
+        consistent: false
+      })
       const processes = yield* Effect.replicateEffect(
         Effect.flatMap(clientOf(nodes), (db) => Layer.build(Layer.provide(near, Layer.succeed(GhostDB, db)))),
         8

@@ -209,7 +209,11 @@ class Member {
       plan.nearCache === undefined
         ? client
         : Layer.provide(
-            NearCache.layer({ capacity: plan.nearCache.capacity, ttl: Duration.millis(plan.nearCache.ttl) }),
+            NearCache.layer({
+              capacity: plan.nearCache.capacity,
+              ttl: Duration.millis(plan.nearCache.ttl),
+              consistent: false
+            }),
             client
           )
     const built = Layer.buildWithScope(layer, this.scope).pipe(

@@ -17,7 +17,12 @@ const serve = (...args: ReadonlyArray<string>) =>
       (child) => Effect.sync(() => child.kill("SIGKILL"))
     )
     const [nodes] = yield* Effect.promise(() => once(child, "message"))
-    const near = NearCache.layer({ capacity: 1000, ttl: "1 hour", invalidations: Invalidations.throughNodes })
+    const near = NearCache.layer({
+      capacity: 1000,
+      ttl: "1 hour",
+      invalidations: Invalidations.throughNodes,
+      consistent: false
+    })
     const client = Layer.build(Layer.provide(near, Client.layer({ nodes })))
     const context = yield* client
     const reader = Context.get(context, GhostDB)

@@ -99,7 +99,12 @@ const program = Effect.gen(function* () {
     return { bytes, commands: counts.commands }
   })
   const revive = Schedule.spaced("300 millis")
-  const cache = NearCache.layer({ capacity: 200, ttl: "1 hour", invalidations: Invalidations.throughNodes }).pipe(
+  const cache = NearCache.layer({
+    capacity: 200,
+    ttl: "1 hour",
+    invalidations: Invalidations.throughNodes,
+    consistent: false
+  }).pipe(
     Layer.provide(Client.layer({ nodes: addresses, replicas: 40, revive, ...(args.tls ? overTls : {}) })),
     Layer.provide(SocketTransport.layer)
   )

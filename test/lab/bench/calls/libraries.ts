@@ -49,7 +49,7 @@ const clientOf = async ({ port, row }: Setup) => {
     ? Client.layer({ nodes: [`${host}:${port}`], ...timeouts }).pipe(Layer.provide(SocketTransport.layer), Layer.orDie)
     : Redis.layer({ url, ...timeouts })
   const options = { capacity, ttl: `${ttl} millis`, shareValues: row.sharesValues } as const
-  if (row.call === "near") return Layer.provide(NearCache.layer(options), client)
+  if (row.call === "near") return Layer.provide(NearCache.layer({ ...options, consistent: false }), client)
   if (row.nearCache === undefined) return client
   const invalidations = row.isOnNode ? Invalidations.throughNodes : Redis.invalidations({ url, ...timeouts })
   return Layer.provide(

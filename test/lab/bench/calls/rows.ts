@@ -10,7 +10,7 @@ export type Library = "effect-ghostdb" | (typeof others)[number]
 /** What the rows of a request have, whatever its loads are. */
 interface Request {
   /** The process has a near cache that listens to the writes of others. */
-  readonly nearCache?: "default" | "consistent" | undefined
+  readonly nearCache?: "eventual" | "consistent" | undefined
   /** A call reads five keys, one after the other. With a consistent near cache, it does so in `together`. */
   readonly readsFive?: true
 }

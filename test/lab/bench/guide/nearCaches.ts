@@ -15,7 +15,7 @@ const alone = { "CPU, 1 caller": () => "alone" as const }
 /** This package's set-ups for a request, by their labels. */
 const nearCaches = [
   ["no near cache", undefined],
-  ["a near cache", "default"],
+  ["a near cache", "eventual"],
   ["a consistent one, `together`", "consistent"]
 ] as const
 
@@ -70,7 +70,7 @@ const lineOf = (label: string, one: Result, other: Result) => [
 
 export const ofConsistent = Effect.fnUntraced(function* (options: Options) {
   const ofPage = [["consistent ÷ no near cache", ...headings]]
-  const ofWrites = [["consistent ÷ a default near cache", ...headings]]
+  const ofWrites = [["consistent ÷ an eventual near cache", ...headings]]
   const measured: Array<Measured> = []
   for (const isOnNode of [false, true]) {
     for (const row of consistentRows) {
@@ -78,7 +78,7 @@ export const ofConsistent = Effect.fnUntraced(function* (options: Options) {
       const callsOf = (nearCache: Row["nearCache"]) =>
         ({ row: { ...row, label, isOnNode, nearCache }, library: "effect-ghostdb" }) as const
       // Any near cache hears of its own process's writes, so a default one shows what `consistent` adds to that.
-      const others = row.call === "write" ? [undefined, "default" as const] : [undefined]
+      const others = row.call === "write" ? [undefined, "eventual" as const] : [undefined]
       const one = yield* measureRow(
         callsOf("consistent"),
         others.map((nearCache) => [nearCache ?? "none", callsOf(nearCache)] as const),

@@ -151,7 +151,7 @@ export const layer = (plan: ProcessPlan, service: Service, cache: Cache, stream:
     capacity: 100,
     ttl: near?.listens ? "1 hour" : `${nearTtl} millis`,
     shareValues: near?.shareValues,
-    ...(near?.listens && near.consistent && { consistent: true }),
+    ...(!(near?.listens && near.consistent) && { consistent: false }),
     invalidations: near?.listens && cache.invalidations(code)
   })
   const Cache = isNeighbour ? GhostDBMemory() : near ? Layer.provide(nearCache, client) : client
