@@ -8,7 +8,7 @@
 import type { Server } from "../servers/Server.ts"
 import type { Servers } from "../servers/Servers.ts"
 
-const separator = /[^\p{L}\p{N}]/u
+const separator = /[:/|.,;#@=~_} -]/
 
 /** The key of a marker is its prefix, this text, and a number that puts it on its master. */
 export const markerInfix = "\u0001layer:"
@@ -25,8 +25,8 @@ export const prefixMarkedBy = (key: string): string | undefined => {
   return at >= 0 && /^\d+$/.test(key.slice(at + markerInfix.length)) ? key.slice(0, at) : undefined
 }
 
-/** Whether a prefix ends within a word, so that any other program's keys may begin with it. */
-export const isOpenEnded = (prefix: string): boolean => prefix !== "" && !separator.test([...prefix].at(-1) ?? "")
+/** Whether a prefix ends without a separator, so that any other program's keys may begin with it. */
+export const isOpenEnded = (prefix: string): boolean => prefix !== "" && !separator.test(prefix.slice(-1))
 
 /** The markers of one client. Only a client that stores something has any, so a look at a prefix leaves no trace. */
 export class Markers {
@@ -41,7 +41,7 @@ export class Markers {
     this.#prefix = prefix
     this.#servers = servers
     this.#now = now
-    this.#isNested = separator.test([...prefix].slice(0, -1).join(""))
+    this.#isNested = separator.test(prefix.slice(0, -1))
   }
 
   /** Sends the markers ahead of a write, if they are due. */
