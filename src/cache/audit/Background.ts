@@ -174,7 +174,7 @@ class Audit<A, E, R> {
       const { grace } = subject.settings.audit
       this.#due ??= [Math.min(pauses.beforeSecondRound, grace), grace].map((pause) => Fibers.now(subject.clock) + pause)
       if (!isLast) return left
-      for (const report of yield* Alarm.raise(subject, left, true))
+      for (const report of yield* Alarm.raise(subject, left, true, subject.backend.context.keysInLogs === true))
         yield* Redaction.fromSpans(Effect.logWarning(report))
       return []
     })

@@ -118,6 +118,6 @@ export const changesOf = <A, R>(entries: Entries<A, R>, value: A, original: A) =
 }
 
 const describe = <A, R>({ name }: Entries<A, R>, key: string, paths: ReadonlyArray<string>): string =>
-  `GhostDB audit: a caller has changed a shared value of the store ${shown(name.text)}, for ${ReservedKeys.describe(key)}, ` +
+  `GhostDB audit: a caller has changed a shared value of the store ${shown(name.text)}, for ${ReservedKeys.describe(key, true)}, ` +
   `at ${[...new Set(paths)].join(", ")}. With shareValues, all callers get the same value once it is in memory, ` +
   "so that change throws or reaches the others. Change a copy, or leave out shareValues."

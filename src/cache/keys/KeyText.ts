@@ -1,8 +1,8 @@
 /** The text of an encoded key. Processes of all releases must find the same text for a key. */
 
+import * as Sha256 from "../../core/model/Sha256.ts"
 import { illegal } from "../../core/model/shown.ts"
 import * as Difference from "../codec/Difference.ts"
-import * as Sha256 from "./Sha256.ts"
 
 /** A string is quoted if it is empty, or looks like the JSON of another kind of key. */
 const taken = /^(?:["[{]|(?:true|false|null|undefined)?$)/

@@ -1,8 +1,9 @@
 /**
  * The error of a load that outlasts `timeout.hard`.
  */
+
 import * as Schema from "effect/Schema"
-import { shown } from "../../core/model/shown.ts"
+import * as ReservedKeys from "../../core/backend/ReservedKeys.ts"
 
 /**
  * The effect of a `getOrElse` has not ended within `timeout.hard`. It continues in the background, and its value is
@@ -18,6 +19,6 @@ export class LoadTimeout extends Schema.TaggedError<LoadTimeout>()("LoadTimeout"
   waited: Schema.Number
 }) {
   override get message(): string {
-    return `no value for the key ${shown(this.key)} within ${this.waited} ms, the limit of timeout.hard`
+    return `no value for ${ReservedKeys.describe(this.key)} within ${this.waited} ms, the limit of timeout.hard`
   }
 }

@@ -11,6 +11,7 @@ import { type Fault, type KeyError, type NodeFailure, NoMoreServers } from "../.
 import { oversizeBytes } from "../../core/model/JsonCodec.ts"
 import * as RequestLimit from "../../core/model/RequestLimit.ts"
 import { escaped, shorten } from "../../core/model/shown.ts"
+import { shownKey } from "../../core/model/shownKey.ts"
 import { type JsonText, type Reply, withheld } from "../../core/model/Wire.ts"
 import type { Deadlines } from "../../core/runtime/Deadlines.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
@@ -227,7 +228,7 @@ export class Outgoing<A> {
 
 /** Warns of a request that is not sent. */
 export const warnOversized = (
-  { requestLimit, settings: { maxRequestBytes } }: Pick<Environment, "requestLimit" | "settings">,
+  { requestLimit, settings: { keysInLogs, maxRequestBytes } }: Pick<Environment, "requestLimit" | "settings">,
   command: string,
   key: string | undefined,
   bytes: number | undefined,
@@ -236,7 +237,8 @@ export const warnOversized = (
   Effect.logWarning(`GhostDB request ${what}`).pipe(
     Effect.annotateLogs({
       command,
-      key: key === undefined ? key : escaped(shorten(key)),
+      key:
+        key === undefined ? key : keysInLogs ? escaped(shorten(key)) : shownKey(ReservedKeys.outOfNamespace(key).text),
       bytes,
       ...(requestLimit?.annotations ?? { maxRequestBytes })
     })

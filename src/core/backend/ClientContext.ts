@@ -44,6 +44,8 @@ export interface ClientContext {
   readonly snapshotRestarts?: SnapshotRestarts | undefined
   /** Only a client of nodes has this. Redis moves its keys with their values. */
   readonly ringChanges?: RingChanges | undefined
+  /** True if the log may show the text of keys and tags. */
+  readonly keysInLogs?: boolean | undefined
   readonly isTraced: (fiber: Fiber.Fiber<unknown, unknown>) => boolean
   readonly registry: Registry.Registry
   /**

@@ -167,6 +167,12 @@ export interface GhostDBOptions {
   /** Whether spans contain the key, which may be personal data. They never contain values. Default `false`. */
   readonly keysInSpans?: boolean | undefined
   /**
+   * Whether the log shows the text of keys and tags, which may be secrets, in place of a digest. Default `false`.
+   *
+   * @since 0.13.0
+   */
+  readonly keysInLogs?: boolean | undefined
+  /**
    * Whether commands answer none, `NOT_STORED`, `NOT_FOUND` or `ERR_FLUSH` in an outage of the cache instead of failing
    * with `NoMoreServers`. Each outage is counted, and one a minute is logged. Default `false`.
    */
@@ -208,6 +214,7 @@ export interface Settings {
   readonly metrics: boolean
   readonly spans: "auto" | "always" | "never"
   readonly keysInSpans: boolean
+  readonly keysInLogs: boolean
   readonly failOpen: boolean
 }
 
@@ -245,6 +252,7 @@ export const defaults: Settings = {
   metrics: true,
   spans: "auto",
   keysInSpans: false,
+  keysInLogs: false,
   failOpen: false
 }
 
@@ -305,7 +313,11 @@ const rules: ReadonlyArray<Rule> = [
   oneOf("readFrom", "leaderPreferred", "leader", "any"),
   oneOf("failover", "standIn", "whenDown", "none"),
   oneOf("spans", "auto", "always", "never"),
-  ["true or false", (value) => typeof value === "boolean", ["failOpen", "metrics", "keysInSpans", "overwrites"]],
+  [
+    "true or false",
+    (value) => typeof value === "boolean",
+    ["failOpen", "metrics", "keysInSpans", "keysInLogs", "overwrites"]
+  ],
   ["a Schedule", Schedule.isSchedule, ["retry", "revive", "election"]]
 ]
 

@@ -2,9 +2,11 @@
  * The errors of the package. Commands fail with {@link NoMoreServers} or {@link KeyError}, layers that read a nodes
  * file with {@link NodesFileError}.
  */
+
 import * as Schema from "effect/Schema"
 import { cutOff } from "./RequestLimit.ts"
-import { escaped, quoted, shown } from "./shown.ts"
+import { escaped, quoted } from "./shown.ts"
+import { shownKey } from "./shownKey.ts"
 
 /**
  * Why a node did not serve a command.
@@ -188,7 +190,7 @@ export class KeyError extends Schema.TaggedError<KeyError>()("KeyError", {
       case "NotAString":
         return `a key is a string, not ${this.key === null ? "null" : typeof this.key}`
       case "NotWellFormed":
-        return `the key ${shown(this.key)} is not well-formed Unicode: it holds a lone surrogate`
+        return `the key ${shownKey(this.key)} is not well-formed Unicode: it holds a lone surrogate`
       case "Empty":
         return "GhostDB v1 servers refuse the empty key"
     }

@@ -2,7 +2,8 @@
 
 import type * as Cause from "effect/Cause"
 import type { Json } from "./Json.ts"
-import { illegal, shown } from "./shown.ts"
+import { illegal } from "./shown.ts"
+import { shownKey } from "./shownKey.ts"
 import type { JsonText } from "./Wire.ts"
 
 /** The value's JSON text. Throws if it has none (a defect inside an Effect): the compiler normally refuses that. */
@@ -68,4 +69,4 @@ export const isRecord = (u: unknown): u is Readonly<Record<string, unknown>> =>
 
 /** The defect of a value that cannot be stored. */
 export const notJson = (key: string, why: string): Cause.IllegalArgumentError =>
-  illegal(`the value for the key ${shown(key)} is not JSON: ${why}`)
+  illegal(`the value for the key ${shownKey(key)} is not JSON: ${why}`)

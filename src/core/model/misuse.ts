@@ -4,6 +4,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import { illegal, kindOf, shown } from "./shown.ts"
+import { shownKey } from "./shownKey.ts"
 import { type ShortText, Ttl } from "./Ttl.ts"
 
 /** The current stack trace, with up to 50 frames. The default of ten might show only this package's own frames. */
@@ -42,25 +43,31 @@ export const effect = <A, E, R>(expected: string, given: Effect.Effect<A, E, R>)
   throw illegal(`${expected}, not ${found}`)
 }
 
-/** Runs `check`, and puts the call and its line in front of the message if an argument is invalid. */
-export const named = <A>(call: string, key: unknown, check: () => A): A => {
+/** Runs `check`, and puts the call, its subject and its line in front of the message if an argument is invalid. */
+const explained = <A>(call: string, subject: unknown, show: (subject: string) => string, check: () => A): A => {
   try {
     return check()
   } catch (error) {
     if (!Cause.isIllegalArgumentError(error)) throw error
-    const of = typeof key === "string" ? `${call} of ${shown(key)}` : call
+    const of = typeof subject === "string" ? `${call} of ${show(subject)}` : call
     throw illegal(`${of}${place()}: ${error.message}`)
   }
 }
 
-/** {@link named} for a call that makes an effect: an invalid argument is a defect of the effect. */
+/** Checks a call that defines something with a name, such as a store. */
+export const named = <A>(call: string, name: unknown, check: () => A): A => explained(call, name, shown, check)
+
+/** Checks a call on a key. */
+export const keyed = <A>(call: string, key: unknown, check: () => A): A => explained(call, key, shownKey, check)
+
+/** {@link keyed} for a call that makes an effect: an invalid argument is a defect of the effect. */
 export const checked = <A, E, R>(
   call: string,
   key: unknown,
   make: () => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => {
   try {
-    return named(call, key, make)
+    return keyed(call, key, make)
   } catch (error) {
     return Effect.die(error)
   }

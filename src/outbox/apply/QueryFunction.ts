@@ -3,7 +3,7 @@
  * keeps the plans of a function, also behind a pooler that loses prepared statements. The layer works without it too.
  */
 import * as Effect from "effect/Effect"
-import * as Sha256 from "../../cache/keys/Sha256.ts"
+import * as Sha256 from "../../core/model/Sha256.ts"
 import { isRefusal } from "../../tables/connection/Pool.ts"
 import { levelColumn, type Query, type Session } from "../../tables/connection/Session.ts"
 import { dollarQuoted, literal, qualified } from "../../tables/declare/Quote.ts"

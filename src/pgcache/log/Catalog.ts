@@ -1,6 +1,7 @@
 /** What the last inspection has found of the layer's tables. It holds for as long as the stamps stay the same. */
-import * as Sha256 from "../../cache/keys/Sha256.ts"
+
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
+import * as Sha256 from "../../core/model/Sha256.ts"
 import * as ColumnKinds from "../../tables/declare/ColumnKinds.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as RuleNames from "../../tables/declare/RuleNames.ts"

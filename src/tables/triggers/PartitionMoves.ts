@@ -6,7 +6,7 @@
  * client's statement that also updates the table, and for the insertions after such a deletion. The conditions pass
  * this state on in settings. A setting's value is the statement's start time, so that nothing has to reset it.
  */
-import * as Sha256 from "../../cache/keys/Sha256.ts"
+import * as Sha256 from "../../core/model/Sha256.ts"
 import { literal } from "../declare/Quote.ts"
 import type { Rule } from "../declare/Rule.ts"
 

@@ -76,6 +76,7 @@ describe("GhostDBConfig", () => {
         metrics: true,
         spans: "auto",
         keysInSpans: false,
+        keysInLogs: false,
         failOpen: false
       })
     })
@@ -253,7 +254,7 @@ describe("GhostDBConfig", () => {
       })
     }
 
-    for (const name of ["failOpen", "metrics", "keysInSpans"]) {
+    for (const name of ["failOpen", "metrics", "keysInSpans", "keysInLogs"]) {
       it(name, () => {
         strictEqual(problem({ [name]: "no" }), `${name} must be true or false, not "no"`)
         for (const value of [0, null]) {

@@ -53,7 +53,8 @@ const readers = 8
 const now = () => Number(process.hrtime.bigint() / 1000n) / 1000
 
 const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
-  const ofNodes = (file: string) => GhostDBLive(file, { replicas: 40, revive: Schedule.spaced("1 second") })
+  const ofNodes = (file: string) =>
+    GhostDBLive(file, { replicas: 40, keysInLogs: true, revive: Schedule.spaced("1 second") })
   if ("nodes" in cache) {
     if (cache.isNear !== true) return ofNodes(cache.nodes)
     const invalidations = Invalidations.throughNodes
@@ -62,10 +63,10 @@ const layerOf = (cache: Cache): Layer.Layer<GhostDB, unknown> => {
       ofNodes(cache.nodes)
     )
   }
-  const redis = Redis.layer(cache.redis)
+  const redis = Redis.layer({ ...cache.redis, keysInLogs: true })
   if (cache.throughGateway === true) {
     const gateway = Effect.map(Gateway.make(), ({ address }) =>
-      Client.layer({ nodes: [address] }).pipe(Layer.provide(SocketTransport.layer))
+      Client.layer({ nodes: [address], keysInLogs: true }).pipe(Layer.provide(SocketTransport.layer))
     )
     return Layer.unwrap(gateway).pipe(Layer.provide(redis))
   }

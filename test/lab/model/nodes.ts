@@ -99,7 +99,7 @@ export const nodes = (
         // Every other process takes the ring from the file.
         const ring = clients.indexOf(plan) % 2 === 1 ? { nodes: addresses, replicas } : { nodes }
         return yield* Effect.provide(
-          Client.make({ ...ring, metrics: false, failOpen, failover, maxRequestBytes }),
+          Client.make({ ...ring, metrics: false, keysInLogs: true, failOpen, failover, maxRequestBytes }),
           yield* Layer.build(SocketTransport.layer)
         )
       }),

@@ -200,7 +200,8 @@ export const redis = async (
 
   return {
     channels,
-    client: ({ Redis }, { failOpen }) => Redis.make({ url, metrics: false, failOpen, maxRequestBytes }),
+    client: ({ Redis }, { failOpen }) =>
+      Redis.make({ url, metrics: false, keysInLogs: true, failOpen, maxRequestBytes }),
     invalidations: ({ Redis }) => Redis.invalidations({ url }),
     evict: (matches) => change(matches, (key) => ["del", key]),
     garble: (matches) => change(matches, (key) => ["set", key, "not JSON"]),

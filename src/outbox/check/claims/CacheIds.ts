@@ -5,12 +5,12 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as Sha256 from "../../../cache/keys/Sha256.ts"
 import * as TagIds from "../../../cache/tags/TagIds.ts"
 import type { Backend } from "../../../core/backend/Backend.ts"
 import * as Batch from "../../../core/backend/Batch.ts"
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
 import { perOwner } from "../../../core/model/perProcess.ts"
+import * as Sha256 from "../../../core/model/Sha256.ts"
 import { ttlForServer } from "../../../core/model/Ttl.ts"
 import * as Election from "./Election.ts"
 

@@ -1,6 +1,7 @@
 /** The marks that follow from a check of the database. */
-import * as Sha256 from "../../../cache/keys/Sha256.ts"
+
 import * as ReservedKeys from "../../../core/backend/ReservedKeys.ts"
+import * as Sha256 from "../../../core/model/Sha256.ts"
 import type { Rule } from "../../../tables/declare/Rule.ts"
 import * as TableTags from "../../../tables/declare/TableTags.ts"
 import * as Names from "../../declare/Names.ts"

@@ -1,0 +1,63 @@
+/** A store without a prefix gets a key that belongs to another store. */
+import { describe, expect, it } from "@effect/vitest"
+import { Effect, Option, Schema } from "effect"
+import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import { recorder } from "../../support/recorder.ts"
+
+const notes = GhostDB.forSchema(Schema.String)
+const sessions = GhostDB.store("session", Schema.String, { ttl: "1 hour" })
+const shared = GhostDB.forSchema(Schema.String, { prefix: "shared/" })
+
+const note = Effect.succeed("a note")
+
+type Call = (key: string) => Effect.Effect<unknown, unknown, GhostDB>
+
+const writes: Record<string, Call> = {
+  put: (key) => notes.put(key, "a note"),
+  add: (key) => notes.add(key, "a note"),
+  putMany: (key) => notes.putMany([[key, "a note"]]),
+  delete: (key) => notes.delete(key),
+  deleteMany: (key) => notes.deleteMany([key]),
+  refresh: (key) => notes.refresh(key, note),
+  "put with a key schema": (key) => GhostDB.forSchema(Schema.String, { key: Schema.String }).put(key, "a note")
+}
+
+const reads: Record<string, readonly [Call, unknown]> = {
+  get: [(key) => notes.get(key), Option.none()],
+  getSomes: [(key) => notes.getSomes([key]), new Map()],
+  getOrElse: [(key) => notes.getOrElse(key, note), "a note"],
+  cached: [(key) => note.pipe(GhostDB.cached(key, { schema: Schema.String })), "a note"]
+}
+
+describe.each([
+  ["session:ann", sessions.put("ann", "her token"), sessions.get("ann")],
+  ["shared/ann", shared.put("ann", "her token"), shared.get("ann")]
+] as const)("the entry %s", (key, put, get) => {
+  /** Gives the call's result, and expects the entry to outlive it. */
+  const beside = Effect.fnUntraced(function* (call: Call) {
+    yield* put
+    const result = yield* Effect.catchDefect(call(key), (defect) => Effect.succeed(String(defect)))
+    expect(yield* get).toEqual(Option.some("her token"))
+    return result
+  }, Effect.provide(GhostDBTest))
+
+  it.effect.each(Object.entries(writes))("is refused to %s", ([, write]) =>
+    Effect.map(beside(write), (result) => expect(result).toContain("give it a prefix of its own"))
+  )
+
+  it.effect.each(Object.entries(reads))("is not seen by %s, which warns", ([, [read, expected]]) => {
+    const { layer, lines } = recorder()
+    return Effect.map(Effect.provide(beside(read), layer), (result) => {
+      expect(result).toEqual(expected)
+      expect(JSON.stringify(lines)).toContain("give it a prefix of its own")
+    })
+  })
+})
+
+it.effect("other keys stay where they are, and an empty prefix reaches all", () =>
+  Effect.gen(function* () {
+    yield* Effect.all([notes.put("note:7", "a note"), shared.put("ann", "her token")])
+    expect(yield* GhostDB.get("note:7")).toEqual(Option.some("a note"))
+    expect(yield* GhostDB.forSchema(Schema.String, { prefix: "" }).get("shared/ann")).toEqual(Option.some("her token"))
+  }).pipe(Effect.provide(GhostDBTest))
+)
