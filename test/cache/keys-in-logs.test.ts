@@ -1,11 +1,12 @@
 /** A key may be a secret, so logs and the messages of errors show only its digest. */
-import { createHash } from "node:crypto"
+
 import { describe, expect, it } from "@effect/vitest"
 import { Cause, Effect, Logger, Schema } from "effect"
 import { GhostDB, TestCluster } from "effect-ghostdb"
+import { digestOf } from "../support/digestOf.ts"
 
 const token = "s3cret-token"
-const digest = `sha256:${createHash("sha256").update(`session:${token}`).digest("hex").slice(0, 12)}`
+const digest = digestOf(`session:${token}`)
 
 const User = Schema.Struct({ id: Schema.Number })
 const sessions = GhostDB.store("session", User, { ttl: "1 hour" })
@@ -36,6 +37,10 @@ const warnings: Record<string, Call> = {
   "the same in a namespace": GhostDB.withNamespace(sessions.getOrElse(token, Effect.succeed(JSON.parse("7"))), "acme"),
   "a loaded value that is too large": texts.getOrElse(token, Effect.succeed(large)),
   "a put that is too large": GhostDB.put(`session:${token}`, large),
+  "a tag in place of a list": GhostDB.store("session", Schema.String, {
+    ttl: "1 hour",
+    tags: (_, key) => `of ${key}` as never
+  }).getOrElse(token, Effect.succeed("value")),
   "too many tags": texts.getOrElse(
     token,
     Effect.as(GhostDB.dependsOn(Array.from({ length: 20_000 }, (_, at) => `${token} ${at}`)), "value")

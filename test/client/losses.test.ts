@@ -1,7 +1,9 @@
 /** What plain values lose when they are stored: they are stored as before, and a warning names the place. */
+
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
+import { digestOf } from "../support/digestOf.ts"
 import { recorder } from "../support/recorder.ts"
 
 /** A command as untyped code calls it. */
@@ -24,7 +26,7 @@ const emoji = "Well done 👍".slice(0, 11)
 
 describe("a plain value that JSON cannot hold", () => {
   for (const [what, value, read, warning] of [
-    ["NaN", Number.NaN, null, /key "k", NaN at \$ is stored as null/],
+    ["NaN", Number.NaN, null, /key sha256:8254c329a928, NaN at \$ is stored as null/],
     [
       "Infinity in an array",
       { prices: [1, 1 / 0] },
@@ -55,7 +57,7 @@ describe("a plain value that JSON cannot hold", () => {
         assert.deepStrictEqual<unknown>(found, read)
         assert.strictEqual(lines.length, 1, lines.join("\n"))
         assert.match(lines[0] ?? "", warning)
-        assert.match(lines[0] ?? "", /GhostDB put: of the value for the key "k"/)
+        assert.match(lines[0] ?? "", /GhostDB put: of the value for the key sha256:8254c329a928/)
       })
     )
   }
@@ -94,13 +96,13 @@ describe("a plain value that JSON cannot hold", () => {
         ])
       }).pipe(Effect.provide(GhostDBTest), Effect.provide(log.layer))
       const places = messages(log).map((text) =>
-        /GhostDB (\w+): .* key "(\w)", NaN at (\S+)/.exec(text)?.slice(1).join(" ")
+        /GhostDB (\w+): .* key (\S+), NaN at (\S+)/.exec(text)?.slice(1).join(" ")
       )
       assert.deepStrictEqual(
         places,
-        ["put a", "add c", "putMany d", "addMany f"].flatMap((command) => [
-          `${command} $.prices[0]`,
-          `${command} $.volume`
+        Object.entries({ put: "a", add: "c", putMany: "d", addMany: "f" }).flatMap(([command, key]) => [
+          `${command} ${digestOf(key)} $.prices[0]`,
+          `${command} ${digestOf(key)} $.volume`
         ])
       )
     })
@@ -111,7 +113,7 @@ describe("a plain value that JSON cannot hold", () => {
       const nodes: Array<Record<string, unknown>> = Array.from({ length: 50 }, () => ({ value: Number.NaN }))
       for (const node of nodes) Object.assign(node, { nodes })
       const exit = yield* Effect.exit(stored(nodes))
-      assert.match(String(exit), /the value for the key \\?"k\\?" is not JSON/)
+      assert.match(String(exit), /the value for the key sha256:8254c329a928 is not JSON/)
     })
   )
 })

@@ -28,6 +28,7 @@ import {
 } from "effect-ghostdb"
 import * as FastCheck from "fast-check"
 import { clientOf, topologyNow } from "../support/clients.ts"
+import { digestOf } from "../support/digestOf.ts"
 import * as HostileServer from "../support/HostileServer.ts"
 import { host } from "../support/host.ts"
 import { effectProp } from "../support/prop.ts"
@@ -121,7 +122,7 @@ describe.concurrent("each key has its own result", () => {
         ["c", 3]
       ])
       expect([...results.values()].map(Result.merge)).toEqual(["STORED", "NOT_STORED", "STORED"])
-      expect(lines.map(({ annotations }) => annotations.key)).toEqual(["b"])
+      expect(lines.map(({ annotations }) => annotations.key)).toEqual([digestOf("b")])
     }).pipe(Effect.provide(Layer.merge(TestCluster.layer({ client: { maxRequestBytes: 1000 } }), layer)))
   })
 

@@ -145,17 +145,23 @@ describe("misuse", () => {
 
   const later = GhostDB.forSchema(Schema.Number, { prefix: "n:", expiry: "exact" })
   for (const [call, expected] of [
-    [() => GhostDB.put("a", 1, 0), /^GhostDB\.put of "a" at .+misuse.test.*: a TTL is .* as "5m", .*: not 0$/],
-    [() => GhostDB.add("a", 1, Number.NaN), /^GhostDB\.add of "a" at .*not NaN$/],
+    [
+      () => GhostDB.put("a", 1, 0),
+      /^GhostDB\.put of sha256:ca978112ca1b at .+misuse.test.*: a TTL is .* as "5m", .*: not 0$/
+    ],
+    [() => GhostDB.add("a", 1, Number.NaN), /^GhostDB\.add of sha256:ca978112ca1b at .*not NaN$/],
     [() => GhostDB.putMany([["a", 1]], { ttl: 1.5 }), /^GhostDB\.putMany at .*not 1\.5$/],
     [() => GhostDB.addMany([["a", 1]], { ttl: -7 }), /^GhostDB\.addMany at .*not -7$/],
-    [() => later.put("a", 1, 0), /^put of "n:a" at .+misuse.test.*: a TTL is/],
+    [() => later.put("a", 1, 0), /^put of sha256:5c2e4235dfbc at .+misuse.test.*: a TTL is/],
     [() => later.addMany([["a", 1]], { ttl: 0.5 }), /^addMany at .*: a TTL is/],
     [
       () => Reflect.apply(later.getOrElse, later, ["a", Effect.succeed(1), { refreshAhead: "2 seconds" }]),
-      /^getOrElse of "n:a" at .+misuse.test.*: refreshAhead is true, or a number, .* as 1\.5, .*: not "2 seconds"$/
+      /^getOrElse of sha256:5c2e4235dfbc at .+misuse.test.*: refreshAhead is true, or a number, .* as 1\.5, .*: not "2 seconds"$/
     ],
-    [() => Effect.flatMap(GhostDB, (db) => db.put("a", 1, 0)), /^put of "a" at .+misuse.test.*: a TTL is/]
+    [
+      () => Effect.flatMap(GhostDB, (db) => db.put("a", 1, 0)),
+      /^put of sha256:ca978112ca1b at .+misuse.test.*: a TTL is/
+    ]
   ] satisfies ReadonlyArray<readonly [() => Effect.Effect<unknown, unknown, GhostDB>, RegExp]>) {
     it.effect(`a mistake names the call and its line: ${expected.source}`, () =>
       Effect.map(defectOf(Effect.provide(call(), GhostDBTest)), (defect) => assert.match(defect, expected))
@@ -223,7 +229,7 @@ describe("misuse", () => {
       const store: typeof later = Reflect.apply(GhostDB.forSchema, undefined, [Schema.Number, options])
       return Effect.gen(function* () {
         assert.strictEqual(yield* store.getOrElse("a", program), 1)
-        assert.match(JSON.stringify(lines), /the tags of a value must be an array, not .*user/)
+        assert.match(JSON.stringify(lines), /the tags of a value must be an array, not a string/)
       }).pipe(Effect.provide(GhostDBTest), Effect.provide(layer))
     }
   )

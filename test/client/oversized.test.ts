@@ -2,6 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Effect, Layer, Option } from "effect"
 import { GhostDB } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.ts"
+import { digestOf } from "../support/digestOf.ts"
 import * as HostileServer from "../support/HostileServer.ts"
 import { recorder } from "../support/recorder.ts"
 import { client, failureOf, isLive, scene } from "../support/scene.ts"
@@ -19,7 +20,7 @@ describe("a put of 5 MiB", () => {
       assert.deepStrictEqual(results, Arr.replicate("NOT_STORED", 20))
       assert.deepStrictEqual(
         log.lines.map(({ annotations, level }) => [level, annotations.key]),
-        Arr.makeBy(20, (i) => ["WARN", `large-${i + 1}`])
+        Arr.makeBy(20, (i) => ["WARN", digestOf(`large-${i + 1}`)])
       )
       for (const { annotations, text } of log.lines) {
         assert.isAbove(Number(annotations.bytes), value.length)

@@ -1,4 +1,5 @@
 /** A reply that refuses one request, from a node or from a proxy in front of it, proves that the node lives. */
+
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import { assert, describe, it } from "@effect/vitest"
 import { Array as Arr, Cause, Effect, Layer, Option, Result, Schedule } from "effect"
@@ -17,6 +18,7 @@ import {
   Transport
 } from "effect-ghostdb"
 import { topologyNow } from "../support/clients.ts"
+import { digestOf } from "../support/digestOf.ts"
 import * as HostileServer from "../support/HostileServer.ts"
 import { recorder } from "../support/recorder.ts"
 import { client, failureOf, isLive, reasonsOf, revivals, scene, topologyWhere } from "../support/scene.ts"
@@ -76,7 +78,7 @@ describe.concurrent.each(Object.entries(transports))("over %s", (_, transport) =
       const warnings = log.lines.filter(({ level }) => level === "WARN")
       assert.deepStrictEqual(
         warnings.map(({ annotations }) => annotations.key),
-        Arr.makeBy(6, (at) => `page-${at + 1}`)
+        Arr.makeBy(6, (at) => digestOf(`page-${at + 1}`))
       )
       for (const { annotations, text } of warnings) {
         assert.include(text, "413")

@@ -1,10 +1,12 @@
 /** Audits in production, by the option `audit`, and in tests, by `auditAll`. */
+
 import { describe, expect, it } from "@effect/vitest"
 import { Clock, Effect, Fiber, Option, Request, Schema } from "effect"
 import { GhostDB, NearCache, Resolver, type TestCluster, Transactions } from "effect-ghostdb"
 import * as Compare from "../../../src/cache/audit/Compare.ts"
 import { counter, settle, valueOrError } from "../../support/cache.ts"
 import { inProcess } from "../../support/clusters.ts"
+import { digestOf } from "../../support/digestOf.ts"
 import { defectOf } from "../../support/exits.ts"
 import { pass, refuse, test } from "../../support/logged.ts"
 import * as Requests from "../../support/Requests.ts"
@@ -96,7 +98,8 @@ for (const [what, [before, after, report]] of Object.entries(faults)) {
         yield* Effect.all([before, pass(1000), before, grace, after, pass(1100), pass(4800)])
         expect(logged("audit")).toEqual([])
         yield* pass(100)
-        expect(logged("audit")).toEqual([expect.stringContaining(report)])
+        const withDigest = report.replace(/"(\w+:[^"]+)"/, (_, key) => digestOf(key))
+        expect(logged("audit")).toEqual([expect.stringContaining(withDigest)])
       }))
 
     test("is a defect in auditAll, even if that is caught inside", () =>
@@ -112,7 +115,7 @@ test("an alarm for a near hit has the age and the tags but no value, is counted,
     yield* Effect.all([user("Ann"), user("Ann"), pass(4000)])
     expect((yield* user("Bea")).name).toBe("Ann")
     yield* grace
-    expect(logged('is 10 s old, and has the tags "users"')).toEqual([expect.not.stringMatching(/Ann|Bea/)])
+    expect(logged(`is 10 s old, and has the tags ${digestOf("users")}`)).toEqual([expect.not.stringMatching(/Ann|Bea/)])
     expect(yield* counts).toEqual([[2, 1]])
     expect((yield* user("Bea")).name).toBe("Bea")
   }).pipe(Effect.provide(near)))

@@ -24,7 +24,10 @@ describe("values that JSON would change", () => {
       Effect.gen(function* () {
         const prices = GhostDB.forSchema(Price, { prefix: "p:", ttl: 60 })
         const bad: ReadonlyArray<readonly [typeof Price.Type, RegExp]> = [
-          [{ ...price, history: [{ "per cent": Number.NaN }] }, /"p:a".*NaN at \$\.history\[0\]\["per cent"\]/],
+          [
+            { ...price, history: [{ "per cent": Number.NaN }] },
+            /sha256:17f870689306.*NaN at \$\.history\[0\]\["per cent"\]/
+          ],
           [{ ...price, history: [{ "per cent": 1 }, { "per cent": -Infinity }] }, /-Infinity at \$\.history\[1\]/],
           [{ ...price, name: "\ud800" }, /lone surrogate at \$\.name/]
         ]
@@ -51,7 +54,9 @@ describe("values that JSON would change", () => {
         yield* prices.put("span", { ...price, span: Duration.infinity })
         expect(yield* prices.get("span")).toEqual(Option.some({ ...price, span: Duration.infinity }))
         const millis = GhostDB.forSchema(Schema.DurationFromMillis)
-        expect((yield* Effect.flip(millis.put("millis", Duration.infinity))).message).toMatch(/"millis".*Infinity/)
+        expect((yield* Effect.flip(millis.put("millis", Duration.infinity))).message).toMatch(
+          /sha256:f1ad08cc25bf.*Infinity/
+        )
       })
     )
 

@@ -1,9 +1,11 @@
 /** Keys that a function can tell apart never share an entry, and a load sees the key that it is stored under. */
+
 import { describe, expect, it } from "@effect/vitest"
 import { Cause, Duration, Effect, Exit, HashSet, Option, Redacted, Schema, SchemaGetter } from "effect"
 import { GhostDB, GhostDBTest } from "effect-ghostdb"
 import * as Difference from "../../../src/cache/codec/Difference.ts"
 import { settle } from "../../support/cache.ts"
+import { digestOf } from "../../support/digestOf.ts"
 import { recorder } from "../../support/recorder.ts"
 
 const Company = Schema.Struct({ company: Schema.String })
@@ -236,8 +238,14 @@ describe("a loader's rows", () => {
 
   it.effect("that match no key are reported, and their keys are not remembered as absent", () =>
     Effect.gen(function* () {
-      expect(yield* loading([7, "ann", "bob"])).toEqual([[expect.stringMatching(/"user:7".*number/)], ["7"]])
-      expect(yield* loading(["7", "Ann", "bob"])).toEqual([[expect.stringMatching(/"user:ann".*"user:Ann"/)], ["ann"]])
+      expect(yield* loading([7, "ann", "bob"])).toEqual([
+        [expect.stringMatching(`${digestOf("user:7")}.*number`)],
+        ["7"]
+      ])
+      expect(yield* loading(["7", "Ann", "bob"])).toEqual([
+        [expect.stringMatching(`${digestOf("user:ann")}.*${digestOf("user:Ann")}`)],
+        ["ann"]
+      ])
     })
   )
 

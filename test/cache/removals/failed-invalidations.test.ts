@@ -1,9 +1,11 @@
 /** An invalidation that reaches no server is sent later, and hides its entry from its own client until then. */
+
 import { describe, expect } from "@effect/vitest"
 import { Context, Effect, Fiber, Layer, Option, Schema } from "effect"
 import { GhostDB, type GhostDBService, NearCache, TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../../support/cache.ts"
 import { anotherProcess, inProcess } from "../../support/clusters.ts"
+import { digestOf } from "../../support/digestOf.ts"
 import { heal, pass, refuse, test } from "../../support/logged.ts"
 import { ofTenant } from "../../support/wrappers.ts"
 
@@ -142,6 +144,8 @@ for (const [what, wrap] of [
       yield* outage
       yield* Effect.scoped(Effect.flatMap(other, (db) => inProcess(wrap(db))(calls)))
       yield* pass(300)
-      expect(logged("the client is closed")).toEqual([expect.stringContaining('the key "name:1", the tag "user:2"')])
+      expect(logged("the client is closed")).toEqual([
+        expect.stringContaining(`the key ${digestOf("name:1")}, the tag ${digestOf("user:2")}`)
+      ])
     }))
 }

@@ -1,10 +1,12 @@
 /** The form of a write. `tables/invalidations.test.ts` has the rules that it shares with all invalidations. */
+
 import { AsyncLocalStorage } from "node:async_hooks"
 import { describe, expect, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Latch, Layer, Metric, Option, Request, Schema, Scope, Stream } from "effect"
 import { Client, ClientMetrics, GhostDB, GhostDBTest, SocketTransport, TestCluster, Transactions } from "effect-ghostdb"
 import { settle } from "../../support/cache.ts"
 import { anotherProcess, inProcess } from "../../support/clusters.ts"
+import { digestOf } from "../../support/digestOf.ts"
 import { heal, pass, refuse, test } from "../../support/logged.ts"
 import * as Requests from "../../support/Requests.ts"
 import { standalone } from "../../support/standalone.ts"
@@ -419,7 +421,7 @@ describe("a client that closes", () => {
       const [{ inject, nodes }, { close, there }] = [yield* TestCluster, yield* opened]
       for (const node of nodes) yield* inject(node, "hang")
       yield* Effect.all([start(there(names.delete("1"))), close])
-      expect(logged("before their calls have ended")).toEqual([expect.stringContaining("name:1")])
+      expect(logged("before their calls have ended")).toEqual([expect.stringContaining(digestOf("name:1"))])
     }))
 
   test("gives up on a silent server, and names what is lost", (logged) =>
@@ -428,7 +430,7 @@ describe("a client that closes", () => {
       for (const node of nodes) yield* inject(node, "hang")
       const caller = yield* start(there(names.delete("1")))
       yield* Effect.all([Effect.andThen(Fiber.interrupt(caller), Fiber.await(caller)), close])
-      expect(logged("are lost")).toEqual([expect.stringContaining("name:1")])
+      expect(logged("are lost")).toEqual([expect.stringContaining(digestOf("name:1"))])
     }))
 })
 

@@ -1,4 +1,5 @@
 /** The rule for transactions, without a database. `test/cache/database` has it with PostgreSQL. */
+
 import { describe, expect, it } from "@effect/vitest"
 import {
   Context,
@@ -18,6 +19,7 @@ import {
 import { ClientMetrics, GhostDB, NearCache, Resolver, TestCluster, Transactions } from "effect-ghostdb"
 import * as BeforeCommit from "../../../src/cache/transactions/BeforeCommit.ts"
 import { all, counter, settle } from "../../support/cache.ts"
+import { digestOf } from "../../support/digestOf.ts"
 import { defectOf } from "../../support/exits.ts"
 import * as Requests from "../../support/Requests.ts"
 import { recorder } from "../../support/recorder.ts"
@@ -104,7 +106,7 @@ describe("in a transaction a store is empty", () => {
       yield* TestClock.adjust("1 second")
       const error = yield* Fiber.join(reading)
       expect(error).toMatchObject({ _tag: "LoadTimeout", key: "n:a" })
-      expect(error.message).toBe('no value for the key "n:a" within 1000 ms, the limit of timeout.hard')
+      expect(error.message).toBe(`no value for the key ${digestOf("n:a")} within 1000 ms, the limit of timeout.hard`)
       expect(load.state).toEqual({ runs: 1, interrupted: 1 })
     }))
 

@@ -24,6 +24,7 @@ import {
 import { stringOf } from "../../../src/core/model/JsonCodec.ts"
 import { textOf } from "../../../src/core/model/Wire.ts"
 import { annotationsOf } from "../../support/annotations.ts"
+import { digestOf } from "../../support/digestOf.ts"
 import { printed } from "../../support/printed.ts"
 import { prop } from "../../support/prop.ts"
 import { anyUnits } from "../../support/strings.ts"
@@ -63,8 +64,12 @@ const keyErrors = [
   ["NotAString", 1, "a key is a string, not number"],
   ["NotAString", { a: 1 }, "a key is a string, not object"],
   ["NotAString", Symbol.iterator, "a key is a string, not symbol"],
-  ["NotWellFormed", "a\ud800", 'the key "a\\ud800" is not well-formed Unicode: it holds a lone surrogate'],
-  ["NotWellFormed", "\n\udc00", 'the key "\\n\\udc00" is not well-formed Unicode: it holds a lone surrogate'],
+  ["NotWellFormed", "a\ud800", `the key ${digestOf("a\ud800")} is not well-formed Unicode: it holds a lone surrogate`],
+  [
+    "NotWellFormed",
+    "\n\udc00",
+    `the key ${digestOf("\n\udc00")} is not well-formed Unicode: it holds a lone surrogate`
+  ],
   ["Empty", "", "GhostDB v1 servers refuse the empty key"]
 ] as const
 
