@@ -8,6 +8,7 @@ export const before = (directUrl: string) =>
   Effect.gen(function* () {
     const directPort = Number(new URL(directUrl).port)
     const sockets = new Set<Net.Socket>()
+    const silent = new WeakSet<Net.Socket>()
     const reset = () => {
       for (const socket of sockets) socket.destroy()
       sockets.clear()
@@ -20,6 +21,7 @@ export const before = (directUrl: string) =>
       // Each answer also waits for the one before it, so that a shorter delay keeps their order.
       let sent: Promise<unknown> = Promise.resolve()
       near.pipe(far).on("data", (data) => {
+        if (silent.has(near)) return
         sent = Promise.all([sent, delay > 0 && sleep(delay)]).then(() => near.write(data))
       })
       near.on("close", () => far.destroy())
@@ -31,6 +33,10 @@ export const before = (directUrl: string) =>
       url: directUrl.replace(`:${directPort}/`, `:${port}/`),
       delayBy: (millis: number) => {
         delay = millis
+      },
+      /** The open connections get no further answer. New ones do. */
+      silence: () => {
+        for (const socket of sockets) silent.add(socket)
       },
       /** Ends all connections. New ones go to the server on this port, or end at once if there is none. */
       moveTo: (port: number | undefined) => {
