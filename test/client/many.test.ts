@@ -133,7 +133,7 @@ describe.concurrent("each key has its own result", () => {
       yield* GhostDB.getMany(keysOf(20))
       const put = GhostDB.putMany([...valuesOf(keysOf(20)), ["bad", cycle as never]])
       const exit = yield* Effect.exit(put)
-      expect(String(Exit.isFailure(exit) ? exit.cause : "")).toContain('"bad" is not JSON')
+      expect(String(Exit.isFailure(exit) ? exit.cause : "")).toContain(`${digestOf("bad")} is not JSON`)
     }).pipe(Effect.provide(TestCluster.layer()))
   )
 

@@ -141,7 +141,7 @@ const forms: Record<string, Form> = {
   "GhostDB.cached": [
     (id) =>
       declaring(`row:${id}`).pipe(
-        GhostDB.cached(`user:${id}`, { schema: Schema.String, ttl: "1 hour", expiry: "exact" })
+        GhostDB.cached(`user:${id}`, { schema: Schema.String, ttl: "1 hour", expiry: "exact", prefix: "" })
       )
   ],
   getOrElseMany: [(id) => rows.getOrElseMany([id], () => Effect.as(declaring(`row:${id}`), new Map([[id, "value"]])))],

@@ -125,7 +125,8 @@ const families = {
       "getOrElse with a lock": (key, load) => exact.getOrElse(`${key}`, load(key), { lock: true }),
       "getOrElse within a time": (key, load) => exact.getOrElse(`${key}`, load(key), { timeout: { hard: "30ms" } }),
       getOrElseMany: withSibling(exact.getOrElseMany),
-      cached: (key, load) => GhostDB.cached(`exact:${key}`, { schema: version, ttl: long, expiry: "exact" })(load(key)),
+      cached: (key, load) =>
+        GhostDB.cached(`exact:${key}`, { schema: version, ttl: long, expiry: "exact", prefix: "" })(load(key)),
       get: (key) => Effect.map(exact.get(`${key}`), Option.getOrUndefined),
       request: (key) => Effect.map(exact.request(`${key}`), Option.getOrUndefined)
     },

@@ -183,7 +183,9 @@ export const make = (code: Code, at: number, program: Program, { client }: Calle
         return many(store.getOrElseMany(all, { rows, key: (thing) => keyOf(thing.key) }, ofCall))
       case "cached":
         return one(
-          code.GhostDB.cached(`${prefix}${first}`, { ...(others as object), schema: Thing })(only(load, first))
+          code.GhostDB.cached(`${prefix}${first}`, { ...(others as object), schema: Thing, prefix: "" })(
+            only(load, first)
+          )
         )
       case "cachedFunction": {
         const [f, schemas] = [(key: number) => only(load, key), { args: keySchemas.arguments, schema: Thing }]
